@@ -1,10 +1,13 @@
 /**
- * What the change feed costs, and how quick it is, on three servers.
+ * Measures the change feed's overhead and latency on three servers.
  *
- *   node --import=tsx bench/feed.ts inserts [SECONDS] [ROUNDS] [CHECKOUT]   64 connections, feed off and on; CHECKOUT is another control
- *   node --import=tsx bench/feed.ts readers [SECONDS] [COUNT,COUNT…]        subscribers of a follower beside 1000 writes a second
- *   node --import=tsx bench/feed.ts update [ROWS]                           one UPDATE of all rows, feed off and on
- *   node --import=tsx bench/feed.ts client [ROWS]                           peak memory of the client and of `dqlited watch` for the initial rows
+ * Usage: node --import=tsx bench/feed.ts BENCHMARK, where BENCHMARK is one of:
+ * - `inserts [SECONDS] [ROUNDS] [CHECKOUT]`: inserts from 64 connections, with the feed off and on.
+ *   CHECKOUT is an additional baseline.
+ * - `readers [SECONDS] [COUNT,COUNT…]`: subscribers on a follower, at 1000 writes per second.
+ * - `update [ROWS]`: one UPDATE of all rows, with the feed off and on.
+ * - `client [ROWS]`: the peak memory of the client and of `dqlited watch` while they read the
+ *   initial rows.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,11 +25,11 @@ import { until } from '../test/support/until.ts';
 import { writeEvenly } from './even-writes.ts';
 import { ourKind } from './kinds.ts';
 import { buildLoad, prepareTables, runLoad } from './load.ts';
-import { processorUs, watchMemory } from './processes.ts';
+import { cpuTimeUs, watchMemory } from './processes.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-/** That of the load program. */
+/** The database that the load generator uses. */
 const DATABASE = 'bench';
 const WARM_UP_MS = 2000;
 
@@ -56,17 +59,14 @@ async function inserts(seconds: number, rounds: number, checkout?: string): Prom
   for (let round = 0; round < rounds; round++) {
     const order = round % 2 === 0 ? contestants : contestants.toReversed();
     for (const { cluster, costsUs, rates } of order) {
-      const usedUs = () =>
-        cluster.servers.reduce((sum, one) => sum + processorUs(one.processId), 0);
+      const usedUs = () => cluster.servers.reduce((sum, one) => sum + cpuTimeUs(one.processId), 0);
       const before = usedUs();
       const report = await runLoad(cluster, cell, 1000 * seconds);
       rates.push(report.operations / report.seconds);
       costsUs.push((usedUs() - before) / report.operations);
     }
   }
-  print(
-    '| feed | inserts/s | ratio to off | processor time of the servers for an insert |\n|---|---|---|---|',
-  );
+  print('| feed | inserts/s | ratio to off | server CPU time per insert |\n|---|---|---|---|');
   const control = contestants[0]?.rates ?? [];
   for (const { costsUs, name, rates } of contestants) {
     const ratios = rates.map((rate, round) => rate / (control[round] ?? 0));
@@ -85,7 +85,7 @@ async function readers(seconds: number, counts: string): Promise<void> {
   const insert = writer.prepare('INSERT INTO messages VALUES (?, hex(randomblob(25)))');
   let lastId = 0;
   print(
-    '| subscribers | writes/s | acknowledgement to line, median / p99 | processor | memory |\n|---|---|---|---|---|',
+    '| subscribers | writes/s | acknowledgement to line, median / p99 | CPU | memory |\n|---|---|---|---|---|',
   );
   for (const count of counts.split(',').map(Number)) {
     const [acknowledgedAt, heardAt] = [new Map<number, number>(), new Map<number, number>()];
@@ -96,7 +96,8 @@ async function readers(seconds: number, counts: string): Promise<void> {
     };
     const answers: IncomingMessage[] = [];
     while (answers.length < count) answers.push(await subscribe(follower));
-    // The last subscriber is served last. The others read without parsing.
+    // Measure latency at the last subscriber, because the server sends each change to it last. The
+    // other subscribers discard their data without parsing it.
     for (const answer of answers) answer.resume();
     for (const input of answers.slice(-1)) {
       createInterface({ input })
@@ -108,10 +109,10 @@ async function readers(seconds: number, counts: string): Promise<void> {
     await writeEvenly(write, WARM_UP_MS);
     acknowledgedAt.clear();
     const peaks = watchMemory([() => follower.residentBytes()]);
-    const [startedAt, usedUs] = [performance.now(), processorUs(follower.processId)];
+    const [startedAt, usedUs] = [performance.now(), cpuTimeUs(follower.processId)];
     const writes = await writeEvenly(write, 1000 * seconds);
     const elapsedMs = performance.now() - startedAt;
-    const percent = (processorUs(follower.processId) - usedUs) / 10 / elapsedMs;
+    const percent = (cpuTimeUs(follower.processId) - usedUs) / 10 / elapsedMs;
     const [peak = 0] = peaks();
     await until(
       () => count === 0 || [...acknowledgedAt.keys()].every((id) => heardAt.has(id)),
@@ -164,7 +165,7 @@ async function update(rows: number): Promise<void> {
   }
 }
 
-/** Each reader is a process of its own, with the built client and Node's default heap. */
+/** Runs each reader in its own process, with the built client and Node's default heap size. */
 async function client(rows: number): Promise<void> {
   const cluster = await start();
   const { follower, writer } = await rolesIn(cluster);

@@ -1,6 +1,6 @@
 /**
- * How long a second client waits for SELECT 1 while a statement makes a thousand of the most
- * expensive calls of each added function. Fails if any answer takes 100 ms or more.
+ * Measures a second client's latency for SELECT 1 while a statement makes 1000 worst-case calls to
+ * each added SQL function. Fails if any response takes 100 ms or more.
  *
  *   node --import=tsx bench/functions.ts [FUNCTION...]
  */
@@ -9,8 +9,11 @@ import { costlyCalls, costlySchema, thousandCalls } from '../test/sql/functions/
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import { SqlConnection, WireFailure } from '../test/support/sql-connection.ts';
 
-const goalMs = 100;
-/** Many of the statements would run for minutes. */
+const limitMs = 100;
+/**
+ * The server's statement timeout. Without one, many of the benchmark's statements would run for
+ * minutes.
+ */
 const statementTimeoutMs = 1000;
 const pauseMs = 2;
 
@@ -39,15 +42,18 @@ try {
     ];
     process.stdout.write(`${columns.join(' ')}\n`);
   }
-  process.stdout.write(`longest SELECT 1: ${worstMs.toFixed(1)} ms (goal: under ${goalMs})\n`);
-  if (worstMs >= goalMs) process.exitCode = 1;
+  process.stdout.write(`longest SELECT 1: ${worstMs.toFixed(1)} ms\n`);
+  if (worstMs >= limitMs) process.exitCode = 1;
   heavy.close();
   light.close();
 } finally {
   await server.kill();
 }
 
-/** Any failure but the timeout means that the calls were not made, so it ends the benchmark. */
+/**
+ * Waits for the statement and describes how it ended. Any error other than the timeout aborts the
+ * benchmark, because it means that the function calls were not made.
+ */
 async function outcomeOf(statement: Promise<unknown>): Promise<string> {
   try {
     await statement;
@@ -60,7 +66,7 @@ async function outcomeOf(statement: Promise<unknown>): Promise<string> {
   }
 }
 
-/** Repeats SELECT 1 until the statement has ended, and returns the time of each. */
+/** Repeats SELECT 1 until the statement finishes, and returns the latencies. */
 async function probe(connection: SqlConnection, statement: Promise<unknown>): Promise<number[]> {
   const waitsMs: number[] = [];
   let hasEnded = false;

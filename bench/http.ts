@@ -1,21 +1,23 @@
 /**
- * Reads by key over HTTP beside rqlite's default reads, with `wrk` as the client. All clusters run at the same time, and are measured one after the other.
- * Usage: node --import=tsx bench/http.ts [--rounds N] [--seconds N] [--before CHECKOUT]
+ * Compares point reads over HTTP with rqlite's default reads, using `wrk` as the client. All
+ * clusters run concurrently, but are measured one at a time.
+ *
+ * Usage: node --import=tsx bench/http.ts [--rounds N] [--seconds N] [--before CHECKOUT]...
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { ourKind } from './kinds.ts';
 import { buildLoad, prepareTables } from './load.ts';
-import { processorUs } from './processes.ts';
+import { cpuTimeUs } from './processes.ts';
 import { spreadOf } from './report.ts';
 import { rqlite } from './rqlite.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
 
-/** A way to read a row. `body` has `%d` in place of the key. */
+/** An endpoint and a request that reads one row. `%d` in `body` is the placeholder for the key. */
 interface Way {
   readonly name: string;
   readonly cluster: RunningCluster;
@@ -29,14 +31,17 @@ const pipeline = {
   path: '/bench/v3/pipeline',
   body: `{"requests":[{"type":"execute","stmt":{"sql":${sql},"args":[{"type":"integer","value":"%d"}]}},{"type":"close"}]}`,
 };
-/** A server in JavaScript gets faster during its first seconds. */
+/**
+ * The length of the warm-up. A JavaScript server is slower during its first seconds, until the JIT
+ * compiler has optimized its code.
+ */
 const WARM_UP_SECONDS = 4;
 
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '2' },
-    before: { type: 'string' },
+    before: { type: 'string', multiple: true, default: [] },
   },
 });
 const results = join(import.meta.dirname, 'results');
@@ -48,8 +53,8 @@ try {
   const ways: Way[] = [
     { name: other.name, cluster: await start(other), path: '/db/query', body: `[[${sql}, %d]]` },
   ];
-  for (const checkout of values.before === undefined ? [undefined] : [undefined, values.before]) {
-    const name = checkout === undefined ? 'dqlited' : 'dqlited before';
+  for (const checkout of [undefined, ...values.before]) {
+    const name = checkout === undefined ? 'dqlited' : `dqlited in ${basename(checkout)}`;
     const cluster = await start(dqliteServers(name, ourKind({ checkout })));
     ways.push({ name: `${name}, SQL`, cluster, ...plain });
     ways.push({ name: `${name}, libSQL`, cluster, ...pipeline });
@@ -74,7 +79,10 @@ async function start(contestant: Contestant): Promise<RunningCluster> {
   return cluster;
 }
 
-/** `wrk` looks only at the status, which is also 200 for some errors. */
+/**
+ * Verifies that the response contains the row. `wrk` checks only the HTTP status, and some errors
+ * are also reported with status 200.
+ */
 async function checkAnswer({ body, cluster, name, path }: Way): Promise<void> {
   const answer = await fetch(`http://${await cluster.leader()}${path}`, {
     method: 'POST',
@@ -85,7 +93,10 @@ async function checkAnswer({ body, cluster, name, path }: Way): Promise<void> {
   if (!text.includes('0123456789')) throw new Error(`${name} answers without the row: ${text}`);
 }
 
-/** A row of the table for each way. The ratios are to the first way in the same round. */
+/**
+ * Returns a table row for each endpoint. Ratios are relative to the first endpoint's result in the
+ * same round.
+ */
 async function compare(ways: readonly Way[], clients: number): Promise<string[][]> {
   const all = ways.map((way) => ({ way, rounds: [] as Figures[] }));
   for (let round = 0; round < Number(values.rounds); round++) {
@@ -110,7 +121,7 @@ async function compare(ways: readonly Way[], clients: number): Promise<string[][
 
 interface Figures {
   readonly perSecond: number;
-  /** The processor time of the leader for one read. */
+  /** The leader's CPU time per read. */
   readonly leaderUs: number;
 }
 
@@ -120,17 +131,17 @@ async function measure(way: Way, clients: number, seconds: number): Promise<Figu
   writeFileSync(script, wrkScript(body));
   const address = await cluster.leader();
   const processId = cluster.servers[cluster.addresses.indexOf(address)]?.processId ?? 0;
-  const usedUs = processorUs(processId);
+  const usedUs = cpuTimeUs(processId);
   const args = ['-t1', `-c${clients}`, `-d${seconds}`, '-s', script, `http://${address}${path}`];
   const { stdout } = await promisify(execFile)('wrk', args);
   if (/Non-2xx|Socket errors/.test(stdout)) throw new Error(`${name}: ${stdout}`);
   return {
     perSecond: Number(/Requests\/sec: +(\S+)/.exec(stdout)?.[1]),
-    leaderUs: (processorUs(processId) - usedUs) / Number(/(\d+) requests in/.exec(stdout)?.[1]),
+    leaderUs: (cpuTimeUs(processId) - usedUs) / Number(/(\d+) requests in/.exec(stdout)?.[1]),
   };
 }
 
-/** The requests for all keys are made before the clock runs. */
+/** Returns a `wrk` script that builds the requests for all keys before the measurement starts. */
 function wrkScript(body: string): string {
   return `local requests = {}
 function init()

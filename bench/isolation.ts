@@ -10,28 +10,30 @@ import { startEcho } from './echo.ts';
 import { nothing, pause, SmallRequests } from './small-requests.ts';
 import { table } from './table.ts';
 
-/** What `measureIsolation` measures. */
 export interface IsolationOptions {
   readonly parts: readonly IsolationPart[];
-  /** How long each group of endless queries runs, and how long nothing else does. */
+  /** How long each group of non-terminating queries, and each idle period, lasts. */
   readonly seconds: number;
-  /** How often each measurement is repeated: a single statement leaves time for only a few small requests. */
+  /**
+   * How many times to repeat each measurement. One run of a long statement is over before many
+   * latency samples can be taken, so several runs are needed.
+   */
   readonly rounds: number;
-  /** The rows of the table that is changed as a whole. */
+  /** The number of rows in the table that bulk statements modify. */
   readonly rows: number;
-  /** The size of the table that gets an index, and is sent and stored as a whole. */
+  /** The size of the table that is indexed, dumped and snapshotted. */
   readonly megabytes: number;
 }
 
 /**
- * Other machines send the small requests, usually. So here they do not wait for a processor that the long statement uses. Only root may
- * have such a priority.
+ * The client runs at a raised priority, which requires root. In production, small requests come
+ * from other machines, so the client should not have to compete with the long statement for a CPU.
  */
 const CLIENT_PRIORITY = -10;
 
 const WARM_UP_MS = 15_000;
 
-/** A table is filled in parts: each is one transaction. */
+/** The size of each transaction that fills the table. */
 const PART_MEGABYTES = 64;
 
 const large = 'large';
@@ -41,14 +43,14 @@ const numbers = (last: number): string =>
 const endless =
   'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n';
 
-/** What the parts of the measurement use. */
+/** The server and the clients that all parts of the benchmark share. */
 interface Server {
   readonly daemon: ServerProcess;
   readonly directory: string;
   readonly requests: SmallRequests;
-  /** Runs the long statements. */
+  /** The connection that runs the long statements. */
   readonly long: Database;
-  /** Uses another database. */
+  /** A connection to a different database. */
   readonly other: Database;
 }
 
@@ -59,7 +61,7 @@ const parts = {
     for (let round = 1; round <= options.rounds; round++) {
       for (const count of [1, 4, 16]) {
         await requests.during(`${count} endless queries`, () =>
-          besideEndless(daemon, count, () => pause(options.seconds * 1000)),
+          withEndlessQueries(daemon, count, () => pause(options.seconds * 1000)),
         );
       }
       await idle(requests, options);
@@ -67,7 +69,7 @@ const parts = {
   },
   rows: async ({ long, requests }, options) => {
     const statements = Object.entries(shortStatements(options.rows));
-    // What a server does for the first time takes longer: V8 compiles it.
+    // Run each statement once as a warm-up, because V8 compiles code on first use.
     for (const [, sql] of statements) await long.exec(sql);
     for (let round = 1; round <= options.rounds; round++) {
       await long.exec('DROP INDEX i; DROP TABLE h');
@@ -93,7 +95,7 @@ const parts = {
   moderate: async ({ daemon, other }) => {
     const query = await queryOf(MODERATE_MS, other);
     const rows = [await moderateTimes(nothing, other, query)];
-    await besideEndless(daemon, 16, async () => {
+    await withEndlessQueries(daemon, 16, async () => {
       rows.push(await moderateTimes('16 endless queries', other, query));
     });
     const head = ['beside', `a query of about ${MODERATE_MS} ms`, 'a transaction with it'];
@@ -105,12 +107,13 @@ const parts = {
 
 type IsolationPart = keyof typeof parts;
 
-/** Each part compares with a server that does nothing else, so it can run alone. */
+/** The parts of the benchmark. Each measures its own idle baseline, so it can be run on its own. */
 export const isolationParts = Object.keys(parts) as IsolationPart[];
 
 /**
- * Measures small requests while the same server runs long statements: reads of the database that the long statement uses, reads of
- * another database, and writes to that. Prints a table.
+ * Measures the latency of small requests while the server runs long statements, and prints a table.
+ * The requests are reads of the long statement's database, and reads and writes of another
+ * database.
  */
 export async function measureIsolation(options: IsolationOptions): Promise<void> {
   const directory = directoryUntilExit();
@@ -120,7 +123,8 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
   });
   const echo = await startEcho();
   const disk = await startEcho(join(directoryUntilExit(), 'file'));
-  // The servers have the usual priority: they run already.
+  // Raise the client's priority only now that the servers are running, so that they do not inherit
+  // it.
   system.setThreadPriority(CLIENT_PRIORITY);
   const databases = await Promise.all(
     [large, large, small, small].map((name) => open(daemon, name)),
@@ -132,7 +136,7 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
       await database.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)');
       await database.exec("INSERT INTO t VALUES (1, 'one')");
     }
-    // The first seconds of a server are slower than all others.
+    // Warm up, because a server is slower during its first seconds.
     await requests.send(() => pause(WARM_UP_MS));
     for (const part of options.parts) {
       await idle(requests, options);
@@ -156,13 +160,16 @@ function idle(requests: SmallRequests, { seconds }: IsolationOptions): Promise<v
   return requests.during(nothing, () => pause(seconds * 1000));
 }
 
-/** How often requests of moderate length are repeated. */
+/** How many times to repeat each moderately long request. */
 const REPEATS = 10;
 
-/** Too long for the main thread, but not long. */
+/**
+ * The duration of a moderately long request: one that is too slow for the server to run on its main
+ * thread, yet far shorter than the benchmark's long statements.
+ */
 const MODERATE_MS = 50;
 
-/** A query that takes about this time on this machine. */
+/** Returns a query that takes about `ms` on this machine. */
 async function queryOf(ms: number, database: Database): Promise<string> {
   const counting = (steps: number): string => `${numbers(steps)} SELECT count(*) FROM n`;
   const steps = 150_000;
@@ -208,7 +215,7 @@ const head = [
 
 const sort = `CREATE TABLE s AS ${numbers(10_000_000)} SELECT max(i) AS m FROM (SELECT i FROM n ORDER BY i % 1009, -i LIMIT 9999999)`;
 
-/** Each takes about a second. */
+/** Returns statements that each take about a second. */
 function shortStatements(rows: number): Readonly<Record<string, string>> {
   return {
     [`INSERT of ${rows} rows`]: `${numbers(rows)} INSERT INTO t(v) SELECT 'the text of row ' || i FROM n`,
@@ -240,7 +247,10 @@ async function fill(database: Database, megabytes: number): Promise<void> {
   }
 }
 
-/** Reads the database as C dqlite's clients copy it, on another thread than the small requests. */
+/**
+ * Dumps the database over the wire protocol, as C dqlite's clients do. A worker thread reads the
+ * dump, so that reading it does not delay the small requests whose latency this thread measures.
+ */
 async function dump(daemon: ServerProcess): Promise<void> {
   const question = Buffer.concat([handshake, request.dump(large)]);
   const reader = new Worker(new URL('./read-dump.mjs', import.meta.url), {
@@ -252,12 +262,15 @@ async function dump(daemon: ServerProcess): Promise<void> {
   });
 }
 
-/** Waits until the server has stored the snapshot that it is writing, if there is one. */
+/** Waits for any snapshot in progress to finish. */
 async function noSnapshot(directory: string): Promise<void> {
   while (readdirSync(directory).some((name) => name.startsWith('tmp-snapshot'))) await pause(100);
 }
 
-/** Writes until the server begins another snapshot, and waits until it is stored. The writes and the snapshot have a row each. */
+/**
+ * Writes until the server starts a new snapshot, and waits for it to finish. The writes and the
+ * snapshot are reported in separate rows.
+ */
 async function snapshot({ directory, long, requests }: Server, title: string): Promise<void> {
   await noSnapshot(directory);
   const before = new Set(readdirSync(directory));
@@ -265,7 +278,7 @@ async function snapshot({ directory, long, requests }: Server, title: string): P
     readdirSync(directory).some((name) => pattern.test(name) && !before.has(name));
   await long.exec('CREATE TABLE IF NOT EXISTS written(id INTEGER PRIMARY KEY, bytes)');
   await requests.during('writes of 4 MB without a pause', async () => {
-    // The database does not grow.
+    // Overwrite the same row, so that the database does not grow.
     while (!isNew(/^(tmp-)?snapshot/)) {
       await long.exec('REPLACE INTO written VALUES (1, randomblob(4000000))');
     }
@@ -275,7 +288,7 @@ async function snapshot({ directory, long, requests }: Server, title: string): P
   });
 }
 
-async function besideEndless(
+async function withEndlessQueries(
   daemon: ServerProcess,
   count: number,
   work: () => Promise<unknown>,

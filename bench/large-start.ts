@@ -1,10 +1,14 @@
 /**
- * How soon a server with much data takes writes again after `kill -9` under load. The server is alone, and its databases are larger than
- * its memory. With --before the servers of another checkout take turns with these, on the same data.
- * Usage: node --import=tsx bench/large-start.ts DIR [--gigabytes N] [--memory SIZE] [--rounds N] [--load SECONDS] [--before CHECKOUT]
- *   [--transaction N] [--pages N] [--port N]
- * Each write under load changes so many --pages. With a short --load the server is killed before a checkpoint can end. With --transaction the server is killed right after a transaction that has changed so many megabytes, and not under load.
- * DIR keeps the data for the next run.
+ * Measures how soon a single server accepts writes again after `kill -9` under load, when its
+ * databases do not fit in memory. With --before, the runs alternate between this checkout's server
+ * and another checkout's, on the same data.
+ *
+ * Usage: node --import=tsx bench/large-start.ts DIR [--gigabytes N] [--memory SIZE] [--rounds N]
+ * [--load SECONDS] [--before CHECKOUT] [--transaction N] [--pages N] [--port N]
+ *
+ * --pages is the number of pages that each write changes. A short --load kills the server before a
+ * checkpoint can finish. With --transaction, the server is not killed under load, but right after a
+ * transaction that changes that many megabytes. The data in DIR is kept for the next run.
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -14,7 +18,7 @@ import { daemonCommand } from '../test/support/daemon.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
 import { environment } from './kinds.ts';
-import { processorUs } from './processes.ts';
+import { cpuTimeUs } from './processes.ts';
 import { spreadOf } from './report.ts';
 import { table } from './table.ts';
 
@@ -24,19 +28,20 @@ const { positionals, values } = parseArgs({
     gigabytes: { type: 'string', default: '10' },
     memory: { type: 'string', default: '1GiB' },
     rounds: { type: 'string', default: '5' },
-    // Long enough for several checkpoints.
+    // How many seconds the write load runs before the server is killed. The default is long enough
+    // for several checkpoints.
     load: { type: 'string', default: '17' },
     transaction: { type: 'string', default: '0' },
     pages: { type: 'string', default: '1' },
     before: { type: 'string' },
-    // The directory remembers the address of its server.
+    // The port is fixed, because a data directory records its server's address.
     port: { type: 'string', default: '21901' },
   },
 });
 const directory = positionals[0];
 if (directory === undefined) throw new Error('name a directory for the data');
 
-/** Rows that fill a page each. */
+/** Each row fills one 4096-byte page, so the row count is the database's size in pages. */
 const rows = Math.floor((Number(values.gigabytes) * 1e9) / 4096);
 const rowsAtOnce = 8192;
 const changedRows = Math.floor((Number(values.transaction) * 1e6) / 4096);
@@ -60,7 +65,8 @@ let server = await start(checkouts.now);
 await fill();
 for (let round = 0; round < Number(values.rounds); round++) {
   for (const [name, checkout] of Object.entries(checkouts)) {
-    // Each server starts with the log and the checkpoint that its own version has left.
+    // When two checkouts are compared, restart with the one to be measured before killing the
+    // server. That way, each version recovers from a log and a checkpoint that it wrote itself.
     if (values.before !== undefined) {
       await server.stop();
       server = await start(checkout);
@@ -71,11 +77,11 @@ for (let round = 0; round < Number(values.rounds); round++) {
     await firstWrite();
     const untilWriteMs = performance.now() - begin;
     server = await starting;
-    const processorMs = processorUs(server.processId) / 1000;
+    const processorMs = cpuTimeUs(server.processId) / 1000;
     const memoryMb = server.residentBytes() / 1e6;
     starts.set(name, [...(starts.get(name) ?? []), { untilWriteMs, processorMs, memoryMb }]);
     process.stderr.write(
-      `${name}: ${untilWriteMs.toFixed(0)} ms, ${processorMs.toFixed(0)} ms of processor time\n`,
+      `${name}: ${untilWriteMs.toFixed(0)} ms, ${processorMs.toFixed(0)} ms of CPU time\n`,
     );
   }
 }
@@ -90,12 +96,7 @@ const lines = [...starts].map(([name, all]) => [
   cell(all.map(({ processorMs }) => processorMs)),
   cell(all.map(({ memoryMb }) => memoryMb)),
 ]);
-const head = [
-  '',
-  'ms until the next write',
-  'ms of processor time until then',
-  'MB of memory then',
-];
+const head = ['', 'ms until the next write', 'ms of CPU time until then', 'MB of memory then'];
 process.stdout.write(`${table([head, ...lines])}\n`);
 
 function start(checkout: string): Promise<ServerProcess> {
@@ -117,7 +118,7 @@ async function fill(): Promise<void> {
   connection.close();
 }
 
-/** The next start finds a transaction that no checkpoint has yet. */
+/** Kills the server right after a large transaction, so that recovery must replay it. */
 async function killAfterTransaction(): Promise<void> {
   const connection = await SqlConnection.open(port, 'big');
   connection.timeoutMs = 600_000;
@@ -125,7 +126,7 @@ async function killAfterTransaction(): Promise<void> {
   await server.kill();
 }
 
-/** Rows all over the database change until the server dies. */
+/** Kills the server while clients are updating random rows. */
 async function killUnderLoad(): Promise<void> {
   const write = async (): Promise<void> => {
     const connection = await SqlConnection.open(port, 'big');
@@ -141,7 +142,7 @@ async function killUnderLoad(): Promise<void> {
   await Promise.all(ends);
 }
 
-/** Resolves when the server that starts has committed a write. */
+/** Resolves once the starting server has committed a write. */
 async function firstWrite(): Promise<void> {
   for (;;) {
     try {
@@ -150,7 +151,7 @@ async function firstWrite(): Promise<void> {
       connection.close();
       return;
     } catch {
-      // More attempts would take a processor from the server.
+      // Wait 10 ms between attempts. Retrying faster would take CPU time from the starting server.
       await pause(10);
     }
   }

@@ -1,15 +1,16 @@
 /**
- * Measures live queries on a follower of three servers.
+ * Measures live queries on a follower in a three-server cluster.
  *
  *   node --import=tsx bench/live-queries.ts [SECONDS] [QUERIES,QUERIES…]
  *
- * Different small queries beside 1000 writes a second. Each query shows the newest rows of one room, and each write goes to a random room
- * of 1000. The round without queries is the control.
+ * Runs distinct small queries at 1000 writes per second. Each query shows the newest rows of one
+ * room, and each write goes to one of 1000 rooms at random. The round without queries is the
+ * baseline.
  *
  *   node --import=tsx bench/live-queries.ts large
  *
- * Results of 1 MB: the bytes that a one-row write sends to 100 subscribers, and how quickly other clients are answered while 1000
- * different queries start. Needs curl.
+ * Uses 1 MB results. Measures the bytes that a one-row write sends to 100 subscribers, and other
+ * clients' latency while 1000 distinct queries start. Requires curl.
  */
 import { execFile } from 'node:child_process';
 import { createConnection } from 'node:net';
@@ -22,7 +23,7 @@ import { metricOf } from '../test/support/subscriber.ts';
 import { until } from '../test/support/until.ts';
 import { writeEvenly } from './even-writes.ts';
 import { ourKind } from './kinds.ts';
-import { processorUs, watchMemory } from './processes.ts';
+import { cpuTimeUs, watchMemory } from './processes.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
@@ -52,14 +53,18 @@ async function smallResults(writer: Database, follower: ServerProcess): Promise<
     WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${ROWS})
     INSERT INTO messages SELECT i % ${ROOMS}, -i, 0, hex(randomblob(25)) FROM n`);
   const rows = [
-    '| live queries | writes/s | runs/s | lines/s | write to line, median / p99 | processor | memory |',
+    '| live queries | writes/s | runs/s | lines/s | write to line, median / p99 | CPU | memory |',
     '|---|---|---|---|---|---|---|',
   ];
   for (const count of counts.split(',')) rows.push(await measure(Number(count), writer, follower));
   return rows;
 }
 
-/** A row of the table. Processor time and memory are those of the follower. @throws when a query lacks the last write of its room */
+/**
+ * Measures `count` live queries while writes are running, and returns the figures as one row of the
+ * results table. CPU time and memory are measured on the follower.
+ * @throws if a query misses the last write to the chat room that it watches
+ */
 async function measure(count: number, writer: Database, follower: ServerProcess): Promise<string> {
   const reader = await connect({ servers: [follower.address], database: 'chat' });
   const shown = new Map<number, number>();
@@ -80,7 +85,7 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
   const sample = async () => [
     await metricOf(follower.address, 'dqlited_live_query_runs_total'),
     await metricOf(follower.address, 'dqlited_subscription_lines_total{kind="live"}'),
-    processorUs(follower.processId) / 10_000,
+    cpuTimeUs(follower.processId) / 10_000,
   ];
   const peaks = watchMemory([() => follower.residentBytes()]);
   const before = await sample();
@@ -107,7 +112,7 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
   return `| ${count} | ${writeRate} | ${runs} | ${lines} | ${delay} | ${percent} % | ${megabytes} MiB |`;
 }
 
-/** Returns the number of writes. */
+/** Inserts messages into random chat rooms at a steady rate, and returns the number of writes. */
 function write(writer: Database, forMs: number): Promise<number> {
   const insert = writer.prepare(`INSERT INTO messages
     SELECT ?1, max(id) + 1, ?2, hex(randomblob(25)) FROM messages WHERE room = ?1`);
@@ -134,7 +139,7 @@ async function measurePatch(writer: Database, { address }: ServerProcess): Promi
   await writer.exec('UPDATE t SET n = 1 WHERE id = 5000');
   const patches = (await bytesAfter(2)) - first;
   for (const { socket } of clients) socket.destroy();
-  return `100 subscribers: ${first} bytes for the first result, ${patches} for a one-row write (goal: below 100000)`;
+  return `100 subscribers: ${first} bytes for the first result, ${patches} for a one-row write`;
 }
 
 async function measureFlood(server: ServerProcess): Promise<string[]> {
@@ -150,7 +155,7 @@ async function measureFlood(server: ServerProcess): Promise<string[]> {
     for (; !isDone(); await pause(50)) timesMs.push(await curlMs(...args));
     timesMs.sort((a, b) => a - b);
     const [median, worst] = [timesMs[timesMs.length >> 1], timesMs.at(-1)];
-    return `${name}: median ${median} ms, worst ${worst} ms of ${timesMs.length} (goal: within 250 ms)`;
+    return `${name}: median ${median} ms, worst ${worst} ms of ${timesMs.length}`;
   };
   const probes = Promise.all([
     probe('/livez', `http://${address}/livez`),
@@ -174,7 +179,7 @@ async function measureFlood(server: ServerProcess): Promise<string[]> {
   ];
 }
 
-/** A subscriber that only counts its results, so that it takes little of the CPUs. */
+/** Opens a subscription that only counts its results, to keep its CPU use low. */
 function subscribe(address: string, sql: string) {
   const { hostname, port } = new URL(`http://${address}`);
   const socket = createConnection(Number(port), hostname);
@@ -190,7 +195,10 @@ function subscribe(address: string, sql: string) {
   return { counts, socket };
 }
 
-/** The time of a request on a new connection. curl measures it, because this process is busy with the subscribers. */
+/**
+ * Returns the latency of a request on a new connection. curl measures it, because this process is
+ * busy with the subscribers.
+ */
 async function curlMs(...args: string[]): Promise<number> {
   const flags = ['-sf', '--noproxy', '*', '-o', '/dev/null', '-w', '%{time_total}'];
   const { stdout } = await promisify(execFile)('curl', [...flags, ...args]);

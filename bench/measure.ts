@@ -2,23 +2,23 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Cell } from './cells.ts';
 import type { Kind } from './kinds.ts';
 import { type LoadReport, prepareTables, runLoad } from './load.ts';
-import { processorUs, watchMemory } from './processes.ts';
+import { cpuTimeUs, watchMemory } from './processes.ts';
 import type { Surroundings } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-/** What one server used during a cell. */
+/** One server's resource usage during a benchmark case. */
 export interface ServerUse {
   readonly role: 'leader' | 'follower';
   readonly cpuUs: number;
-  /** The memory before the first load. */
+  /** Resident memory before the first workload. */
   readonly idleBytes: number;
-  /** The highest memory during this cell. */
+  /** Peak resident memory during this benchmark case. */
   readonly peakBytes: number;
 }
 
-/** One measurement of a cell. */
+/** One measurement of a benchmark case. */
 export interface Sample extends Cell {
-  /** Samples of one round were measured shortly after each other, and may be compared. */
+  /** Samples from the same round were measured close together, so they are comparable. */
   readonly round: number;
   readonly kind: string;
   readonly load: LoadReport;
@@ -30,7 +30,7 @@ export interface Measuring {
   readonly cells: readonly Cell[];
   readonly rounds: number;
   readonly seconds: number;
-  /** How long each workload runs before the first measurement. */
+  /** How long each workload runs as a warm-up, before the first measurement. */
   readonly warmUpSeconds: number;
   readonly surroundings: Surroundings;
   readonly onSample: (sample: Sample) => void;
@@ -39,8 +39,8 @@ export interface Measuring {
 const IDLE_MS = 1000;
 
 /**
- * Measures all cells on three servers of one kind, then on the next kind. Every second round has the opposite order, so that
- * slow changes of the machine affect all kinds alike.
+ * Runs all benchmark cases on a three-server cluster of each kind of server in turn. The order is
+ * reversed in every other round, so that drift in the machine's speed affects all kinds equally.
  */
 export async function measureAll(kinds: readonly Kind[], measuring: Measuring): Promise<Sample[]> {
   const samples: Sample[] = [];
@@ -53,8 +53,10 @@ export async function measureAll(kinds: readonly Kind[], measuring: Measuring): 
 }
 
 /**
- * Measures two or more kinds while the servers of all kinds run. They take turns in each cell, so that each sample has a partner
- * that was measured at nearly the same time. The result is good even when the machine has other work. Works on loopback only.
+ * Measures two or more kinds of server with all their clusters running at once. The kinds alternate
+ * within each benchmark case, so that every sample is paired with one taken at nearly the same
+ * time. This keeps the ratios reliable even on a busy machine. The servers must run on loopback
+ * addresses.
  */
 export async function measureInTurns(
   kinds: readonly Kind[],
@@ -112,7 +114,7 @@ async function measureKind(kind: Kind, round: number, measuring: Measuring): Pro
 
 const WARM_UP_CONNECTIONS = 16;
 
-/** Runs each workload for a while, so that the JavaScript engine compiles the code of the server. */
+/** Runs each workload briefly, so that the JIT compiles the server's code. */
 async function warmUp(
   cluster: ThreeServers,
   { cells, warmUpSeconds }: Pick<Measuring, 'cells' | 'warmUpSeconds'>,
@@ -124,7 +126,10 @@ async function warmUp(
   }
 }
 
-/** Measures one cell, after a short run that is not measured. @param idle the memory of each server before the first load */
+/**
+ * Measures one benchmark case after a short warm-up.
+ * @param idle each server's resident memory before the first workload
+ */
 async function measureCell(
   cluster: ThreeServers,
   cell: Cell,
@@ -133,7 +138,7 @@ async function measureCell(
 ): Promise<Pick<Sample, 'load' | 'servers'>> {
   const { addresses, servers } = cluster;
   await runLoad(cluster, cell, Math.round(durationMs / 5));
-  const used = () => servers.map(({ processId }) => processorUs(processId));
+  const used = () => servers.map(({ processId }) => cpuTimeUs(processId));
   let before: readonly number[] = [];
   const peaksOf = watchMemory(servers.map((server) => () => server.residentBytes()));
   const load = await runLoad(cluster, cell, durationMs, () => {

@@ -3,25 +3,32 @@ import { readFileSync } from 'node:fs';
 
 const tickUs = 1_000_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** The processor time that all threads of a process have used. */
-export function processorUs(processId: number): number {
+/** Returns the total CPU time of all threads of a process. */
+export function cpuTimeUs(processId: number): number {
   return usOf(fieldsOf(`/proc/${processId}/stat`));
 }
 
-/** The fields from the third one on. The second one, the name in parentheses, may hold spaces. */
+/**
+ * Returns the fields of a /proc/PID/stat file, starting with the third. The second field is the
+ * process name in parentheses, which may contain spaces, so the line is split only after it.
+ */
 function fieldsOf(path: string): string[] {
   const stat = readFileSync(path, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-/** utime and stime are fields 14 and 15. */
+/**
+ * Returns a process's user plus system CPU time, in microseconds. These are fields 14 and 15 of
+ * /proc/PID/stat. Since `fields` starts at field 3, they are at indexes 11 and 12.
+ */
 function usOf(fields: readonly string[]): number {
   return (Number(fields[11]) + Number(fields[12])) * tickUs;
 }
 
 /**
- * Watches the memory of several processes. @param residents read the memory of one process each
- * @returns a function that ends the watch and returns the highest value of each process
+ * Samples the memory use of several processes.
+ * @param residents one function per process, which returns its resident memory
+ * @returns a function that stops sampling and returns each process's peak
  */
 export function watchMemory(residents: readonly (() => number)[]): () => readonly number[] {
   const peaks = residents.map((resident) => resident());

@@ -1,4 +1,7 @@
-/** `npm run bench` compares dqlited with C dqlite. bench/README.md explains it, and `--help` lists the options. */
+/**
+ * `npm run bench` compares dqlited with C dqlite. bench/README.md explains it, and `--help` lists
+ * the options.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus, release, totalmem } from 'node:os';
@@ -40,7 +43,7 @@ interface Options {
   readonly report?: readonly string[];
 }
 
-/** The contents of the JSON file of a run. */
+/** The contents of a run's JSON file. */
 interface Results {
   readonly date: string;
   readonly machine: Readonly<Record<string, unknown>>;
@@ -67,10 +70,8 @@ function notNegative(text: string): number {
 }
 
 const program = new Command('npm run bench --')
-  .description(
-    'Measures clusters of three dqlited servers and of three C servers, one after the other.',
-  )
-  .option('--rounds <n>', 'how often each kind of server is measured', positive, 5)
+  .description('Measures clusters of three dqlited servers and of three C servers in turn.')
+  .option('--rounds <n>', 'the number of times to measure each kind of server', positive, 5)
   .option('--seconds <n>', 'how long a cell is measured', positive, 3)
   .option(
     '--warm-up-seconds <n>',
@@ -79,27 +80,22 @@ const program = new Command('npm run bench --')
     3,
   )
   .option('--workloads <list>', 'the workloads', (text) => text.split(','), [...workloads])
-  .option('--connections <list>', 'the numbers of connections', numbers, [...connectionCounts])
+  .option('--connections <list>', 'the connection counts', numbers, [...connectionCounts])
   .option('--goals', 'measure only the cells that have a goal')
-  .option('--quick', 'as --goals, with two rounds of one second: about three minutes')
-  .option('--ours-only', 'measure no C servers')
-  .option('--c-only', 'measure no dqlited servers')
+  .option('--quick', 'like --goals, with two one-second rounds (about three minutes)')
+  .option('--ours-only', 'skip the C servers')
+  .option('--c-only', 'skip the dqlited servers')
   .option('--c-library <dir>', 'also measure C servers with the libdqlite.so.0 in DIR', collect, [])
   .option('--checkout <dir>', 'run the dqlited of another checkout')
   .option('--before <dir>', 'compare with the dqlited of another checkout, instead of C')
   .option('--tls', 'compare dqlited with TLS to dqlited in plain text, instead of C')
-  .option('--directory <dir>', 'where to make the data directories: on a real disk', results)
-  .option('--sync-delay-ms <ms>', 'make each flush of the disks slower (needs root)', positive, 0)
-  .option(
-    '--network-delay-ms <ms>',
-    'make each packet between servers slower (needs root)',
-    positive,
-    0,
-  )
-  .option('--profile <dir>', 'the dqlited servers write processor profiles to DIR')
-  .option('--json <file>', 'the file for all samples', join(results, 'latest.json'))
-  .option('--svg <file>', 'the file for the picture', join(results, 'latest.svg'))
-  .option('--report <files...>', 'measure nothing, and make a report from these JSON files')
+  .option('--directory <dir>', 'where to create the data directories (use a real disk)', results)
+  .option('--sync-delay-ms <ms>', 'delay each disk flush (needs root)', positive, 0)
+  .option('--network-delay-ms <ms>', 'delay each packet between servers (needs root)', positive, 0)
+  .option('--profile <dir>', 'the dqlited servers write CPU profiles to DIR')
+  .option('--json <file>', 'the output file for the samples', join(results, 'latest.json'))
+  .option('--svg <file>', 'the output file for the chart', join(results, 'latest.svg'))
+  .option('--report <files...>', 'report on these JSON files instead of measuring')
   .action(main);
 
 program
@@ -112,19 +108,19 @@ program
       .default([...isolationParts]),
   )
   .option('--seconds <n>', 'how long each group of endless queries runs', positive, 3)
-  .option('--rounds <n>', 'how often each measurement is repeated', positive, 5)
-  .option('--rows <n>', 'the rows of the table that is changed as a whole', positive, 500_000)
-  .option('--megabytes <n>', 'the size of the table that gets an index', positive, 1024)
+  .option('--rounds <n>', 'the number of times to repeat each measurement', positive, 5)
+  .option('--rows <n>', 'the number of rows that bulk statements modify', positive, 500_000)
+  .option('--megabytes <n>', 'the size of the table to index', positive, 1024)
   .action(measureIsolation);
 
 program
   .command('overview')
   .description(
-    'measures dqlited beside PostgreSQL, C dqlite, rqlite and etcd, and writes docs/benchmarks.md: about 25 minutes',
+    'compares dqlited with PostgreSQL, C dqlite, rqlite and etcd, and writes docs/benchmarks.md: about 25 minutes',
   )
-  .option('--rounds <n>', 'how often each kind of server is measured', positive, 5)
-  .option('--seconds <n>', 'how long each load runs', positive, 2)
-  .option('--warm-up-seconds <n>', 'how long each load runs on dqlited before', positive, 4)
+  .option('--rounds <n>', 'the number of times to measure each kind of server', positive, 5)
+  .option('--seconds <n>', 'how long each workload runs', positive, 2)
+  .option('--warm-up-seconds <n>', 'how long each workload warms up dqlited', positive, 4)
   .option(
     '--rows <list>',
     'the rows of the table',
@@ -132,11 +128,11 @@ program
     questions.map(({ name }) => name),
   )
   .option('--megabytes <n>', 'the size of the SQLite file that is loaded', positive, 100)
-  .option('--json <file>', 'the file for all answers', join(results, 'overview.json'))
-  .option('--report <files...>', 'measure nothing, and make the page from these JSON files')
+  .option('--json <file>', 'the output file for the results', join(results, 'overview.json'))
+  .option('--report <files...>', 'generate the page from these JSON files instead of measuring')
   .action(measureOverview);
 
-// A program that reads the output, such as `head`, may end early.
+// Exit quietly if stdout is closed early, as happens when the output is piped to `head`.
 process.stdout.on('error', () => process.exit(0));
 try {
   await program.parseAsync();
@@ -208,7 +204,7 @@ function kindsOf(options: Options): Kind[] {
   return [...ours, cKind(), ...options.cLibrary.map((folder) => cKind(resolve(folder)))];
 }
 
-/** The same servers with TLS and in plain text. */
+/** Returns dqlited with and without TLS. */
 async function kindsWithTls({ directory }: Options): Promise<Kind[]> {
   mkdirSync(directory, { recursive: true });
   const authority = await TestAuthority.create(mkdtempSync(join(resolve(directory), 'tls-')));
@@ -251,14 +247,14 @@ function machine(checkout: string): Record<string, unknown> {
   };
 }
 
-/** The commit of a checkout; undefined when the folder is not one. */
+/** Returns a checkout's commit, or undefined if the directory is not a git checkout. */
 function commit(checkout: string): string | undefined {
   const args = ['describe', '--always', '--dirty'];
   const { status, stdout } = spawnSync('git', args, { cwd: checkout, encoding: 'utf8' });
   return status === 0 ? stdout.trim() : undefined;
 }
 
-/** Joins the results of several runs. The rounds get new numbers, so that no two have the same. */
+/** Merges the results of several runs, renumbering their rounds to keep them distinct. */
 function merge(files: readonly string[]): Results {
   const parts = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results);
   const [first] = parts;
@@ -274,7 +270,7 @@ function merge(files: readonly string[]): Results {
   return { ...first, kinds, samples };
 }
 
-/** The line under the title of the picture. */
+/** Returns the chart's subtitle. */
 function describe(all: Results): string {
   const rounds = new Set(all.samples.map(({ round }) => round)).size;
   const { processors, model } = all.machine;

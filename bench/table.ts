@@ -1,23 +1,20 @@
 import { type CellSummary, type KindSummary, type Spread, titleOf } from './report.ts';
 
-/** The goal for the memory that a server needs under load, above its idle memory. */
-const MEMORY_MIB = 300;
-
 type Row = readonly string[];
 
-/** The report: Markdown tables that a terminal, too, shows well. */
+/** Formats the report as Markdown tables that are also readable in a terminal. */
 export function tablesOf(cells: readonly CellSummary[]): string {
   const sections = [
-    ['Throughput (operations a second)', throughput(cells)],
+    ['Throughput (operations per second)', throughput(cells)],
     [
-      'Latency of successful operations, and wait (from one success of a connection to its next)',
+      'Latency of successful operations, and wait (time between successes on a connection)',
       latency(cells),
     ],
     [
       'Writes, errors, and fairness (operations of the slowest connection / of the fastest)',
       fairness(cells),
     ],
-    ['Processor time for each operation (us), and memory above idle', cost(cells)],
+    ['CPU time per operation (us), and memory above idle', cost(cells)],
   ] as const;
   return [
     ...sections.map(([title, rows]) => `${title}\n\n${table(rows)}`),
@@ -25,7 +22,7 @@ export function tablesOf(cells: readonly CellSummary[]): string {
   ].join('\n');
 }
 
-/** The goals that concern all cells. */
+/** Returns the summary lines that cover all benchmark cases. */
 function overall(cells: readonly CellSummary[]): string[] {
   const higher = (figure: (cell: CellSummary) => Spread | undefined): string =>
     cells
@@ -35,13 +32,9 @@ function overall(cells: readonly CellSummary[]): string[] {
   const loaded = cells.filter(({ connections }) => connections === 64);
   const memory = Math.max(0, ...loaded.map(({ ours }) => ours?.memoryBytes.max ?? 0));
   return [
-    `Cells with a higher p99 than the fastest other: ${higher(({ p99Ratio }) => p99Ratio)} (goal: none)`,
+    `Cells with a higher p99 than the fastest other: ${higher(({ p99Ratio }) => p99Ratio)}`,
     `Cells with a higher p99 wait than the fastest other: ${higher(({ p99WaitRatio }) => p99WaitRatio)}`,
-    ...(memory > 0
-      ? [
-          `Memory above idle at 64 connections: ${mebibytes(memory)} MiB (goal: at most ${MEMORY_MIB})`,
-        ]
-      : []),
+    ...(memory > 0 ? [`Memory above idle at 64 connections: ${mebibytes(memory)} MiB`] : []),
   ];
 }
 
@@ -118,7 +111,10 @@ function kindsOf(cell: CellSummary): KindSummary[] {
   return cell.ours === undefined ? [...cell.others] : [cell.ours, ...cell.others];
 }
 
-/** A Markdown table with aligned columns. The first row is the head. Numbers are on the right side of their column. */
+/**
+ * Formats a Markdown table with aligned columns. The first row is the header, and numbers are
+ * right-aligned.
+ */
 export function table(rows: readonly Row[]): string {
   const [head = []] = rows;
   const widths = head.map((_, i) => Math.max(...rows.map((row) => row[i]?.length ?? 0), 3));
@@ -129,7 +125,7 @@ export function table(rows: readonly Row[]): string {
   return `${[line(head), rule, ...rows.slice(1).map(line)].join('\n')}\n`;
 }
 
-/** A number with three significant digits: 0.123, 12.3, 12300. */
+/** Formats a number with three significant digits, such as 0.123, 12.3 or 12300. */
 export function number(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? '-' : '∞';
   if (value === 0) return '0';

@@ -1,16 +1,17 @@
-# A cluster of three servers in containers on one machine, with TLS:
+# A three-server cluster with TLS, running in containers on one machine:
 #
 #   docker compose --file packaging/compose.yaml up --detach
 #   docker compose --file packaging/compose.yaml exec dqlited-1 dqlited sql app "SELECT 1"
 #
-# Programs in the network of these containers connect to dqlited-1:9001, dqlited-2:9001 and dqlited-3:9001.
+# Clients on the same container network connect to dqlited-1:9001, dqlited-2:9001 and
+# dqlited-3:9001.
 name: dqlited
 
 x-server: &server
   image: dqlited
   build: ..
   restart: unless-stopped
-  # A stopping server hands over leadership and finishes its requests first.
+  # Before it exits, a server transfers leadership and finishes its requests.
   stop_grace_period: 30s
   depends_on:
     certificates:
@@ -20,7 +21,7 @@ x-cluster: &cluster
   DQLITED_CLUSTER: dqlited-1:9001,dqlited-2:9001,dqlited-3:9001
 
 services:
-  # Makes the certificates at the first start.
+  # Generates the certificates on the first start.
   certificates:
     image: dqlited
     build: ..
@@ -33,7 +34,7 @@ services:
     <<: *server
     environment: { <<: *cluster, DQLITED_TLS_DIR: /var/lib/dqlited-tls/dqlited-1 }
     volumes: ['data-1:/var/lib/dqlited', 'certificates:/var/lib/dqlited-tls']
-    # The console, and HTTP with the password of an access file.
+    # Exposes the console, and HTTP with a password from an access file.
     ports: ['127.0.0.1:9001:9001']
 
   dqlited-2:

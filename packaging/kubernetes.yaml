@@ -1,19 +1,20 @@
-# A cluster of three servers in Kubernetes. One of them may be gone at any time.
+# A three-server cluster for Kubernetes, which tolerates the loss of any one server.
 #
-# 1. Build the image, push it to your registry, and write its name at "image" below.
-# 2. Make a certificate for the servers, and one for you. In another namespace than "default" write its name here:
+# 1. Build the image, push it to your registry, and set "image" below to its name.
+# 2. Create certificates for the servers and for yourself. Replace "default" with your namespace:
 #
 #      dqlited cert init dqlited,dqlited-0.dqlited.default.svc,dqlited-1.dqlited.default.svc,dqlited-2.dqlited.default.svc
 #      kubectl create secret generic dqlited-tls --from-file=dqlited-certs/dqlited
 #
-# 3. Start the servers, and look at them:
+# 3. Start the servers and check their status:
 #
 #      kubectl apply --filename packaging/kubernetes.yaml
 #      kubectl exec dqlited-0 -- dqlited status
 #
-# Programs connect to dqlited:9001. For more servers, raise "replicas".
+# Clients connect to dqlited:9001. To add servers, increase "replicas".
 
-# Gives each server a name, also before it is ready: servers have to find each other to become ready.
+# Gives each server a DNS name even before it is ready, because servers must find each other to
+# become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,7 +27,7 @@ spec:
   ports:
     - { name: dqlited, port: 9001 }
 ---
-# When nodes are drained, only one server is away at a time.
+# Evict at most one server at a time when nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,7 +46,7 @@ metadata:
 spec:
   serviceName: dqlited
   replicas: 3
-  # The servers found the cluster together, so none of them waits until another one is ready.
+  # The servers bootstrap the cluster together, so none may wait for another to become ready.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: dqlited }
@@ -54,14 +55,15 @@ spec:
       labels: { app.kubernetes.io/name: dqlited }
     spec:
       affinity:
-        # Two servers on one node would be lost together. For a test on one node remove "affinity".
+        # Two servers on the same node would fail together. To test on a single node, remove
+        # "affinity".
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: dqlited }
       automountServiceAccountToken: false
-      # Kubernetes would set variables like DQLITED_PORT.
+      # Otherwise Kubernetes would set variables such as DQLITED_PORT.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -69,7 +71,7 @@ spec:
         runAsGroup: 1000
         fsGroup: 1000
         seccompProfile: { type: RuntimeDefault }
-      # A stopping server hands over leadership and finishes its requests first.
+      # Before it exits, a server transfers leadership and finishes its requests.
       terminationGracePeriodSeconds: 60
       containers:
         - name: dqlited
@@ -80,11 +82,11 @@ spec:
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - { name: DQLITED_ADDRESS, value: $(POD_NAME).dqlited.$(POD_NAMESPACE).svc:9001 }
-            # One name that leads to all servers.
+            # A single DNS name that resolves to all servers.
             - { name: DQLITED_CLUSTER, value: dqlited:9001 }
           ports:
             - { name: dqlited, containerPort: 9001 }
-          # A server with a large log needs long to start.
+          # A server with a large log can take a long time to start.
           startupProbe:
             httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
             periodSeconds: 5
@@ -99,8 +101,9 @@ spec:
             periodSeconds: 5
           resources:
             requests: { cpu: 250m, memory: 2Gi }
-            # The server sizes its cache and buffers for this limit. Without one it would count on half of the node's memory.
-            # With DQLITED_MEMORY_LIMIT at the same value, it also refuses work before the kernel would kill it.
+            # The server sizes its cache and buffers for this limit. Without one, it assumes half of
+            # the node's memory. If DQLITED_MEMORY_LIMIT is set to the same value, it also rejects
+            # work before the kernel would kill it.
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
@@ -111,7 +114,8 @@ spec:
             - { name: tls, mountPath: /var/lib/dqlited-tls, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       volumes:
-        # `dqlited backup verify` and `dqlited restore --as` write the databases there.
+        # Scratch space for the databases that `dqlited backup verify` and `dqlited restore --as`
+        # write.
         - { name: tmp, emptyDir: {} }
         - name: tls
           secret: { secretName: dqlited-tls, defaultMode: 0440 }

@@ -2,7 +2,8 @@
 rule_files: [prometheus-alerts.yml]
 evaluation_interval: 15s
 tests:
-  # Server 2 leads and dies. The others elect no leader. It had two followers, and one of them is lost before.
+  # Server 2 is the leader. It loses one of its two followers and then dies, and no new leader is
+  # elected.
   - interval: 15s
     input_series:
       - series: dqlited_raft_is_leader{job="db", instance="a"}
@@ -45,7 +46,7 @@ tests:
             exp_annotations:
               summary: The cluster db has no leader
               description: Neither reads nor writes are answered. `dqlited status` on each server says why there is no leader.
-  # A server stays down for hours. A target that is no dqlited is down, too.
+  # A server stays down for hours. A target that is not dqlited is also down.
   - interval: 1m
     input_series:
       - series: up{job="db", instance="a"}
@@ -62,7 +63,7 @@ tests:
             exp_annotations:
               summary: The server a does not answer
               description: Look at its log, and start it again.
-  # The disk answers after a second.
+  # The disk takes a second to respond.
   - interval: 1m
     input_series:
       - series: dqlited_log_append_duration_seconds_bucket{job="db", instance="a", le="0.1"}
@@ -82,7 +83,7 @@ tests:
               summary: Writes to the disk of a take 991ms
               description: Each write of a client waits for the disks of a majority. Look for other programs that use this disk.
 
-  # A condition fires its alert, and one that is 0 does not.
+  # An active condition fires its alert, and one with the value 0 does not.
   - interval: 15s
     input_series:
       - series: dqlited_condition{job="db", instance="a", name="certificate_expired"}

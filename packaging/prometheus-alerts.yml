@@ -1,9 +1,11 @@
-# Alert rules for Prometheus. docs/monitoring.md says what to do for each of them.
-# Rules that also read an older metric work for servers before 0.3.0, which have no dqlited_condition.
+# Prometheus alert rules. docs/monitoring.md describes how to respond to each alert.
+# Some rules also read an older metric, to support servers before 0.3.0, which lack
+# dqlited_condition.
 groups:
   - name: dqlited
     rules:
-      # The targets that have answered as dqlited. A target stays here as long as Prometheus asks it, however long it is down.
+      # The targets that have been identified as dqlited. A target stays in this set as long as
+      # Prometheus scrapes it, however long it is down.
       - record: instance:dqlited:seen
         expr: >-
           group by (job, instance) (up)
@@ -88,7 +90,7 @@ groups:
           description: '{{ $value | humanize1024 }}B are left in a day if it goes on like this.'
 
       - alert: DqlitedDiskDamage
-        expr: increase(dqlited_disk_damage_total[1d]) > 0
+        expr: max without (name) (dqlited_condition{name="disk_damaged"} == 1) or increase(dqlited_disk_damage_total[1d]) > 0
         labels:
           severity: warning
         annotations:
@@ -144,6 +146,14 @@ groups:
         annotations:
           summary: The CA of {{ $labels.instance }} has expired
           description: Clients and servers refuse each other. Replace it with `dqlited cert rotate`.
+
+      - alert: DqlitedClusterSplit
+        expr: max by (job) (dqlited_condition{name="cluster_split"}) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: A member of {{ $labels.job }} belongs to a different cluster
+          description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`. `dqlited status` on them says what to do.
 
       - alert: DqlitedDataSetAside
         expr: dqlited_condition{name="data_set_aside"} == 1

@@ -1,8 +1,10 @@
 /**
- * Gets the addon of a checkout or of an installed package (native-aio/): takes a prebuilt addon of the right version, or builds the addon with cargo. A server
- * works without the addon, and is slower.
+ * Provides the native addon (native-aio/) for a checkout or an installed package, either by using a
+ * prebuilt addon of the right version or by building it with cargo. A server works without the
+ * addon, but is slower.
  *
- * Usage as a program: node scripts/addon.mjs FOLDER. It builds the addon in FOLDER at the lowest priority.
+ * Running `node scripts/addon.mjs DIRECTORY` builds the addon in DIRECTORY at the lowest CPU
+ * priority.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -24,14 +26,20 @@ import { lock, tryToLock } from './lock.mjs';
 
 const program = fileURLToPath(import.meta.url);
 
-/** What the addon is built from. */
+/** The addon's source files and directories. */
 const sources = ['Cargo.toml', 'Cargo.lock', 'build.rs', 'build.mjs', 'src'];
-/** The digest of the sources that were built last, and what came of it. Stays when target/ is removed to save space. */
+/**
+ * The name of the file that records which sources were last built (as a digest) and whether the
+ * build succeeded. It is kept outside target/, which may be deleted to save space.
+ */
 const stampName = '.addon-stamp';
 const lockName = '.addon-lock';
 const logName = 'build.log';
 
-/** Builds the addon in `folder` when that is necessary, and waits for it. `say` gets the news; a failure is not thrown. */
+/**
+ * Builds the addon in `folder` if necessary, and waits for the build. Progress and build failures
+ * are reported to `say` rather than thrown.
+ */
 export function buildAddon(folder, say) {
   if (stateOf(folder, say) !== 'missing') return;
   const { release } = tryToLock(join(folder, lockName)) ?? waitForLock(folder, say);
@@ -46,11 +54,11 @@ export function buildAddon(folder, say) {
 }
 
 function waitForLock(folder, say) {
-  say('waiting for the addon, which is built in the background');
+  say('waiting for the addon, which is being built in the background');
   return lock(join(folder, lockName));
 }
 
-/** Builds the addon when that is necessary, in a process of its own that goes on when this process ends. */
+/** Builds the addon if necessary, in a detached process that outlives this one. */
 export function buildAddonLater(folder, say) {
   try {
     const state = stateOf(folder, say);
@@ -60,11 +68,11 @@ export function buildAddonLater(folder, say) {
     }
     if (state !== 'missing') return;
     say(
-      'the addon is built in the background: this server runs without it, the next start uses it',
+      'building the addon in the background: this server runs without it, and the next start will use it',
     );
     const held = tryToLock(join(folder, lockName));
     if (held === undefined) return;
-    // Another process may have built the addon before this process got the lock.
+    // Another process may have built the addon before this one acquired the lock.
     if (stateOf(folder, say) === 'missing') startBuilder(folder, held.file);
     held.release();
   } catch (error) {
@@ -72,9 +80,12 @@ export function buildAddonLater(folder, say) {
   }
 }
 
-/** The builder inherits the file of the lock, and with it the lock. */
+/**
+ * Starts the background build. The child inherits the lock file's descriptor, and with it the lock.
+ */
 function startBuilder(folder, lockFile) {
-  // This server must not load an addon of other sources.
+  // Remove old builds first. A server may start while the new build is still running, and it must
+  // not load an addon that was built from different sources.
   for (const name of readdirSync(folder)) {
     if (name.endsWith('.node')) rmSync(join(folder, name));
   }
@@ -85,8 +96,9 @@ function startBuilder(folder, lockFile) {
 }
 
 /**
- * The state of the addon for the sources in `folder`: `there`, `missing`, `failed` when cargo could not build it, `impossible`
- * without Linux, sources or cargo.
+ * Returns the addon's state for the sources in `folder`: `there`, `missing`, `failed` if cargo
+ * could not build it, or `impossible` if the platform is not Linux or the sources or cargo are
+ * missing.
  */
 function stateOf(folder, say) {
   if (process.platform !== 'linux' || !existsSync(join(folder, 'build.mjs'))) return 'impossible';
@@ -95,20 +107,22 @@ function stateOf(folder, say) {
   if (digest === current && (state === 'failed' || (state === 'there' && hasFile(folder)))) {
     return state;
   }
-  // An addon of the right version is a prebuilt one, unless it was built here from other sources.
+  // An existing addon of the right version is accepted as prebuilt in two cases: no build has been
+  // recorded here (`digest` is empty), or cargo is not available to rebuild it. Otherwise it was
+  // built here from older sources, and must be rebuilt.
   const isPrebuilt = digest === '' || !hasCargo();
   if (isPrebuilt && isInstalled(folder)) return remember(folder, current, 'there');
   if (hasCargo()) return 'missing';
   if (digest !== current)
-    say('no cargo here: servers run without the addon, and are slower until you install cargo');
+    say('cargo not found: servers run without the addon, and are slower until you install cargo');
   return remember(folder, current, 'impossible');
 }
 
-/** @returns whether there is an addon now */
+/** @returns whether the build succeeded */
 function build(folder, output) {
   const digest = digestOf(folder);
   const stdio = ['ignore', output, output];
-  // biome-ignore lint/style/noProcessEnv: build.mjs looks for the result in target/, wherever the user's cargo builds otherwise
+  // biome-ignore lint/style/noProcessEnv: build.mjs expects the output in target/, regardless of the user's cargo settings
   const env = { ...process.env, CARGO_TARGET_DIR: join(folder, 'target') };
   const { status } = spawnSync(process.execPath, ['build.mjs'], { cwd: folder, env, stdio });
   remember(folder, digest, status === 0 ? 'there' : 'failed');
@@ -130,11 +144,14 @@ function isInstalled(folder) {
 }
 
 function hasCargo() {
-  // biome-ignore lint/style/noProcessEnv: where programs are looked for is known nowhere else
+  // biome-ignore lint/style/noProcessEnv: PATH is available only from the environment
   return (process.env.PATH ?? '').split(':').some((path) => existsSync(join(path, 'cargo')));
 }
 
-/** Of names and contents: build.mjs changes the times of the sources. */
+/**
+ * Hashes the names and contents of the addon's source files. Timestamps cannot be used to detect
+ * changes, because build.mjs touches a source file on every build.
+ */
 function digestOf(folder) {
   const hash = createHash('sha256');
   const add = (name) => {
@@ -155,16 +172,17 @@ function read(path) {
   }
 }
 
-/** Lets all other processes of this machine go first. */
-function stepBack() {
+/** Drops this process to the lowest scheduling priority. */
+function lowerPriority() {
   setPriority(constants.priority.PRIORITY_LOW);
   try {
-    // Linux may share the processors between sessions. Then the priority of a process counts only within its session.
+    // With autogrouping, Linux first divides CPU time between sessions, and a process's priority
+    // applies only within its session. Lower the session's priority too.
     writeFileSync('/proc/self/autogroup', String(constants.priority.PRIORITY_LOW));
   } catch {}
 }
 
 if (process.argv[1] === program) {
-  stepBack();
+  lowerPriority();
   build(process.argv[2], 1);
 }

@@ -1,5 +1,5 @@
-// `npm run docs` prints tables of the code into the documents. With `--check` it changes nothing, and reports the documents
-// that are out of date. test/tidy.test.ts checks the same.
+// `npm run docs` regenerates the parts of the manual that are derived from the code. With `--check`
+// it writes nothing and reports the files that are stale. test/tidy.test.ts runs the same check.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -19,19 +19,21 @@ import { olderResponses, responses } from '../src/protocol/responses.ts';
 import { describeRoles } from '../src/protocol/roles.ts';
 import { describeValues } from '../src/protocol/values.ts';
 import { architecturePicture } from './architecture-picture.ts';
+import { describeCommands } from './command-reference.ts';
 
-/** A part of a document that comes from the code. It is between `<!-- begin MARKER -->` and `<!-- end MARKER -->`. */
+/**
+ * A generated section of a page, delimited by `<!-- begin MARKER -->` and `<!-- end MARKER -->`.
+ */
 export interface PrintedPart {
-  /** The document, as a path from the root of the repository. */
+  /** The path of the page, relative to the repository root. */
   readonly file: string;
   readonly marker: string;
-  /** Returns Markdown without a line break at its end. */
+  /** Returns Markdown without a trailing newline. */
   readonly print: () => string;
 }
 
 const wireProtocol = 'docs/wire-protocol.md';
 
-/** All printed parts of all documents. */
 const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'requests', print: () => requests.describe() },
   { file: wireProtocol, marker: 'open flags', print: describeOpenFlags },
@@ -43,21 +45,24 @@ const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'peer messages', print: () => peerHeaders.describe() },
   { file: wireProtocol, marker: 'commands', print: () => commands.describe() },
   { file: 'README.md', marker: 'figures', print: () => headlineOf(read('docs/benchmarks.md')) },
+  { file: 'docs/commands.md', marker: 'commands', print: describeCommands },
   { file: 'docs/errors.md', marker: 'errors', print: describeErrors },
   { file: 'docs/configuration.md', marker: 'settings', print: describeSettings },
-  { file: 'docs/monitoring.md', marker: 'metrics', print: describeMetrics },
+  { file: 'docs/metrics.md', marker: 'metrics', print: describeMetrics },
   { file: 'docs/tracing.md', marker: 'trace parts', print: describeTraceParts },
 ];
 
 const root = join(import.meta.dirname, '..');
 
-/** Files that come from the code as a whole. */
+/** Files that are generated in their entirety. */
 const printedFiles: readonly { readonly file: string; readonly print: () => string }[] = [
   { file: 'docs/pictures/architecture.svg', print: architecturePicture },
   { file: 'src/embedded/server-settings.ts', print: printSettingsType },
 ];
 
-/** Each printed file, and each page with printed parts, as it is and as it should be. */
+/**
+ * Returns the current and the expected content of every file that is wholly or partly generated.
+ */
 export function printedPages(): { file: string; present: string; wanted: string }[] {
   const files = [...new Set(printedParts.map(({ file }) => file))];
   const whole = printedFiles.map(({ file, print }) => {
@@ -74,7 +79,7 @@ export function printedPages(): { file: string; present: string; wanted: string 
   return [...pages, ...whole];
 }
 
-/** Replaces one printed part of a document. @returns the new text */
+/** Returns `page` with one of its generated sections brought up to date. */
 export function replaced(page: string, { file, marker, print }: PrintedPart): string {
   const begin = `<!-- begin ${marker} -->`;
   const end = `<!-- end ${marker} -->`;
@@ -88,7 +93,7 @@ function read(file: string): string {
   return readFileSync(join(root, file), 'utf8');
 }
 
-/** Writes the documents that are out of date. With `check` it only reports them. */
+/** Rewrites the files that are stale. With `check`, only reports them and sets the exit code. */
 export function printDocuments(check: boolean): void {
   for (const { file, present, wanted } of printedPages()) {
     if (present === wanted) continue;

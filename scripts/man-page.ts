@@ -1,18 +1,23 @@
-// Prints the manual page of dqlited from its command line. `scripts/deb.mjs` puts it into the package.
+// Generates dqlited's man page from its command-line definitions. `scripts/deb.mjs` adds it to the
+// package.
 //
 // Usage: node --import=tsx scripts/man-page.ts VERSION | man -l -
-import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
 import { packagedService } from '../src/cli/local-server.ts';
-import { createProgram } from '../src/cli/program.ts';
+import {
+  argumentsOf,
+  COMMON_FROM,
+  inspectedProgram,
+  leavesOf,
+  notesOf,
+  optionsOf,
+  pathOf,
+  sentence,
+} from './command-tree.ts';
 
-/** An option that so many commands have is described once. */
-const COMMON_FROM = 5;
-
-/** The manual page dqlited(1), as troff. */
+/** Returns the dqlited(1) man page as troff. */
 function manPage(version: string): string {
-  const out = new PassThrough();
-  const program = createProgram({ in: out, out, err: out, environment: {} }, version);
+  const program = inspectedProgram(version);
   const commands = leavesOf(program);
   const common = commonOptions(commands);
   return [
@@ -21,7 +26,7 @@ function manPage(version: string): string {
     'dqlited \\- highly available SQLite on several machines',
     '.SH SYNOPSIS',
     ...commands.map(
-      (command) => `.B dqlited\n${text(pathOf(command))} ${text(usageOf(command))}\n.br`,
+      (command) => `.B dqlited\n${text(pathOf(command))} ${text(command.usage())}\n.br`,
     ),
     '.SH DESCRIPTION',
     text(program.description()),
@@ -43,34 +48,9 @@ function manPage(version: string): string {
       'The certificates of the service: tls.crt, tls.key and ca.crt.',
     ),
     '.SH SEE ALSO',
-    'The documents in /usr/share/doc/dqlited. Begin with install.md.',
+    'The documents in /usr/share/doc/dqlited. Begin with README.md.',
     '',
   ].join('\n');
-}
-
-/** The commands that do something, and not only hold others. */
-function leavesOf(command: Command): Command[] {
-  const inner = command.commands.filter((one) => one.name() !== 'help');
-  return inner.length === 0 ? [command] : inner.flatMap(leavesOf);
-}
-
-/** `cluster list` */
-function pathOf(command: Command): string {
-  const { parent } = command;
-  return parent?.parent ? `${pathOf(parent)} ${command.name()}` : command.name();
-}
-
-/** `[options] <server>` */
-function usageOf(command: Command): string {
-  return command.usage();
-}
-
-function optionsOf(command: Command): [term: string, description: string][] {
-  const help = command.createHelp();
-  return help
-    .visibleOptions(command)
-    .filter(({ long }) => long !== '--help')
-    .map((option) => [help.optionTerm(option), help.optionDescription(option)]);
 }
 
 function commonOptions(commands: readonly Command[]): ReadonlyMap<string, string> {
@@ -83,39 +63,21 @@ function commonOptions(commands: readonly Command[]): ReadonlyMap<string, string
 }
 
 function sectionOf(command: Command, common: ReadonlyMap<string, string>): string[] {
-  const help = command.createHelp();
+  const notes = notesOf(command);
   const items = [
-    ...help
-      .visibleArguments(command)
-      .map((one) => [help.argumentTerm(one), help.argumentDescription(one)] as const),
+    ...argumentsOf(command),
     ...optionsOf(command).filter(([term, description]) => common.get(term) !== description),
   ];
   return [
-    `.SS ${text(pathOf(command))} ${text(usageOf(command))}`,
+    `.SS ${text(pathOf(command))} ${text(command.usage())}`,
     text(sentence(command.description())),
     ...items.flatMap(([term, description]) => item(term, description)),
-    ...notesOf(command),
+    ...(notes === '' ? [] : ['.PP', '.nf', text(notes), '.fi']),
   ];
-}
-
-/** What `--help` shows behind the options. Commander gives it away only together with the rest. */
-function notesOf(command: Command): string[] {
-  const parts: string[] = [];
-  const before = command.configureOutput();
-  command.configureOutput({ ...before, writeOut: (part) => void parts.push(part) });
-  command.outputHelp();
-  command.configureOutput(before);
-  const notes = parts.join('').slice(command.helpInformation().length).trim();
-  return notes === '' ? [] : ['.PP', '.nf', text(notes), '.fi'];
 }
 
 function item(term: string, description: string): string[] {
   return ['.TP', `.B ${text(term)}`, text(sentence(description))];
-}
-
-function sentence(words: string): string {
-  const ended = /[.:!?\])]$/.test(words) ? words : `${words}.`;
-  return ended.slice(0, 1).toUpperCase() + ended.slice(1);
 }
 
 /** Escapes what troff would read as a command. */

@@ -1,16 +1,21 @@
-/** Decides how many tasks of the test runner run at the same time, and measures their CPU time. */
+/** Controls how many of the test runner's tasks run concurrently, and measures their CPU time. */
 import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
-/** This many tasks always run. */
+/** The number of tasks that run concurrently even if the machine has no idle CPU. */
 const MIN_TASKS = 2;
-/** Tests of clusters spend much of their time waiting for timeouts, so more tasks than CPUs can fit. */
-const MAX_TASKS = 4;
-/** One more task begins when this share of a CPU was idle during the last sample. */
-const IDLE_CPUS_NEEDED = 0.6;
+/**
+ * Cluster tests spend much of their time waiting for timeouts, so there can be more tasks than
+ * CPUs.
+ */
+const MAX_TASKS = 5;
+/** Start another task if at least this fraction of a CPU was idle during the last sample. */
+const IDLE_CPUS_NEEDED = 0.35;
 const SAMPLE_MS = 1000;
 
-/** Calls `run` for each task, in order. Runs additional tasks only while the machine has idle CPUs. */
+/**
+ * Calls `run` for each task, in order. Runs additional tasks only while the machine has idle CPUs.
+ */
 export async function runInParallel(tasks, run) {
   const waiting = [...tasks];
   const running = new Set();
@@ -46,12 +51,14 @@ const TICKS_PER_SECOND = 100;
 let reportedTicks = 0;
 
 /**
- * The CPU time of the child processes, with their descendants, that have exited since the last call.
- * Always 0 on systems other than Linux.
+ * Returns the CPU time of the child processes that have exited since the last call, including their
+ * descendants. Always 0 on systems other than Linux.
  */
 export function childCpuSeconds() {
   if (process.platform !== 'linux') return 0;
-  // The fields are counted from the end of the process name, which may contain spaces.
+  // Split /proc/self/stat after the process name, which may contain spaces. Indexes 13 and 14 of
+  // the remaining fields are cutime and cstime: the user and system CPU time of the children that
+  // have exited.
   const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ');
   const ticks = Number(fields[13]) + Number(fields[14]) - reportedTicks;
   reportedTicks += ticks;

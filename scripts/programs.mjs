@@ -1,21 +1,26 @@
 /**
- * Makes programs whose compiled code can be kept: see load-program.cjs. Node.js 20 does not let ES modules take compiled code, so each file
- * that esbuild has made becomes a function, which gets what the file imports and returns what it exports.
+ * Builds programs whose compiled code can be cached (see load-program.cjs). Node.js 20 cannot load
+ * ES modules from a code cache, so each chunk that esbuild emits is converted to a function that
+ * loads the chunk's imports and returns its exports.
  */
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { build, transform } from 'esbuild';
 
-/** In a part, the names on the right are parameters of its function. */
+/** `import.meta` is replaced by parameters of each chunk's wrapper function. */
 const define = { 'import.meta.url': 'partUrl', 'import.meta.dirname': 'partFolder' };
-/** Node.js has getters for these globals, and V8 would call them at each use. The block keeps the constants from other scripts. */
+/**
+ * The prologue of each chunk. It copies `Buffer` and `performance` into constants, because Node.js
+ * defines these globals as getters, which V8 would call on every use. The opening brace starts a
+ * block that hides the constants from other scripts.
+ */
 const globals = '{ const { Buffer, performance } = globalThis; ';
 const head =
   '(typeof module === "object" ? module : {}).exports = function (loadPart, require, partUrl, partFolder, keepCompiled) { "use strict"; ';
 
 /**
- * Builds programs for a thread or a process. `entries` has their names and sources. The program NAME is started with the file NAME.cjs.
- * Returns the files that went into them.
+ * Builds the entry points of threads or processes, and returns the paths of their input files.
+ * `entries` maps names to source files. The program NAME is started through NAME.cjs.
  */
 export async function buildPrograms(options, entries) {
   const results = await Promise.all(
@@ -60,7 +65,10 @@ async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
   return Object.keys(metafile.inputs);
 }
 
-/** load-program.cjs reads a part as ASCII. esbuild escapes other characters in strings, but not in regular expressions. */
+/**
+ * load-program.cjs reads chunks as ASCII. esbuild escapes non-ASCII characters in strings, but not
+ * in regular expressions.
+ */
 const inAscii = (code) =>
   code.replace(
     /[\u0080-\uffff]/g,
@@ -69,7 +77,7 @@ const inAscii = (code) =>
 
 const partName = (name) => name.replace(/\.js(?=$|\.map$)/, '.cjs');
 
-/** Turns an ES module of esbuild into a function. Each line keeps its number. */
+/** Converts an ES module emitted by esbuild to a function, preserving line numbers. */
 async function asPart(code, { exports, imports }) {
   const found = { imports: 0, exports: [] };
   const before = [];
@@ -90,7 +98,10 @@ async function asPart(code, { exports, imports }) {
       found.exports.push({ name: 'default', local: 'defaultExport' });
       return `const defaultExport = ${value};`;
     })
-    .replace(/\bimport\("([^"]+)"\)/g, (_, path) => `Promise.resolve().then(() => ${got(path)})`)
+    .replace(
+      /\bimport\("([^"]+)"\)/g,
+      (_, path) => `Promise.resolve().then(() => ${loadExpression(path)})`,
+    )
     .replace(/^(\/\/# sourceMappingURL=.*)\.js\.map$/m, '$1.cjs.map');
   const expected = imports.filter(({ kind }) => kind === 'import-statement').length;
   if (found.imports !== expected || found.exports.length !== exports.length) {
@@ -103,7 +114,7 @@ async function asPart(code, { exports, imports }) {
   return `${globals}${head}${before.join(' ')} ${body}\nreturn { ${returned} };\n}; }\n`;
 }
 
-/** `a, b as c` */
+/** Parses an import or export list, such as `a, b as c`. */
 function pairsOf(names) {
   return names
     .split(',')
@@ -116,25 +127,29 @@ function pairsOf(names) {
 }
 
 function importOf(names, path) {
-  if (names === undefined) return `${got(path)};`;
+  if (names === undefined) return `${loadExpression(path)};`;
   const [, whole, , list] = /^([\w$]+|\* as [\w$]+)?(, )?(?:\{([^}]*)\})?$/.exec(names.trim());
   const parts = [];
-  if (whole?.startsWith('* as ')) parts.push(`const ${whole.slice(5)} = ${got(path)};`);
-  // The default export of a module that is no ES module is the module.
+  if (whole?.startsWith('* as ')) parts.push(`const ${whole.slice(5)} = ${loadExpression(path)};`);
+  // The default export of a CommonJS module is the module itself.
   else if (whole !== undefined) {
-    parts.push(`const ${whole} = ${got(path)}${isPart(path) ? '.default' : ''};`);
+    parts.push(`const ${whole} = ${loadExpression(path)}${isPart(path) ? '.default' : ''};`);
   }
   if (list !== undefined) {
     const taken = pairsOf(list).map(({ local, name }) => `${local}: ${name}`);
-    parts.push(`const { ${taken.join(', ')} } = ${got(path)};`);
+    parts.push(`const { ${taken.join(', ')} } = ${loadExpression(path)};`);
   }
   return parts.join(' ');
 }
 
 const isPart = (path) => path.startsWith('./');
-const got = (path) => (isPart(path) ? `loadPart("${partName(path)}")` : `require("${path}")`);
+const loadExpression = (path) =>
+  isPart(path) ? `loadPart("${partName(path)}")` : `require("${path}")`;
 
-/** Other parts get the value that an export has at the end of its file. So the value must not change later. */
+/**
+ * Throws if an export can be reassigned later. Importers receive the value that an export has at
+ * the end of its chunk, not a live binding.
+ */
 async function expectConstants(code, exports) {
   const locals = new Set(exports.map(({ local }) => local));
   const declaration = /^var ([\w$]+)(?= = )/;
@@ -149,7 +164,8 @@ async function expectConstants(code, exports) {
   );
   const { warnings } = await transform(lines.join('\n'), { logLevel: 'silent', logLimit: 0 });
   const changed = warnings
-    // A statement of its own has run before the end of the file.
+    // Ignore assignments that start in column 0. They are top-level statements, so they run before
+    // the end of the chunk, when the exports are read.
     .filter(({ id, location }) => id === 'assign-to-constant' && location.column > 0)
     .map(({ text }) => /"([^"]+)"/.exec(text)?.[1])
     .find((name) => locals.has(name));

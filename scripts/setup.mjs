@@ -1,6 +1,7 @@
 /**
- * Makes a checkout runnable: installs the packages of package-lock.json, compiles src/ to dist/js/ and gets the native addon.
- * Uses nothing but Node until the packages are there, says one line for each step on stderr, and does only what is out of date.
+ * Makes a checkout runnable: installs the packages in package-lock.json, compiles src/ to dist/js/
+ * and provides the native addon. It runs only the steps that are out of date, and logs one line per
+ * step to stderr. It must depend only on Node until the packages are installed.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -22,15 +23,16 @@ import { lock } from './lock.mjs';
 
 const checkout = fileURLToPath(new URL('..', import.meta.url));
 
-/** What to do when the addon must be built: build it now, build it beside the server that starts, or nothing. */
+/** When to build a missing addon: now, in the background while the server starts, or never. */
 const addonSteps = { now: buildAddon, later: buildAddonLater, never: () => {} };
-/** The same for the console. */
+/** When to build the console, with the same choices as for the addon. */
 const consoleSteps = { now: buildConsole, later: buildConsoleLater, never: () => {} };
 
 /**
- * Sets up the checkout at `root`. `extras` says when to get what a server can start without: a name of `addonSteps`.
+ * Sets up the checkout at `root`. `extras` is a key of `addonSteps`, and controls when the optional
+ * addon and console are built.
  *
- * @throws an Error with one clear sentence when a step fails
+ * @throws Error with a one-sentence message if a step fails
  */
 export async function setUp({ root = checkout, extras = 'now' } = {}) {
   const steps = [packages(root), build(root)];
@@ -49,7 +51,7 @@ export async function setUp({ root = checkout, extras = 'now' } = {}) {
   await addonSteps[extras](join(root, 'native-aio'), say);
 }
 
-/** The same for programs: a failed step is one line on stderr and exit code 1. */
+/** Like `setUp`, but on failure prints one line to stderr and exits with status 1. */
 export async function setUpOrExit(options) {
   try {
     await setUp(options);
@@ -59,7 +61,7 @@ export async function setUpOrExit(options) {
   }
 }
 
-/** node_modules holds what package-lock.json says. */
+/** The step that makes node_modules match package-lock.json. */
 function packages(root) {
   const stamp = join(root, 'node_modules', '.dqlited-packages');
   const lockText = () => readFileSync(join(root, 'package-lock.json'), 'utf8');
@@ -74,14 +76,16 @@ function packages(root) {
     async run() {
       say('installing packages (npm install)');
       await command(root, 'npm', [
-        // Not `npm ci`: it refuses a lock file without the optional packages of platforms that the registry
-        // at hand does not have. Versions come from the lock file either way, which is left as it is.
+        // Use `npm install` rather than `npm ci`, which rejects a lock file that omits optional
+        // platform packages missing from the current registry. The versions still come from the
+        // lock file, which is not modified.
         'install',
         '--no-save',
         '--include=dev',
-        // The script `prepare` would wait for the lock that this process holds.
+        // Skip lifecycle scripts. This package's `prepare` script runs setup too, and would
+        // deadlock on the setup lock that this process holds.
         '--ignore-scripts',
-        // An npm that runs this script hands its own flags down.
+        // Override flags inherited from an npm process that runs this script.
         '--global=false',
         '--dry-run=false',
         `--prefix=${root}`,
@@ -94,13 +98,16 @@ function packages(root) {
   };
 }
 
-/** True when somebody ran npm already: npm's own record of node_modules agrees with the lock file. */
+/**
+ * Reports whether the installed packages already match the lock file. It compares the lock file
+ * with npm's own record of what it installed, node_modules/.package-lock.json.
+ */
 function installedAsLocked(root, lockText) {
   const record = read(join(root, 'node_modules', '.package-lock.json'));
   if (record === undefined) return false;
   const installed = JSON.parse(record).packages;
   return Object.entries(JSON.parse(lockText).packages).every(([path, { version, optional }]) => {
-    // The packages of this repository are links, whatever their versions.
+    // This repository's own packages are symlinked, so their versions do not matter.
     if (!path.includes('node_modules/')) return true;
     const found = installed[path];
     return found === undefined ? optional === true : found.version === version;
@@ -110,14 +117,14 @@ function installedAsLocked(root, lockText) {
 /** The scripts that compile src/. */
 const builders = ['amazon.mjs', 'build.mjs', 'load-program.cjs', 'programs.mjs'];
 
-/** dist/js/ is src/ translated to JavaScript. */
+/** The step that compiles src/ to dist/js/. */
 function build(root) {
   const stamp = join(root, 'dist', '.stamp');
   const folders = ['src', 'packages/client/src'].map((path) => join(root, path));
   const settings = ['tsconfig.json', ...builders.map((name) => `scripts/${name}`)].map((path) =>
     join(root, path),
   );
-  const state = () => digest([...folders.flatMap(filesBelow), ...settings].map(described));
+  const state = () => digest([...folders.flatMap(filesBelow), ...settings].map(fileStamp));
   return {
     isCurrent: () => read(stamp) === state(),
     async run() {
@@ -136,7 +143,10 @@ function build(root) {
   };
 }
 
-/** Swaps a folder for a new one, so that nobody ever sees half of it. */
+/**
+ * Replaces the directory `folder` with `fresh` by renaming, so that it is never seen partially
+ * written.
+ */
 function replace(folder, fresh) {
   const old = `${fresh}.old`;
   if (existsSync(folder)) renameSync(folder, old);
@@ -144,7 +154,7 @@ function replace(folder, fresh) {
   rmSync(old, { recursive: true, force: true });
 }
 
-/** Runs a command with its output on stderr: stdout belongs to whoever called. */
+/** Runs a command with its output redirected to stderr, because stdout belongs to the caller. */
 function command(cwd, program, args) {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd, stdio: ['ignore', 2, 2] });
@@ -158,14 +168,18 @@ function command(cwd, program, args) {
 
 function filesBelow(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    // `join` would take a third of the time, and each start of a server waits for this.
+    // Concatenate the path instead of calling `join`. This function runs on every server start, and
+    // `join` would account for a third of its time.
     const path = `${folder}/${entry.name}`;
     return entry.isDirectory() ? filesBelow(path) : [path];
   });
 }
 
-/** Changes whenever the file is written: reading all files would take longer than starting a command. */
-function described(path) {
+/**
+ * Returns a fingerprint of a file's metadata. Hashing the contents of all files would take longer
+ * than starting a command.
+ */
+function fileStamp(path) {
   const { size, mtimeMs } = statSync(path);
   return `${path} ${size} ${mtimeMs}`;
 }
@@ -184,7 +198,9 @@ function read(path) {
   }
 }
 
-/** A stamp that cannot be written costs time at the next start, nothing else. */
+/**
+ * Writes a stamp file. Errors are ignored, because a missing stamp only slows down the next start.
+ */
 function tryToWrite(path, text) {
   try {
     writeFileSync(path, text);

@@ -1,4 +1,7 @@
-/** `npm run sim` runs simulated clusters by seed, or looks for planted bugs. `--help` lists the options. */
+/**
+ * `npm run sim` runs simulated clusters for a range of random seeds, or checks that the simulation
+ * detects bugs that were planted on purpose. `--help` lists the options.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
@@ -13,8 +16,8 @@ const page = { file: 'test/sim/README.md', marker: 'planted bugs' };
 
 const program = new Command('npm run sim --')
   .description(
-    'Runs simulated clusters by seed, and reports the seeds that fail. With --planted it plants one bug after the other ' +
-      'and looks for each. Exits with 1 when a seed failed or a bug was not found.',
+    'Runs simulated clusters by seed, and reports the seeds that fail. With --planted it plants each bug in turn ' +
+      'and searches for it. Exits with 1 when a seed failed or a bug was not found.',
   )
   .option('--seeds <a..b>', 'the seeds to run', rangeOf, [1, 1000])
   .addOption(
@@ -61,7 +64,7 @@ function rangeOf(text: string): [number, number] {
   return [first, last];
 }
 
-/** @returns how many failed */
+/** @returns the number of seeds that failed */
 async function runSeeds(first: number, last: number, lines: number): Promise<number> {
   const startedAt = performance.now();
   const sum = new Map<string, number>();
@@ -69,7 +72,7 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
   const progress = (done: number): void => {
     const perSecond = (done / (performance.now() - startedAt)) * 1000;
     const cpuSeconds = process.cpuUsage().user / 1e6 / done;
-    const speed = `${perSecond.toFixed(1)}/s, ${cpuSeconds.toFixed(3)} processor seconds each`;
+    const speed = `${perSecond.toFixed(1)}/s, ${cpuSeconds.toFixed(3)} CPU seconds each`;
     const counted = [...sum].map(([name, count]) => `${count} ${name}`).join(', ');
     print(`${done} seeds, ${failed} failed, ${speed}: ${counted}`);
   };
@@ -91,7 +94,7 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
   return failed;
 }
 
-/** @returns how many were not found */
+/** @returns the number of planted bugs that were not found */
 async function runPlanted(limit: number, parallel: number, write: boolean): Promise<number> {
   const found = new Map<string, Found>();
   const names = Object.keys(plantedBugs).filter(

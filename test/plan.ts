@@ -1,8 +1,12 @@
-/** Which files `npm test` runs when, and which tests CI may skip. Paths begin below `test/`; a folder ends with a slash. */
+/**
+ * Assigns test files to the three kinds of run (a local `npm test`, `.ci/run` and `.ci/nightly`),
+ * and lists the tests that CI may skip. Paths are relative to `test/`, and a directory ends with a
+ * slash.
+ */
 
 /**
- * Files that run only where CI is set, or when a person names them. The longest come first and begin first, because a long file at the
- * end would run alone.
+ * Slow files, which run only if the CI environment variable is set or if they are named explicitly.
+ * They start in the order listed, longest first, so that none is left running alone at the end.
  */
 const longFiles = [
   'packaging/',
@@ -48,6 +52,9 @@ const longFiles = [
   'serializability/cluster',
   'security/access/access-over-tls',
   'frontends/http/http-limits',
+  'frontends/http/fast-path',
+  'frontends/http/framing',
+  'frontends/http/pipelining',
   'frontends/http/http-login',
   'server/larger-transactions',
   'server/long-statements',
@@ -59,6 +66,7 @@ const longFiles = [
   'releases/stored-data',
   'releases/surface',
   'server/daemon',
+  'server/standard-streams',
   'server/added-sql',
   'server/statement-limits',
   'feed/feed',
@@ -104,46 +112,56 @@ const longFiles = [
   'sessions/http-sessions',
 ];
 
-/** Files of the long folders that always run, so that a person's run has some tests of each kind. */
+/**
+ * Files that always run even though their directory is in `longFiles`, so that a local run includes
+ * some tests of each kind.
+ */
 const shortFiles = ['sim/sim', 'multi-server/http', 'archive/periods', 'packaging/shipped-files'];
 
-/** Files that need the processors for themselves. They run at the end, one after the other. */
+/** Files that need the CPUs to themselves. They run sequentially at the end. */
 const filesThatRunAlone = [
-  // The scrub, the archive and long statements work at the lowest priority. In a control group, where Linux does not divide the
-  // processors among sessions, any other test can starve them.
+  // These tests wait for low-priority work: the disk scrub, the archive or long statements. Inside
+  // a cgroup, Linux's autogroup scheduling does not apply, so that work competes directly with the
+  // processes of other tests and can starve.
   'durability/scrub',
   'archive/failing-bucket',
   'durability/large-database',
   'durability/large-import',
   'durability/larger-than-memory',
   'client/shared-reads',
-  // The election timeout is half a second, and the test expects no election.
+  // This test expects no election, but its election timeout is only half a second, so CPU
+  // contention from other tests could cause one.
   'cluster/raft-thread/raft-thread',
 ];
 
-/** Files that only `.ci/nightly` runs, unless a person names them. */
+/** Files that only `.ci/nightly` runs, unless they are named explicitly. */
 const nightlyFiles = [
   // These bootstrap Debian machines.
   'packaging/debian-package',
   'packaging/new-user',
-  // These build or download large programs of other projects.
+  // These build or download large third-party programs.
   'packaging/container',
   'packaging/kubernetes',
   'archive/failing-bucket',
   'interop/libsql-clients',
   'interop/libsql-sql',
   'interop/migrations',
+  'interop/jdbc',
+  'interop/reserved-ids',
+  'mixed/migration',
+  'mixed/tls',
 ];
 
 /**
- * Files that use a real S3 server only in `.ci/nightly`, and so run there again. The runner itself finds
- * the files that use `nightlyOnly` or a `nightly` amount.
+ * Files that also run in `.ci/nightly`, where they use a real S3 server. Files that use
+ * `nightlyOnly` or a `nightly` setting need not be listed, because the runner detects them
+ * automatically.
  */
 const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
 
 /**
- * Folders whose short files run one after another in a single process, so that modules are loaded and
- * SQLite is compiled only once for all of them.
+ * Directories whose short files run sequentially in a single process, so that modules are loaded
+ * and SQLite is compiled only once.
  */
 const sharedFolders = [
   'gateway/',
@@ -158,7 +176,10 @@ const sharedFolders = [
   'protocol/',
 ];
 
-/** Files of the shared folders that change or measure their whole process, and so need their own. */
+/**
+ * Files under `sharedFolders` that modify or measure their whole process, and therefore need a
+ * process of their own.
+ */
 const filesWithOwnProcess = ['cluster/raft-thread/shared-memory-account'];
 
 /** Files that may download packages, and so may need the certificates in NODE_EXTRA_CA_CERTS. */
@@ -172,14 +193,17 @@ const filesThatDownload = [
   'security/access/tokens',
 ];
 
-/** The tests that CI may skip: the file, and the reason that the test gives. Any other skip fails the run. */
+/**
+ * The tests that CI may skip: the file, and the reason that the test gives. Any other skip fails
+ * the run.
+ */
 const allowedSkips: readonly (readonly [file: string, reason: string])[] = [
   ['packaging/container', 'takes minutes: runs with IMAGE_BUILDS=1'],
   ['interop/migrations', 'takes minutes: runs with PAYLOAD=1'],
   ['server/daemon', 'Node.js 22 and newer need no addon for these sockets'],
 ];
 
-/** The entries of all tables, for the test that each one names something. */
+/** Every path listed in this file, so that a test can check that each of them exists. */
 export const plannedPaths = [
   ...longFiles,
   ...shortFiles,
@@ -192,7 +216,10 @@ export const plannedPaths = [
   ...allowedSkips.map(([file]) => file),
 ];
 
-/** Whether an entry of a table names `file`, which is a path from the root of the repository. */
+/**
+ * Returns whether `entry`, a path from one of the lists in this file, matches `file`, a path
+ * relative to the repository root.
+ */
 export function names(entry: string, file: string): boolean {
   return entry.endsWith('/') ? file.startsWith(`test/${entry}`) : file === `test/${entry}.test.ts`;
 }
@@ -201,36 +228,42 @@ function isIn(table: readonly string[], file: string): boolean {
   return table.some((entry) => names(entry, file));
 }
 
-/** Tasks with a lower rank begin earlier. `name` is a file or a shared folder. */
+/**
+ * Returns the position in the start order of a test file, or of a directory whose files share a
+ * process. Lower ranks start first.
+ */
 export function rank(name: string): number {
   const order = [...longFiles, ...sharedFolders.map((folder) => `test/${folder}`)];
   const index = order.findIndex((entry) => entry === name || names(entry, name));
   return index < 0 ? order.length : index;
 }
 
-/** Whether a run without CI leaves the file out. */
+/** Whether the file is omitted from runs outside CI. */
 export function isLong(file: string): boolean {
   return isNightlyOnly(file) || (isIn(longFiles, file) && !isIn(shortFiles, file));
 }
 
-/** Whether `.ci/run` leaves the file to `.ci/nightly`. */
+/** Whether the file runs only in `.ci/nightly`, and not in `.ci/run`. */
 export function isNightlyOnly(file: string): boolean {
   return isIn(nightlyFiles, file);
 }
 
-/** Whether a table assigns the file to `.ci/nightly`. */
+/** Whether `nightlyFiles` or `filesExtendedNightly` assigns the file to `.ci/nightly`. */
 export function runsNightly(file: string): boolean {
   return isNightlyOnly(file) || isIn(filesExtendedNightly, file);
 }
 
-/** The folder whose files share a process with this one. Undefined when the file has its own. */
+/**
+ * Returns the directory whose test files share a process with `file`, or undefined if `file` runs
+ * in a process of its own.
+ */
 export function sharedFolder(file: string): string | undefined {
   if (isLong(file) || runsAlone(file) || isIn(filesWithOwnProcess, file)) return undefined;
   const folder = sharedFolders.find((entry) => names(entry, file));
   return folder && `test/${folder}`;
 }
 
-/** Whether no other file may run beside this one. */
+/** Whether the file must run without any other file in parallel. */
 export function runsAlone(file: string): boolean {
   return isIn(filesThatRunAlone, file);
 }
@@ -240,10 +273,10 @@ export function downloads(file: string): boolean {
   return isIn(filesThatDownload, file);
 }
 
-/** The reason for which `.ci/run` skips a test that `.ci/nightly` runs. */
+/** The skip reason of a test that runs only in `.ci/nightly`. */
 export const LEFT_TO_NIGHTLY = 'runs in .ci/nightly';
 
-/** Whether CI accepts that a test of the file is skipped for this reason. */
+/** Whether CI allows a test in this file to be skipped for this reason. */
 export function maySkip(file: string, reason: string, isNightly: boolean): boolean {
   if (reason === LEFT_TO_NIGHTLY) return !isNightly;
   return allowedSkips.some(([entry, allowed]) => names(entry, file) && reason === allowed);

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Transactions as applications send them: with a network between the statements.
+// Workloads that mimic application transactions, with network latency between statements.
 
-// The time between two statements of a transaction.
+// The simulated latency between two statements of a transaction.
 const networkPause = time.Millisecond
 
 // The number of children that `family` inserts for each parent.
@@ -20,26 +20,26 @@ const (
 	insertChild   = "INSERT INTO children (parent, text) VALUES (?, ?)"
 )
 
-// sqlDialect has the differences between servers that speak SQL.
+// sqlDialect describes the differences between SQL servers.
 type sqlDialect struct {
-	// Begins a serializable transaction that will write.
+	// The statement that begins a serializable write transaction.
 	begin string
-	// Translates a statement.
+	// Translates a statement into the server's dialect.
 	statement func(string) string
-	// The id of a new parent comes as a row.
+	// Whether a new parent's id is returned as a row.
 	returnsId bool
-	// The transaction has lost against another one, and may run again.
+	// Reports whether the transaction conflicted with another one and can be retried.
 	isConflict func(error) bool
 }
 
-// The file of a server replaces the dialect, if the server has transactions.
+// The driver for each server that supports transactions overrides this default.
 var dialect = sqlDialect{statement: func(statement string) string { return statement }}
 
-// transfer reads one account of `dataRows`, and updates it and another one.
+// transfer reads one of the `dataRows` accounts, and updates both it and a second account.
 func transfer(s *session) error {
 	from, to := 1+s.random.Int63n(dataRows), 1+s.random.Int63n(dataRows)
 	amount := int64(1)
-	// In the order of the keys, so that row locks cannot deadlock.
+	// Update in key order, so that row locks cannot deadlock.
 	if from > to {
 		from, to, amount = to, from, -amount
 	}
@@ -50,7 +50,7 @@ func transfer(s *session) error {
 	)
 }
 
-// family inserts a parent, and children with its id.
+// family inserts a parent row, and child rows that refer to its id.
 func family(s *session, begin string) error {
 	var id driver.Value
 	steps := []func() error{func() (err error) { id, err = newParent(s); return }}
@@ -72,7 +72,7 @@ func newParent(s *session) (driver.Value, error) {
 	return result.LastInsertId()
 }
 
-// untilCommitted runs the steps as one transaction, and again after each conflict.
+// untilCommitted runs the steps as one transaction, and retries it after each conflict.
 func untilCommitted(s *session, begin string, steps ...func() error) error {
 	s.writes++
 	steps = append(steps, func() error { return s.control("COMMIT") })

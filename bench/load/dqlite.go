@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
+	"sync/atomic"
 
 	"github.com/canonical/go-dqlite/v3/client"
 	dqlite "github.com/canonical/go-dqlite/v3/driver"
@@ -18,10 +20,10 @@ import (
 
 const database = "bench"
 
-// Takes SQLite's write lock at once.
+// Acquires SQLite's write lock immediately.
 const beginLocked = "BEGIN IMMEDIATE"
 
-// The variable LOAD_BEGIN names another statement that begins the transactions of applications.
+// LOAD_BEGIN overrides the statement that begins application transactions.
 func init() {
 	dialect.begin = cmp.Or(os.Getenv("LOAD_BEGIN"), beginLocked)
 	dialect.isConflict = func(err error) bool {
@@ -29,6 +31,37 @@ func init() {
 		return errors.As(err, &failure) && failure.Code&0xff == dqlite.ErrBusy
 	}
 	workloads["family-locked"] = workload{workloads["family"].statements, func(s *session) error { return family(s, beginLocked) }}
+	workloads["family-client-ids"] = workload{[]string{
+		"INSERT INTO parents (id, text) VALUES (?, ?)",
+		"INSERT INTO children (id, parent, text) VALUES (?, ?, ?)",
+		"SELECT coalesce((SELECT max(id) FROM parents), 0), coalesce((SELECT max(id) FROM children), 0)",
+	}, familyWithClientIds}
+}
+
+// The last ids that `familyWithClientIds` has used. They continue from the rows of earlier runs.
+var clientIds struct {
+	once          sync.Once
+	err           error
+	parent, child atomic.Int64
+}
+
+// familyWithClientIds is like `family`, except that the client chooses the ids.
+func familyWithClientIds(s *session) error {
+	clientIds.once.Do(func() {
+		if _, clientIds.err = s.query(s.statements[2]); clientIds.err == nil {
+			clientIds.parent.Store(s.columns[0].(int64))
+			clientIds.child.Store(s.columns[1].(int64))
+		}
+	})
+	if clientIds.err != nil {
+		return clientIds.err
+	}
+	id := clientIds.parent.Add(1)
+	steps := []func() error{func() error { return s.exec(s.statements[0], id, text) }}
+	for range childRows {
+		steps = append(steps, func() error { return s.exec(s.statements[1], clientIds.child.Add(1), id, text) })
+	}
+	return untilCommitted(s, dialect.begin, steps...)
 }
 
 func connectorTo(addresses []string) (driver.Connector, error) {
@@ -44,21 +77,21 @@ func connectorTo(addresses []string) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The defaults would hide how long an election takes.
+	// The default backoff would mask how long an election takes.
 	options = append(options, dqlite.WithConnectionBackoffFactor(redialPause), dqlite.WithConnectionBackoffCap(redialPause))
 	driver, err := dqlite.New(store, options...)
 	if err != nil {
 		return nil, err
 	}
 	connector, err := driver.OpenConnector(database)
-	// With the variable LOAD_IDLE_CONNECTIONS the statements go through database/sql.
+	// If LOAD_IDLE_CONNECTIONS is set, statements go through database/sql.
 	if idle := os.Getenv("LOAD_IDLE_CONNECTIONS"); idle != "" && err == nil {
 		return poolOver(connector, idle)
 	}
 	return connector, err
 }
 
-// With the variable LOAD_CERTIFICATES the driver speaks TLS. It names a directory with tls.crt, tls.key and ca.crt.
+// dialOptions enables TLS if LOAD_CERTIFICATES names a directory with tls.crt, tls.key and ca.crt.
 func dialOptions() ([]dqlite.Option, error) {
 	directory := os.Getenv("LOAD_CERTIFICATES")
 	if directory == "" {
@@ -78,7 +111,7 @@ func dialOptions() ([]dqlite.Option, error) {
 		Certificates: []tls.Certificate{cert},
 		RootCAs:      pool,
 		ServerName:   "dqlited",
-		// As go-dqlite's own configuration has it.
+		// This matches go-dqlite's own configuration.
 		ClientSessionCache: tls.NewLRUClientSessionCache(0),
 	}
 	return []dqlite.Option{dqlite.WithDialFunc(client.DialFuncWithTLS(client.DefaultDialFunc, config))}, nil

@@ -14,9 +14,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// etcd has no tables: a row is a key and its value. Only the workloads insert and read are there.
+// etcd has no tables, so each row is a key-value pair. Only the insert and read workloads are
+// supported.
 
-// Keys that one request may write.
+// The maximum number of keys to write in one request.
 const largestBatch = 100
 
 const (
@@ -26,7 +27,7 @@ const (
 
 type etcdConnector struct{ leader string }
 
-// connectorTo waits for a leader and talks to it alone, as clients of dqlite do.
+// connectorTo waits for a leader and connects only to it, as dqlite clients do.
 func connectorTo(addresses []string) (driver.Connector, error) {
 	client, err := dialEtcd(addresses)
 	if err != nil {
@@ -115,7 +116,7 @@ func (s etcdStatement) ExecContext(ctx context.Context, values []driver.NamedVal
 	return driver.RowsAffected(1), err
 }
 
-// QueryContext reads one key. Reads of etcd are linearizable by default.
+// QueryContext reads one key. etcd reads are linearizable by default.
 func (s etcdStatement) QueryContext(ctx context.Context, values []driver.NamedValue) (driver.Rows, error) {
 	answer, err := s.client.Get(ctx, dataKey(values[0].Value.(int64)))
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// How long one attempt may take. The server that was asked may lose its leadership, and never answer.
+// The timeout for one attempt. A server may lose leadership and never respond.
 const attemptTimeout = 2 * time.Second
 
-// first waits for a line on stdin. It returns after the first write that succeeds.
+// first waits for a line on stdin, and returns after the first successful write.
 func first(addresses []string) {
 	fmt.Println("ready")
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')

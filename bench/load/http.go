@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// A driver for servers that take SQL over HTTP: each operation is one request, as their clients send them. Only the workloads insert
-// and read are there. Another file has the protocol: connectorTo, prepare, requestFor, and isFailure.
+// A driver for servers that accept SQL over HTTP. Like their own clients, it sends one request per
+// operation. Only the insert and read workloads are supported. A separate file implements each
+// protocol by defining connectorTo, prepare, requestFor and isFailure.
 
 type httpConnector struct{ leader string }
 
@@ -21,7 +22,7 @@ func (c httpConnector) Driver() driver.Driver { return nil }
 
 func (c httpConnector) leaderAddress() string { return c.leader }
 
-// Connect returns a connection with a socket of its own, which stays open.
+// Connect returns a connection with its own persistent socket.
 func (c httpConnector) Connect(context.Context) (driver.Conn, error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: 1, DisableCompression: true}
 	return httpConnection{&http.Client{Transport: transport}, c.leader}, nil
@@ -63,7 +64,8 @@ func (s httpStatement) NumInput() int                              { return 1 }
 func (s httpStatement) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (s httpStatement) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-// send runs a statement, and returns the answer. The answer is not decoded: that would be the client's work.
+// send runs a statement and returns the raw response. Decoding is skipped, because it would only
+// measure the client.
 func (c httpConnection) send(ctx context.Context, sql string, value driver.Value) ([]byte, error) {
 	path, body := requestFor(sql, value)
 	request, err := http.NewRequestWithContext(ctx, "POST", "http://"+c.server+path, strings.NewReader(body))

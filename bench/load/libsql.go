@@ -11,11 +11,11 @@ import (
 	"net/http"
 )
 
-// The protocol of libSQL's clients.
+// The libSQL client protocol.
 
 const pipeline = "/bench/v3/pipeline"
 
-// connectorTo finds the leader, and talks to it alone, as clients of dqlite do.
+// connectorTo finds the leader and connects only to it, as dqlite clients do.
 func connectorTo(addresses []string) (driver.Connector, error) {
 	answer, err := http.Get("http://" + addresses[0] + "/api/status")
 	if err != nil {

@@ -1,16 +1,19 @@
-// A load on a cluster: of dqlite servers through go-dqlite's driver (dqlite.go), or, built with the tag etcd, postgres, rqlite or
-// http, of those servers.
+// Command load generates load on a cluster. By default it targets dqlite servers through
+// go-dqlite's driver (dqlite.go). The build tags etcd, postgres, rqlite and http select other
+// servers.
 //
 //	load prepare ADDRESS[,ADDRESS...]
 //	load run ADDRESS[,ADDRESS...] WORKLOAD CONNECTIONS MILLISECONDS
 //	load leader ADDRESS[,ADDRESS...]
 //	load first ADDRESS[,ADDRESS...]
 //
-// `prepare` creates and fills the tables. `run` opens connections, prints "ready", and repeats one operation of the workload on
-// each connection, without a pause. At the end it prints its report as one line of JSON. `leader` prints the address of the server
-// that leads. `first` prints "ready", waits for a line on stdin, and ends after the first write that succeeds from then on.
+// `prepare` creates and fills the tables. `run` opens the connections, prints "ready", repeats the
+// workload's operation on each connection without pausing, and finally prints a report as one line
+// of JSON. `leader` prints the leader's address. `first` prints "ready", waits for a line on stdin,
+// and exits after the next successful write.
 //
-// The program uses the driver of go-dqlite without database/sql, which would take much processor time for itself.
+// The program calls go-dqlite's driver directly, because database/sql would add considerable CPU
+// overhead.
 package main
 
 import (

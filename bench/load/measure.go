@@ -11,37 +11,37 @@ import (
 	"time"
 )
 
-// report is the result of a load. All times are in microseconds.
+// report is the result of a run. All times are in microseconds.
 type report struct {
 	Seconds float64 `json:"seconds"`
 	// Successful operations.
 	Operations int `json:"operations"`
-	// Successful operations that wrote.
+	// Successful write operations.
 	Writes int `json:"writes"`
-	// Attempts that lost against another transaction, and ran again.
+	// Attempts that conflicted with another transaction and were retried.
 	Conflicts int `json:"conflicts"`
 	// The latency of successful operations.
 	P50 float64 `json:"p50Us"`
 	P99 float64 `json:"p99Us"`
 	Max float64 `json:"maxUs"`
-	// A wait is the time from one success of a connection to its next, with the failed attempts in between.
+	// A wait is the time between consecutive successes on a connection, including any failed attempts.
 	P99Wait     float64 `json:"p99WaitUs"`
 	LongestWait float64 `json:"longestWaitUs"`
-	// The operations of the slowest connection, and of the fastest.
+	// The operation counts of the slowest and the fastest connection.
 	Fewest int `json:"fewest"`
 	Most   int `json:"most"`
-	// How often each error came, by its text.
+	// Error counts, keyed by message.
 	Errors map[string]int `json:"errors"`
 	// Successful operations in each second of the run.
 	InSecond []int `json:"inSecond"`
-	// The processor time of this program.
+	// This program's CPU time.
 	ClientCPU float64 `json:"clientCpuUs"`
 }
 
-// tally counts what one connection did.
+// tally holds the statistics of one connection.
 type tally struct {
 	latencies []time.Duration
-	// The last wait ends with the measurement.
+	// The final wait is cut off at the end of the measurement.
 	waits     []time.Duration
 	writes    int
 	conflicts int
@@ -49,7 +49,7 @@ type tally struct {
 	inSecond  []int
 }
 
-// The pause between two attempts to connect again.
+// The delay between reconnection attempts.
 const redialPause = 10 * time.Millisecond
 
 // run opens all connections, prints "ready", and measures for `duration`.
@@ -81,7 +81,7 @@ func run(connector driver.Connector, work workload, connections int, duration ti
 	return result, nil
 }
 
-// repeat repeats the operation on one connection until `end`. After an error the next operation follows at once.
+// repeat runs the operation on one connection until `end`. It does not back off after errors.
 func repeat(connector driver.Connector, work workload, s *session, begin, end time.Time) tally {
 	result := tally{errors: map[string]int{}, inSecond: make([]int, 1+int(end.Sub(begin)/time.Second))}
 	at := time.Now()
@@ -152,7 +152,7 @@ func summary(tallies []tally, taken time.Duration) report {
 	return result
 }
 
-// percentile returns a value in microseconds; 0 for an empty slice.
+// percentile returns the given percentile in microseconds, or 0 for an empty slice.
 func percentile(sorted []time.Duration, percent int) float64 {
 	if len(sorted) == 0 {
 		return 0

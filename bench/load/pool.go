@@ -11,15 +11,17 @@ import (
 	"strconv"
 )
 
-// pool sends each statement as text through database/sql, as most applications do. All sessions share its connections, so it has no
-// transactions. It stands in for connector and connection.
+// pool sends each statement unprepared through database/sql, as most applications do. All sessions
+// share its connections, so it does not support transactions. It acts as both connector and
+// connection.
 type pool struct {
 	driver.Connector
 	driver.Conn
 	db *sql.DB
 }
 
-// poolOver makes a pool that keeps `idle` unused connections, and opens that many. database/sql keeps 2 unless an application says otherwise.
+// poolOver creates a pool that opens `idle` connections and keeps that many when they are unused.
+// The default in database/sql is 2.
 func poolOver(connector driver.Connector, idle string) (driver.Connector, error) {
 	count, err := strconv.Atoi(idle)
 	if err != nil {

@@ -21,12 +21,12 @@ func init() {
 	}
 }
 
-// connectorTo talks to the first server, which is the primary.
+// connectorTo connects to the first server, which is the primary.
 func connectorTo(addresses []string) (driver.Connector, error) {
 	return pq.NewConnector("postgres://bench@" + addresses[0] + "/postgres?sslmode=disable")
 }
 
-// inPostgres numbers the parameters of a statement.
+// inPostgres converts a statement's placeholders to numbered parameters.
 func inPostgres(statement string) string {
 	if statement == insertParent {
 		statement += " RETURNING id"
@@ -48,7 +48,8 @@ func prepare(connector driver.Connector) error {
 	if err != nil {
 		return err
 	}
-	// Free space in a page lets an update leave the index alone, on which serializable transactions would conflict.
+	// Free space in each page lets updates bypass the index, on which serializable transactions would
+	// conflict.
 	for _, statement := range []string{
 		"CREATE TABLE log (id bigserial PRIMARY KEY, text text)",
 		"CREATE TABLE data (id bigint PRIMARY KEY, text text) WITH (fillfactor = 80)",

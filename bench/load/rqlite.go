@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// The protocol of rqlite. Reads have its default consistency.
+// The rqlite protocol. Reads use rqlite's default consistency level.
 
 const (
 	electionTimeout = 30 * time.Second
 	electionPause   = 50 * time.Millisecond
 )
 
-// connectorTo waits for a leader, and talks to it alone, as clients of dqlite do.
+// connectorTo waits for a leader and connects only to it, as dqlite clients do.
 func connectorTo(addresses []string) (driver.Connector, error) {
 	for deadline := time.Now().Add(electionTimeout); time.Now().Before(deadline); time.Sleep(electionPause) {
 		for _, address := range addresses {

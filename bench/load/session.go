@@ -7,7 +7,7 @@ import (
 	"math/rand"
 )
 
-// connection is a connection of the driver.
+// connection is the driver functionality that a session needs from a connection.
 type connection interface {
 	driver.Conn
 	driver.ConnBeginTx
@@ -15,24 +15,25 @@ type connection interface {
 	driver.ExecerContext
 }
 
-// statement is a prepared statement of the driver.
+// statement is the driver functionality that a session needs from a prepared statement.
 type statement interface {
 	driver.Stmt
 	driver.StmtExecContext
 	driver.StmtQueryContext
 }
 
-// session is a connection with the prepared statements of its workload. It reuses its buffers, to save processor time.
+// session is a connection with its workload's prepared statements. It reuses its buffers to save
+// CPU time.
 type session struct {
 	ctx        context.Context
 	connection connection
 	statements []statement
 	random     *rand.Rand
-	parameters [2]driver.NamedValue
+	parameters [3]driver.NamedValue
 	columns    [2]driver.Value
-	// How many writes the current operation has made.
+	// The number of writes in the current operation.
 	writes int
-	// How often the current operation has run again.
+	// The number of times that the current operation was retried.
 	conflicts int
 }
 
@@ -64,7 +65,7 @@ func (s *session) control(statement string) error {
 	return err
 }
 
-// query reads all rows, and returns their number.
+// query reads all rows and returns the row count.
 func (s *session) query(prepared statement, parameters ...driver.Value) (int, error) {
 	rows, err := prepared.QueryContext(s.ctx, s.bind(parameters))
 	if err != nil {

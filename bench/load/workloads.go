@@ -15,10 +15,10 @@ const rangeRows = 1000
 // The number of rows that `transaction` inserts.
 const transactionRows = 10
 
-// The text of a row: 100 bytes.
+// Each row's 100-byte payload.
 var text = strings.Repeat("0123456789", 10)
 
-// workload has the statements that every session prepares, and the operation that the session repeats.
+// workload defines the statements that each session prepares, and the operation that it repeats.
 type workload struct {
 	statements []string
 	operation  func(*session) error
@@ -42,12 +42,15 @@ var workloads = map[string]workload{
 	"family":      {[]string{insertParent, insertChild}, func(s *session) error { return family(s, dialect.begin) }},
 }
 
+// The caller switches dqlited to reserved ids. PostgreSQL's sequences always work that way.
+func init() { workloads["family-reserved"] = workloads["family"] }
+
 func insert(s *session) error {
 	s.writes++
 	return s.exec(s.statements[0], text)
 }
 
-// update writes a new text each time. SQLite writes nothing when a row does not change.
+// update writes a new value each time, because SQLite skips the write if a row is unchanged.
 func update(s *session, prepared statement) error {
 	s.writes++
 	next := fmt.Sprintf("%016x%s", s.random.Uint64(), text[16:])

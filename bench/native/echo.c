@@ -1,8 +1,8 @@
 /*
- * The least that a server can do: echo PORT [FILE]
+ * A minimal server, used as a baseline: echo PORT [FILE]
  *
- * Sends back what its only client sends. With a file it first writes 4 KiB durably to it. When this takes long, the machine is the reason: the
- * program waits for a processor or for the disk.
+ * Echoes whatever its single client sends. If FILE is given, it first writes 4 KiB durably to that
+ * file. Any delay is caused by the machine, because the program waits only for a CPU or the disk.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -23,7 +23,7 @@ static void must(int works, const char *what)
 
 enum { page = 4096, pages = 1024 };
 
-/* Opens a file that has its whole length, as a log has: a write changes nothing but the content. */
+/* Opens a preallocated file, like a log segment, so that writes change no metadata. */
 static int prepare(const char *path)
 {
 	static char zeros[page] __attribute__((aligned(page)));

@@ -1,9 +1,9 @@
 /*
  * A file system with a slow fsync: slow-disk MOUNTPOINT FILE MICROSECONDS
  *
- * It mounts a FUSE file system with one file, "disk", which has the contents of FILE. Reads and writes have no delay, fsync has.
- * A loop device on this file behaves as a disk with a slow flush. The program prints "ready" when the file system is mounted,
- * and ends when it is unmounted.
+ * Mounts a FUSE file system with a single file, "disk", that is backed by FILE. Only fsync is
+ * delayed, so a loop device on this file behaves like a disk with a slow flush. The program prints
+ * "ready" once the file system is mounted, and exits when it is unmounted.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -28,7 +28,7 @@ static void answer(uint64_t unique, int error, const void *data, size_t size)
 {
 	struct fuse_out_header head = {.len = (uint32_t)(sizeof head + size), .error = -error, .unique = unique};
 	struct iovec parts[] = {{&head, sizeof head}, {(void *)data, size}};
-	/* ENOENT: the program that sent the request no longer waits for the answer. */
+	/* ENOENT means that the requester is no longer waiting for the reply. */
 	if (writev(kernel, parts, size > 0 ? 2 : 1) < 0 && errno != ENOENT) perror("slow-disk: answer");
 }
 

@@ -1,8 +1,9 @@
 /*
  * A network that delays each packet: slow-wire MICROSECONDS NAMESPACE ADDRESS [NAMESPACE ADDRESS...]
  *
- * It makes a TUN device "wire" in each network namespace of `ip netns`. A packet goes to the namespace with its IPv4 address,
- * after the delay and in order. The program prints "ready" when the devices exist.
+ * Creates a TUN device named "wire" in each of the given `ip netns` namespaces. After the delay,
+ * packets are delivered in order to the namespace that has their IPv4 destination address. The
+ * program prints "ready" once the devices exist.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -43,7 +44,7 @@ static int64_t now(void)
 	return time.tv_sec * 1000000000ll + time.tv_nsec;
 }
 
-/* Makes the device in a namespace. */
+/* Creates the TUN device in a namespace. */
 static int open_end(const char *namespace)
 {
 	char path[256];
@@ -58,7 +59,7 @@ static int open_end(const char *namespace)
 	return end;
 }
 
-/* The device for a packet; -1 when there is none. */
+/* Returns the destination device for a packet, or -1 if there is none. */
 static int end_of(const char *bytes, size_t size)
 {
 	in_addr_t to;
@@ -89,7 +90,7 @@ static void take(int from, int64_t delay)
 	}
 }
 
-/* Writes the packets whose delay is over. */
+/* Delivers the packets whose delay has elapsed. */
 static void deliver(void)
 {
 	for (; tail != head && ring[tail % slots].due <= now(); tail++) {
@@ -110,7 +111,7 @@ int main(int argc, char **argv)
 		ends[count] = (struct pollfd){.fd = end, .events = POLLIN};
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	/* Timers are exact. The default allows them to be 50 us late. */
+	/* Make timers precise. By default, they may fire up to 50 us late. */
 	prctl(PR_SET_TIMERSLACK, 1);
 	puts("ready");
 	fflush(stdout);

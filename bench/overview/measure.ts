@@ -1,41 +1,51 @@
+import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { program } from '../../test/support/daemon.ts';
 import { startServer } from '../../test/support/server-process.ts';
 import { nameOf } from '../cells.ts';
 import type { Contestant, RunningCluster } from '../contestant.ts';
 import { untilWrite } from '../first-write.ts';
+import { tlsFlags } from '../kinds.ts';
 import { dqliteLoad, type LoadReport, prepareTables, runLoad } from '../load.ts';
 import type { Surroundings } from '../surroundings.ts';
 import { type Load, loads } from './questions.ts';
 
-/** A contestant, and which questions of the overview it can answer. */
+/** A system under test, and the measurements that it supports. */
 export interface Entrant extends Contestant {
   readonly workloads: readonly Load['workload'][];
-  /** The server is dqlited. */
+  /** Whether this system is dqlited. */
   readonly isOurs?: boolean;
-  /** Memory, restart and import are not measured. */
+  /**
+   * If true, only the workloads are run on this system, and the memory, restart and import
+   * measurements are skipped.
+   */
   readonly hasOnlyLoads?: boolean;
 }
 
 export interface Measuring {
   readonly surroundings: Surroundings;
-  /** The names of the questions to ask. */
+  /** The names of the measurements to run. */
   readonly rows: readonly string[];
   readonly seconds: number;
-  /** How long each load runs on dqlited before it is measured: servers run for months, and V8 compiles in the first seconds. */
+  /**
+   * How long to warm up dqlited with each workload. V8 spends the first seconds on JIT compilation,
+   * which is irrelevant to servers that run for months.
+   */
   readonly warmUpSeconds: number;
-  /** An SQLite file to load. */
+  /** The SQLite file to import. */
   readonly file: string;
-  /** Called with each answer: the name of the question, and the figure in its unit. */
+  /** Called with the name and the value of each measurement. */
   readonly onAnswer: (question: string, figure: number) => void;
 }
 
-/** Servers in C and Go only have to fill their caches. */
+/** Servers written in C or Go need only a short warm-up, to fill their caches. */
 const COMPILED_WARM_UP_SECONDS = 0.25;
 const SETTLE_MS = 1000;
 const ATTEMPTS = 3;
 
-/** Starts three servers, asks all questions that they can answer, and stops them. */
+/** Starts three servers, runs every measurement that they support, and stops them. */
 export async function askAll(entrant: Entrant, measuring: Measuring): Promise<void> {
   const asks = (row: string): boolean => !entrant.hasOnlyLoads && measuring.rows.includes(row);
   const cluster = await entrant.start(measuring.surroundings);
@@ -57,7 +67,7 @@ export async function askAll(entrant: Entrant, measuring: Measuring): Promise<vo
   }
 }
 
-/** Of the server that needs most. */
+/** Returns the largest resident memory of any server, in MB. */
 function idleMemory({ servers }: RunningCluster): number {
   return Math.max(...servers.map((server) => server.residentBytes())) / 1e6;
 }
@@ -67,15 +77,21 @@ async function askLoads(
   cluster: RunningCluster,
   { onAnswer, rows, seconds, warmUpSeconds }: Measuring,
 ): Promise<void> {
-  // The load for HTTP makes no tables.
+  // dqlited is also measured with an HTTP load generator, which cannot create the tables. So for
+  // dqlited, always create them with the load generator for the dqlite protocol.
   await prepareTables(cluster, isOurs ? dqliteLoad : load);
   const { addresses, certificates } = cluster;
   const target = { addresses, certificates, begin: isOurs ? 'BEGIN CONCURRENT' : undefined };
   const wanted = loads.filter(
     (cell) => workloads.includes(cell.workload) && rows.includes(nameOf(cell)),
   );
-  const run = (cell: Load, forSeconds: number): Promise<LoadReport> =>
-    runLoad(target, cell, Math.round(forSeconds * 1000), undefined, load);
+  const run = async (cell: Load, forSeconds: number): Promise<LoadReport> => {
+    const reservesIds = isOurs && cell.workload === 'family-reserved';
+    if (reservesIds) await setIds(cluster, 'reserved');
+    const report = await runLoad(target, cell, Math.round(forSeconds * 1000), undefined, load);
+    if (reservesIds) await setIds(cluster, 'ordered');
+    return report;
+  };
   for (const cell of wanted) await run(cell, isOurs ? warmUpSeconds : COMPILED_WARM_UP_SECONDS);
   for (const cell of wanted) {
     const report = await run(cell, seconds);
@@ -91,6 +107,11 @@ async function askLoads(
   }
 }
 
+async function setIds({ addresses, certificates }: RunningCluster, value: string): Promise<void> {
+  const servers = ['--servers', addresses.join(), ...(certificates ? tlsFlags(certificates) : [])];
+  await promisify(execFile)(program, ['database', 'set', ...servers, 'bench', 'ids', value]);
+}
+
 async function restart(load: string, cluster: RunningCluster): Promise<number> {
   await Promise.all(cluster.servers.map((server) => server.kill()));
   return untilWrite(load, cluster, async () => {
@@ -98,7 +119,10 @@ async function restart(load: string, cluster: RunningCluster): Promise<number> {
   });
 }
 
-/** The milliseconds of the first attempt that succeeds. Soon after a restart the leader may change once more. */
+/**
+ * Returns the duration of the first successful attempt, in milliseconds. Retries are needed because
+ * the leader may change again shortly after a restart.
+ */
 async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
   for (let left = ATTEMPTS - 1; ; left--) {
     await pause(SETTLE_MS);

@@ -2,34 +2,40 @@ import { type Spread, spreadOf } from '../report.ts';
 import { number, table } from '../table.ts';
 import { type Question, questions } from './questions.ts';
 
-/** One answer to a question. */
+/** The result of one measurement on one server. */
 export interface Answer {
-  /** Answers of one round may be compared. */
+  /** Only results from the same round are comparable. */
   readonly round: number;
   readonly server: string;
   readonly question: string;
   readonly figure: number;
 }
 
-/** All that a run has found. */
+/** All results of a benchmark run. */
 export interface Results {
   readonly date: string;
   readonly machine: string;
   readonly seconds: number;
-  /** Ours is the first. */
+  /** The names of the systems that were measured, with dqlited first. */
   readonly servers: readonly string[];
-  /** Other ways into ours. */
+  /**
+   * The names of the additional entries that measure dqlited through another client interface, such
+   * as HTTP. They are not listed in `servers`.
+   */
   readonly doors: readonly string[];
   readonly answers: readonly Answer[];
 }
 
-/** How many times better the first server is than another one: above 1 it is faster, or needs less. */
+/**
+ * Returns the factor by which dqlited (the first entry of `servers`) outperforms the server named
+ * `other` in one measurement. A value above 1 means that dqlited is faster or uses fewer resources.
+ */
 export function advantageOver(
   other: string,
   { name, isMoreBetter, unit }: Question,
   { answers, servers: [ours] }: Results,
 ): Spread | undefined {
-  // A share may be zero.
+  // Percentages have no meaningful ratio, because they may be zero.
   if (unit === '%') return undefined;
   const of = (server: string | undefined) =>
     answers.filter((answer) => answer.server === server && answer.question === name);
@@ -41,14 +47,17 @@ export function advantageOver(
   return ratios.length === 0 ? undefined : spreadOf(ratios);
 }
 
-/** The number of rounds. Runs that were merged may have given some rows more than others. */
+/**
+ * Returns the number of rounds as text, such as "5" or "3 to 5". It can be a range because, after
+ * several runs have been merged, some measurements have more rounds than others.
+ */
 export function roundsOf({ answers, servers: [ours] }: Results): string {
   const own = answers.filter(({ server }) => server === ours);
   const counts = own.map(({ question }) => own.filter((one) => one.question === question).length);
   return [...new Set([Math.min(...counts), Math.max(...counts)])].join(' to ');
 }
 
-/** The section of docs/benchmarks.md that a run of the overview replaces. */
+/** Renders the generated overview section of docs/benchmarks.md. */
 export function overviewOf(results: Results): string {
   const { answers, date, doors, machine, seconds } = results;
   const servers = [...results.servers, ...doors];
@@ -67,20 +76,23 @@ export function overviewOf(results: Results): string {
     ...others.map((other) => textOf(advantageOver(other, question, results))),
   ]);
   const hasFigures = (row: readonly string[]): boolean => row.slice(1).some((cell) => cell !== '');
-  return `![How many times better ${ours} is than other servers, for each question](pictures/benchmarks.svg)
+  return `![How many times better ${ours} is than other servers, for each measurement](pictures/benchmarks.svg)
 
-Three servers of each kind, on ${machine}, on ${date.slice(0, 10)}. Medians of ${roundsOf(results)} rounds, each load for ${seconds} s after a warm-up:
+Each system ran as a cluster of three servers on ${machine}, on ${date.slice(0, 10)}. The figures are medians of ${roundsOf(results)} rounds, in which each workload ran for ${seconds} s after a warm-up.
 
 ${table([['', ...servers], ...figures.filter(hasFigures)])}
-How many times better ${ours} was, with the lowest and the highest ratio of a round. Below 1 the other server was better:
+The next table shows how many times better ${ours} did than each of the others: the median ratio, with the lowest and highest ratio of any round in parentheses. A ratio below 1 means that the other server did better.
 
 ${table([['', ...others], ...ratios.filter(hasFigures)]).trimEnd()}`;
 }
 
-/** The questions that the README repeats. */
+/** The measurements that also appear in the README. */
 const headlines = ['insert@64', 'read@64', 'transfer@64', 'memory'];
 
-/** The table of the README: some rows of the overview in docs/benchmarks.md, without the other ways into our server. */
+/**
+ * Builds the README's table from selected rows of the overview in docs/benchmarks.md, omitting
+ * dqlited's alternative client interfaces.
+ */
 export function headlineOf(page: string): string {
   const [, overview = ''] = page.split('<!-- begin overview -->');
   const [head = [], ...rows] = (overview.match(/^\|.*\|$/gm) ?? []).map((line) =>
@@ -103,7 +115,7 @@ function textOf(spread: Spread | undefined): string {
   return `${short(spread.median)} (${short(spread.min)}-${short(spread.max)})`;
 }
 
-/** A ratio with two significant digits. */
+/** Formats a ratio with two significant digits. */
 export function short(ratio: number): string {
   return String(Number(ratio.toPrecision(2)));
 }

@@ -1,22 +1,28 @@
 import { type Cell, nameOf } from '../cells.ts';
 
-/** A row of the overview. */
+/** One measurement, which is a row in the overview. */
 export interface Question {
   readonly name: string;
   readonly title: string;
   readonly unit: '/s' | 'ms' | 'MB' | 'MB/s' | '%';
-  /** Whether more is better. */
+  /** Whether higher values are better. */
   readonly isMoreBetter: boolean;
 }
 
-/** The workloads of the overview. Servers without transactions take the fewest. */
+const sqlWorkloads = ['insert', 'read', 'mix', 'transaction', 'transfer', 'family'] as const;
+
+/**
+ * The workloads that each kind of server can run. `keys` stands for key-value workloads without SQL
+ * transactions, which are only inserts and reads.
+ */
 export const workloadsOf = {
   keys: ['insert', 'read'],
-  sql: ['insert', 'read', 'mix', 'transaction', 'transfer', 'family'],
-  dqlited: ['insert', 'read', 'mix', 'transaction', 'transfer', 'family', 'family-locked'],
+  sql: sqlWorkloads,
+  postgres: [...sqlWorkloads, 'family-reserved'],
+  dqlited: [...sqlWorkloads, 'family-locked', 'family-reserved', 'family-client-ids'],
 } as const;
 
-/** A load that a cluster gets. */
+/** A workload and connection count, with its title in the overview. */
 export interface Load extends Cell<(typeof workloadsOf.dqlited)[number]> {
   readonly title: string;
 }
@@ -32,29 +38,31 @@ export const loads: readonly Load[] = [
   { workload: 'transfer', connections: 16, title: 'transfers, 16 clients' },
   { workload: 'transfer', connections: 64, title: 'transfers, 64 clients' },
   { workload: 'family', connections: 16, title: 'parent and children, 16 clients' },
-  { workload: 'family-locked', connections: 16, title: 'the same with the lock' },
+  { workload: 'family-locked', connections: 16, title: 'parent and children, with the lock' },
+  { workload: 'family-reserved', connections: 64, title: 'reserved ids, 64 clients' },
+  { workload: 'family-client-ids', connections: 64, title: 'client-supplied ids, 64 clients' },
 ];
 
-/** All questions, in the order of the page. */
+/** All measurements, in the order in which the page shows them. */
 export const questions: readonly Question[] = [
   ...loads.map((load): Question => {
     return { name: nameOf(load), title: load.title, unit: '/s', isMoreBetter: true };
   }),
   {
     name: 'conflicts',
-    title: 'conflicts of transfers, 16 clients',
+    title: 'transfer conflict rate, 16 clients',
     unit: '%',
     isMoreBetter: false,
   },
   {
     name: 'wait',
-    title: 'slowest of 100 writes, 64 clients',
+    title: 'p99 write latency, 64 clients',
     unit: 'ms',
     isMoreBetter: false,
   },
   {
     name: 'restart',
-    title: 'all restarted, until the next write',
+    title: 'from a full restart to first write',
     unit: 'ms',
     isMoreBetter: false,
   },

@@ -23,7 +23,7 @@ export interface OverviewOptions {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmUpSeconds: number;
-  /** The names of the questions. */
+  /** The names of the measurements to run. */
   readonly rows: readonly string[];
   readonly megabytes: number;
   readonly json: string;
@@ -33,17 +33,20 @@ export interface OverviewOptions {
 const root = join(import.meta.dirname, '../..');
 const results = join(root, 'bench/results');
 
-/** Measures dqlited beside all other servers that can run here, and writes the overview in docs/benchmarks.md and its picture. */
+/**
+ * Compares dqlited with every other server that can run on this machine, and updates the overview
+ * in docs/benchmarks.md and its chart.
+ */
 export async function measureOverview(options: OverviewOptions): Promise<void> {
   const all = options.report === undefined ? await measure(options) : merge(options.report);
   writeFileSync(options.json, JSON.stringify(all, null, 1));
   const part = { file: 'docs/benchmarks.md', marker: 'overview', print: () => overviewOf(all) };
   const page = join(root, part.file);
   writeFileSync(page, replaced(readFileSync(page, 'utf8'), part));
-  // The README repeats some of the figures.
+  // Regenerate the other documents too, because the README repeats some of the overview's figures.
   printDocuments(false);
   writeFileSync(join(root, 'docs/pictures/benchmarks.svg'), pictureOf(all));
-  process.stdout.write('docs/benchmarks.md and docs/pictures/benchmarks.svg are new.\n');
+  process.stdout.write('docs/benchmarks.md and docs/pictures/benchmarks.svg were updated.\n');
 }
 
 async function measure(options: OverviewOptions): Promise<Results> {
@@ -59,7 +62,8 @@ async function measure(options: OverviewOptions): Promise<Results> {
     const entrants = await allEntrants(folder, rows);
     const file = sqliteFile(folder, megabytes);
     for (let round = 0; round < rounds; round++) {
-      // Slow changes of the machine affect all alike.
+      // Reverse the order in every other round, so that drift in the machine's speed affects all
+      // servers equally.
       for (const entrant of round % 2 === 0 ? entrants : entrants.toReversed()) {
         const onAnswer = (question: string, figure: number): void => {
           answers.push({ round, server: entrant.name, question, figure });
@@ -69,7 +73,7 @@ async function measure(options: OverviewOptions): Promise<Results> {
         await askAll(entrant, { surroundings, rows, seconds, warmUpSeconds, file, onAnswer });
       }
     }
-    const machine = `${cpus().length} processors (${cpus()[0]?.model})`;
+    const machine = `${cpus().length} CPUs (${cpus()[0]?.model})`;
     const doors = entrants.filter((one) => one.isOurs && one.hasOnlyLoads).map(({ name }) => name);
     const servers = entrants.map(({ name }) => name).filter((name) => !doors.includes(name));
     return { date: new Date().toISOString(), machine, seconds, servers, doors, answers };
@@ -79,7 +83,11 @@ async function measure(options: OverviewOptions): Promise<Results> {
   }
 }
 
-/** dqlited, the other ways into it, and all other servers that can run here and have answers for these rows. Prints why another one cannot. */
+/**
+ * Returns the systems to measure: dqlited in each of its configurations, and every other server
+ * that can run on this machine and supports the measurements named in `rows`. Prints the reason for
+ * each server that is skipped.
+ */
 async function allEntrants(folder: string, rows: readonly string[]): Promise<Entrant[]> {
   buildLoad();
   const httpLoad = join(root, 'bench/bin/load-http');
@@ -91,7 +99,7 @@ async function allEntrants(folder: string, rows: readonly string[]): Promise<Ent
     return dqliteServers(kind.name.replace('C', 'C dqlite'), kind);
   };
   const makers = [
-    { title: 'PostgreSQL', make: postgres, workloads: workloadsOf.sql, hasOnlyLoads: true },
+    { title: 'PostgreSQL', make: postgres, workloads: workloadsOf.postgres, hasOnlyLoads: true },
     { title: 'C dqlite', make: cDqlite, workloads: workloadsOf.sql },
     { title: 'rqlite', make: rqlite, workloads: workloadsOf.keys },
     { title: 'etcd', make: etcd, workloads: workloadsOf.keys },
@@ -131,7 +139,7 @@ async function importFile(
   await promisify(execFile)(program, args);
 }
 
-/** Rows of some hundred bytes, and an index. */
+/** Creates an SQLite file with an indexed table whose rows are several hundred bytes each. */
 function sqliteFile(folder: string, megabytes: number): string {
   const file = join(folder, 'file.db');
   const fill = `PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
@@ -143,7 +151,7 @@ function sqliteFile(folder: string, megabytes: number): string {
   return file;
 }
 
-/** Joins several runs. Their rounds get new numbers, so that no two have the same. */
+/** Merges several runs, renumbering their rounds to keep them distinct. */
 function merge(files: readonly string[]): Results {
   const runs = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results);
   const [first] = runs;

@@ -1,5 +1,5 @@
-//! Abstract unix sockets for Node.js 20. That version fills the name of such a socket with zero bytes up to the limit of 108
-//! bytes. The kernel takes that for a different name, so other programs do not find the socket.
+//! Abstract Unix sockets for Node.js 20. That version pads an abstract socket's name with zeros to the full
+//! 108 bytes. The kernel treats the padded name as a different one, so other programs cannot find the socket.
 
 use napi_derive::napi;
 use std::io;
@@ -8,15 +8,15 @@ use std::os::fd::{AsRawFd, FromRawFd, IntoRawFd, OwnedFd};
 
 type SystemCall = unsafe extern "C" fn(i32, *const libc::sockaddr, libc::socklen_t) -> i32;
 
-/// Opens a unix socket and binds it to the abstract name `name`. Returns a descriptor that Node.js can listen on, or a
-/// negative errno.
+/// Creates a Unix socket bound to the abstract name `name`. Returns a descriptor that Node.js can listen on,
+/// or a negative errno.
 #[napi]
 pub fn bind_abstract_socket(name: String) -> i32 {
     descriptor_or_errno(open_socket(&name, libc::bind))
 }
 
-/// Connects to the unix socket with the abstract name `name`. Returns the descriptor of the connection, or a negative errno.
-/// Never blocks: the result is -EAGAIN when too many connections wait for the server.
+/// Connects to the Unix socket with the abstract name `name`. Returns the connected descriptor or a negative
+/// errno. Never blocks, and returns -EAGAIN if the server's accept queue is full.
 #[napi]
 pub fn connect_abstract_socket(name: String) -> i32 {
     descriptor_or_errno(open_socket(&name, libc::connect))
@@ -29,11 +29,11 @@ fn descriptor_or_errno(opened: io::Result<OwnedFd>) -> i32 {
     }
 }
 
-/// Opens a socket and passes it to `call` together with the address `name`. `call` is `bind` or `connect`.
+/// Creates a socket and applies `call`, which is `bind` or `connect`, to it with the abstract address `name`.
 fn open_socket(name: &str, call: SystemCall) -> io::Result<OwnedFd> {
-    // SAFETY: all fields are numbers, and zero is valid for them.
+    // SAFETY: all fields are integers, for which zero is valid.
     let mut address: libc::sockaddr_un = unsafe { zeroed() };
-    // The first byte stays zero. This makes the name abstract.
+    // Leaving the first byte zero makes the name abstract.
     let Some(target) = address.sun_path.get_mut(1..=name.len()) else {
         return Err(io::Error::from_raw_os_error(libc::ENAMETOOLONG));
     };
@@ -42,7 +42,7 @@ fn open_socket(name: &str, call: SystemCall) -> io::Result<OwnedFd> {
     }
     address.sun_family = libc::AF_UNIX as libc::sa_family_t;
     let length = offset_of!(libc::sockaddr_un, sun_path) + 1 + name.len();
-    // SAFETY: the descriptor is new and nothing else owns it. `address` has at least `length` bytes.
+    // SAFETY: the descriptor is new and has no other owner. `address` is at least `length` bytes long.
     unsafe {
         let kind = libc::SOCK_STREAM | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
         let descriptor = libc::socket(libc::AF_UNIX, kind, 0);

@@ -1,4 +1,4 @@
-//! Page-aligned memory for direct I/O, outside of the JavaScript heap.
+//! Page-aligned memory for direct I/O, allocated outside the JavaScript heap.
 
 use crate::values::io_error;
 use napi::bindgen_prelude::{Env, Error, Result, Status, Unknown};
@@ -8,11 +8,11 @@ use std::ffi::c_void;
 use std::io;
 use std::ptr::null_mut;
 
-/// Allocates `sizeBytes` of zeroed memory that starts at a page boundary. The memory is freed when the ArrayBuffer is garbage
+/// Allocates `sizeBytes` of zeroed, page-aligned memory, which is freed when the ArrayBuffer is garbage
 /// collected.
 ///
-/// Node.js never transfers such an ArrayBuffer to another thread. Do not call `markAsUntransferable` on it: Node.js 24 and 26
-/// would abort when the thread ends.
+/// Node.js never transfers such an ArrayBuffer to another thread. Do not call `markAsUntransferable` on it,
+/// or Node.js 24 and 26 abort when the thread exits.
 #[napi(ts_return_type = "ArrayBuffer")]
 pub fn allocate_arena(env: Env, size_bytes: u32) -> Result<Unknown<'static>> {
     let arena = Box::new(Arena::new(size_bytes as usize).map_err(io_error)?);
@@ -30,7 +30,8 @@ pub fn allocate_arena(env: Env, size_bytes: u32) -> Result<Unknown<'static>> {
         )
     };
     if status != sys::Status::napi_ok {
-        // Node.js may or may not call `release_arena` after an error. A leak is better than to free the arena twice.
+        // The ArrayBuffer could not be created, and Node.js may or may not call `release_arena` in that case.
+        // Leak the memory rather than risk a double free.
         return Err(Error::new(Status::GenericFailure, "this runtime does not support external memory"));
     }
     // SAFETY: `value` was created above, in this environment.
@@ -38,7 +39,7 @@ pub fn allocate_arena(env: Env, size_bytes: u32) -> Result<Unknown<'static>> {
 }
 
 extern "C" fn release_arena(_env: sys::napi_env, _data: *mut c_void, arena: *mut c_void) {
-    // SAFETY: `allocate_arena` made this box, and Node.js calls this function once.
+    // SAFETY: `allocate_arena` created this box, and Node.js calls this function only once.
     drop(unsafe { Box::from_raw(arena.cast::<Arena>()) });
 }
 
@@ -48,8 +49,9 @@ pub struct Arena {
 }
 
 impl Arena {
-    /// Allocates zeroed memory that starts at a page boundary. Child processes do not inherit the memory: with a child, the
-    /// kernel might copy a page while it writes that page to the disk.
+    /// Allocates zeroed, page-aligned memory that child processes do not inherit. If they did, a fork would
+    /// make the pages copy-on-write, and the kernel could replace a page with a copy while it is being
+    /// written to disk.
     pub fn new(size: usize) -> io::Result<Self> {
         // SAFETY: this is a new private mapping, and nothing else refers to it.
         let address = unsafe {
@@ -65,7 +67,7 @@ impl Arena {
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: the mapping was made above. A failure is harmless, because this is only advice to the kernel.
+        // SAFETY: the mapping was created above. This is only advice, so a failure is harmless.
         unsafe { libc::madvise(address, size, libc::MADV_DONTFORK) };
         Ok(Arena { address: address.cast(), size })
     }
@@ -78,22 +80,22 @@ impl Arena {
         self.size
     }
 
-    /// The content. Do not call this for an arena that JavaScript or the kernel writes to.
+    /// Returns the contents. Do not call this on an arena that JavaScript or the kernel writes to.
     pub fn bytes(&self) -> &[u8] {
-        // SAFETY: the mapping belongs to this arena and has `size` bytes.
+        // SAFETY: this arena owns the mapping, which is `size` bytes long.
         unsafe { std::slice::from_raw_parts(self.address, self.size) }
     }
 
     #[cfg(test)]
     pub fn fill(&self, byte: u8) {
-        // SAFETY: the mapping belongs to this arena and has `size` bytes.
+        // SAFETY: this arena owns the mapping, which is `size` bytes long.
         unsafe { std::ptr::write_bytes(self.address, byte, self.size) };
     }
 }
 
 impl Drop for Arena {
     fn drop(&mut self) {
-        // SAFETY: `new` made this mapping, and it is unmapped only here.
+        // SAFETY: `new` created this mapping, and it is unmapped only here.
         unsafe { libc::munmap(self.address.cast(), self.size) };
     }
 }

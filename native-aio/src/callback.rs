@@ -14,16 +14,16 @@ impl Callback {
     /// # Safety
     /// `env` and `function` must belong to the current call from JavaScript.
     pub unsafe fn new(env: sys::napi_env, function: sys::napi_value) -> Self {
-        // SAFETY: the caller promises the same.
+        // SAFETY: guaranteed by the caller.
         unsafe { Callback { env, context: async_context(env), function: reference(env, function) } }
     }
 
-    /// Calls the function with one number. Microtasks run after the call. An exception in the
-    /// function becomes an uncaught exception of Node.js.
+    /// Calls the function with one numeric argument, and then runs microtasks. An exception thrown by the
+    /// function becomes an uncaught exception in Node.js.
     ///
     /// # Safety
-    /// `release` must not have been called. This must run on the thread of the function, and not inside a call
-    /// from JavaScript.
+    /// `release` must not have been called. This must run on the function's thread, outside any call from
+    /// JavaScript.
     pub unsafe fn call(self, argument: u32) {
         let Callback { env, context, function } = self;
         let (mut scope, mut callee, mut value, mut receiver, mut result) =
@@ -43,10 +43,10 @@ impl Callback {
         }
     }
 
-    /// Lets JavaScript collect the function. Do not use the callback after this.
+    /// Allows the function to be garbage collected. Do not use the callback afterwards.
     ///
     /// # Safety
-    /// This must be called once, on the thread of the function.
+    /// This must be called only once, on the function's thread.
     pub unsafe fn release(self) {
         unsafe {
             sys::napi_delete_reference(self.env, self.function);

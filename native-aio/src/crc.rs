@@ -1,5 +1,5 @@
-//! The checksum of the log: CRC-32 with the polynomial 0x04C11DB7, the most significant bit first, the initial value 0 and no
-//! final inversion. src/storage/disk/crc.ts computes the same in JavaScript.
+//! The log checksum: CRC-32 with polynomial 0x04C11DB7, most significant bit first, initial value 0 and no
+//! final inversion. src/storage/disk/crc.ts is the JavaScript equivalent.
 
 const POLYNOMIAL: u32 = 0x04c1_1db7;
 
@@ -36,17 +36,17 @@ const fn times_x(value: u32) -> u32 {
     (value << 1) ^ if value >> 31 == 1 { POLYNOMIAL } else { 0 }
 }
 
-/// The checksum of `bytes`. `previous` is the checksum of the bytes before them, or 0.
+/// Returns the checksum of `bytes`. `previous` is the checksum of the preceding data, or 0.
 pub fn crc(bytes: &[u8], previous: u32) -> u32 {
     #[cfg(target_arch = "x86_64")]
     if bytes.len() >= 128 && is_x86_feature_detected!("pclmulqdq") && is_x86_feature_detected!("ssse3") {
-        // SAFETY: the processor has both features.
+        // SAFETY: the CPU supports both features.
         return unsafe { folding::crc(bytes, previous) };
     }
     by_table(bytes, previous)
 }
 
-/// Works on every processor, with 16 bytes in each step.
+/// The portable, table-driven implementation, which processes 16 bytes per step.
 fn by_table(bytes: &[u8], previous: u32) -> u32 {
     let mut value = previous;
     let mut chunks = bytes.chunks_exact(16);
@@ -64,21 +64,21 @@ fn by_table(bytes: &[u8], previous: u32) -> u32 {
     value
 }
 
-/// Uses carry-less multiplication, which is faster. Each step replaces the first 64 bytes by a change of the next 64
-/// bytes that has the same effect on the checksum. In the end 16 bytes are left. The method is described in "Fast CRC
-/// Computation for Generic Polynomials Using PCLMULQDQ Instruction", Intel, 2009.
+/// The faster implementation, based on carry-less multiplication. Each step folds the first 64 bytes into the
+/// next 64 without changing the checksum, until only 16 bytes remain. See "Fast CRC Computation for Generic
+/// Polynomials Using PCLMULQDQ Instruction", Intel, 2009.
 #[cfg(target_arch = "x86_64")]
 mod folding {
     use super::{by_table, times_x};
     use std::arch::x86_64::*;
 
-    /// The two factors that move a block of 16 bytes forward by `distance` bits: one for its upper half, one for its
-    /// lower half.
+    /// Returns the multipliers that fold the upper and lower halves of a 16-byte block forward by `distance`
+    /// bits.
     const fn constants(distance: u32) -> (i64, i64) {
         (power(distance + 64) as i64, power(distance) as i64)
     }
 
-    /// x^bits modulo the polynomial.
+    /// Returns x^bits modulo the polynomial.
     const fn power(bits: u32) -> u32 {
         let mut value = 1;
         let mut bit = 0;
@@ -96,7 +96,7 @@ mod folding {
     unsafe fn load(bytes: &[u8], at: usize) -> __m128i {
         let reverse = _mm_set_epi8(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
         debug_assert!(at + 16 <= bytes.len());
-        // SAFETY: the 16 bytes are inside the slice. This instruction needs no alignment.
+        // SAFETY: the 16 bytes are within the slice, and this instruction allows unaligned access.
         _mm_shuffle_epi8(unsafe { _mm_loadu_si128(bytes.as_ptr().add(at).cast()) }, reverse)
     }
 
@@ -107,11 +107,11 @@ mod folding {
         _mm_xor_si128(_mm_xor_si128(upper, lower), onto)
     }
 
-    /// `bytes` must have a length of at least 64.
+    /// `bytes` must be at least 64 bytes long.
     #[target_feature(enable = "pclmulqdq,ssse3")]
     pub unsafe fn crc(bytes: &[u8], previous: u32) -> u32 {
         assert!(bytes.len() >= 64);
-        // SAFETY: the loops stop before a load would go beyond the end of `bytes`.
+        // SAFETY: the loop conditions keep every load within `bytes`.
         unsafe {
             let by_four = _mm_set_epi64x(BY_FOUR.0, BY_FOUR.1);
             let by_one = _mm_set_epi64x(BY_ONE.0, BY_ONE.1);

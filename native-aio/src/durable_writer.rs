@@ -1,4 +1,4 @@
-//! The class `DurableWriter` of the addon: checks the arguments and passes them to `writer.rs`.
+//! The addon's `DurableWriter` class, which validates arguments and delegates to `writer.rs`.
 
 use crate::request::Request;
 use crate::values::{io_error, typed_array};
@@ -8,20 +8,21 @@ use napi::bindgen_prelude::{Env, Error, JsValue, Result, Status, Unknown};
 use napi::sys;
 use napi_derive::napi;
 
-/// The kernel writes at most this many bytes in one request. The number also fits into the i32 of a result.
+/// The maximum number of bytes that Linux writes in one request. A count of this size also fits in the i32
+/// that reports a write's result.
 const MAX_WRITE_BYTES: usize = 0x7fff_f000;
 
-/// `Number.MAX_SAFE_INTEGER` of JavaScript.
+/// JavaScript's `Number.MAX_SAFE_INTEGER`.
 const MAX_POSITION: f64 = 9_007_199_254_740_991.0;
 
-/// How many writes one `DurableWriter` can have in flight.
+/// Returns the maximum number of writes that one `DurableWriter` can have in flight.
 #[napi]
 pub fn max_in_flight() -> u32 {
     MAX_IN_FLIGHT
 }
 
-/// Writes bytes to files and makes them durable, without blocking the event loop. It works on the thread that created
-/// it, which may be the main thread or a worker.
+/// Writes to files durably without blocking the event loop. It belongs to the thread that created it, which
+/// may be the main thread or a worker.
 #[napi]
 pub struct DurableWriter {
     slot: Slot,
@@ -29,12 +30,13 @@ pub struct DurableWriter {
 
 #[napi]
 impl DurableWriter {
-    /// With `ioUring` the kernel writes through io_uring, else a thread of the addon writes. The constructor throws when
-    /// io_uring is not available.
+    /// Writes go through io_uring if `ioUring` is true, and through a background thread otherwise. The
+    /// constructor throws if io_uring is requested but unavailable.
     ///
-    /// When writes complete, the writer stores a pair of numbers for each into `completions`: the ticket, and the result.
-    /// The result is the number of written bytes, or a negative errno. Then the writer calls `onCompletions` once, with the
-    /// number of pairs. `completions` needs at least 2 * maxInFlight() elements and must not be transferred.
+    /// When writes complete, the writer stores a (ticket, result) pair for each in `completions`, and then
+    /// calls `onCompletions` once with the number of pairs. The result is the number of bytes written or a
+    /// negative errno. `completions` must have at least 2 * maxInFlight() elements and must not be
+    /// transferred.
     #[napi(constructor)]
     pub fn new(
         env: Env,
@@ -56,17 +58,17 @@ impl DurableWriter {
         Ok(DurableWriter { slot })
     }
 
-    /// Starts to write all bytes of `source` at `position` of a file, and returns a ticket. The completion with this
-    /// ticket comes when the bytes are durable. Until then do not change or transfer `source`, and do not close
+    /// Starts writing `source` to a file at `position`, and returns a ticket. The completion for this ticket
+    /// is delivered once the data is durable. Until then, do not modify or transfer `source`, or close
     /// `descriptor`.
     ///
-    /// Throws when maxInFlight() writes are in flight. After the kernel has refused a request, every call throws.
+    /// Throws if maxInFlight() writes are already in flight. Once the kernel has rejected a submission, every
+    /// call throws.
     ///
-    /// `separateSync` has an effect only with io_uring: the kernel gets the write and the sync as two linked requests,
-    /// instead of one request for both. Use it for direct writes to a device whose cache has to be flushed. With one
-    /// request, the kernel starts the flush only when the processor that the device has interrupted is free. With two
-    /// requests, a result that is smaller than the length of `source` means bytes that are not durable yet: they are
-    /// when the rest is written.
+    /// `separateSync` applies only to io_uring, and submits the write and the fsync as two linked requests
+    /// instead of one. Use it for direct writes to a device whose cache must be flushed. With a single
+    /// request, the kernel cannot start the flush until the CPU that handled the device's interrupt is free.
+    /// With linked requests, the data of a short write is not durable until the rest has been written.
     #[napi]
     pub fn write(
         &self,
@@ -98,15 +100,17 @@ impl DurableWriter {
             position: position as u64,
             separate_sync,
         };
-        // SAFETY: the writer is open, because its slot is set, and `source` owns `bytes`.
+        // SAFETY: the slot is set, so the writer is open, and `source` owns `bytes`.
         unsafe { (*writer).write(source.raw(), request) }.map_err(io_error)
     }
 
-    /// Starts to create a file of `sizeBytes` zeros, and returns a ticket. `sizeBytes` must be a multiple of 4096. The
-    /// file is written under `temporaryName` first, so a file with the name `name` is always complete.
+    /// Starts creating a zero-filled file of `sizeBytes`, which must be a multiple of 4096, and returns a
+    /// ticket. The file is written as `temporaryName` and then renamed, so a file called `name` is always
+    /// complete.
     ///
-    /// The result in the completion is a descriptor for direct writes, or a negative errno; after an error no file is
-    /// left. The error is -EINVAL when the file system has no direct I/O. Throws when the writer uses io_uring.
+    /// The completion's result is a descriptor for direct writes, or a negative errno, in which case no file
+    /// is left behind. The error is -EINVAL if the file system does not support direct I/O. Throws if the
+    /// writer uses io_uring.
     #[napi]
     pub fn create_zeroed(
         &self,
@@ -124,9 +128,9 @@ impl DurableWriter {
         unsafe { (*writer).create(file) }.map_err(io_error)
     }
 
-    /// Call this when writes with `separateSync` have been in flight for suspiciously long. The kernel may have no thread for
-    /// their syncs. The writer then cancels the syncs that have not begun, and repeats these writes in a way that needs no
-    /// thread. The completions come as usual.
+    /// Call this if writes with `separateSync` have been in flight for suspiciously long, since the kernel
+    /// may have no worker thread for their fsyncs. The writer cancels the fsyncs that have not started, and
+    /// retries those writes in a way that needs no worker. Completions are delivered as usual.
     #[napi]
     pub fn take_back_syncs(&self) -> Result<()> {
         let writer = self.slot.get();
@@ -137,8 +141,8 @@ impl DurableWriter {
         unsafe { (*writer).take_back_syncs() }.map_err(io_error)
     }
 
-    /// Waits for the writes in flight and frees all memory. `onCompletions` is not called any more. A second call does
-    /// nothing.
+    /// Waits for the writes in flight and frees all resources. `onCompletions` is not called again. This
+    /// method is idempotent.
     #[napi]
     pub fn close(&self) {
         let writer = self.slot.get();

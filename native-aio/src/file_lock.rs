@@ -1,14 +1,14 @@
-//! Locks files, and finds out whether others use them. Node.js can do neither.
+//! Locks files and detects whether they are open elsewhere, neither of which Node.js can do.
 
 use napi::bindgen_prelude::{Error, Result, Status};
 use napi_derive::napi;
 use std::io;
 
-/// Locks an open file with `flock`, without waiting. Returns false when the file is locked already. The lock ends when the
-/// descriptor is closed, and so at the latest when the process ends.
+/// Tries to lock an open file with `flock`, without blocking. Returns false if it is already locked. The lock
+/// is released when the descriptor is closed, at the latest when the process exits.
 #[napi]
 pub fn lock_file(descriptor: i32) -> Result<bool> {
-    // SAFETY: the call uses no memory, and returns an error for a wrong descriptor.
+    // SAFETY: the call takes no pointers, and returns an error for an invalid descriptor.
     if unsafe { libc::flock(descriptor, libc::LOCK_EX | libc::LOCK_NB) } == 0 {
         return Ok(true);
     }
@@ -19,15 +19,18 @@ pub fn lock_file(descriptor: i32) -> Result<bool> {
     Err(Error::new(Status::GenericFailure, error.to_string()))
 }
 
-/// The same number on all architectures for which the addon is built. libc does not have it.
+/// The `fcntl` command that selects which signal the kernel sends for a descriptor. The libc crate does not
+/// define it. Its value is the same on all architectures that the addon is built for.
 const F_SETSIG: libc::c_int = 10;
 
-/// Whether nobody else has this file open, in this process or in another one. Also false when the system does not tell.
+/// Returns true if the file is not open anywhere else, in this process or another. Returns false if that
+/// cannot be determined.
 #[napi]
 pub fn is_open_once(descriptor: i32) -> bool {
-    // The kernel gives a write lease only to the only user of a file. If somebody opens the file during the lease, this
-    // process gets a signal. The usual SIGIO would end it, and SIGURG is ignored.
-    // SAFETY: the calls use no memory, and return an error for a wrong descriptor.
+    // Take a write lease and release it again: the kernel grants one only if the file is not open elsewhere.
+    // If someone opens the file while the lease is held, the kernel signals this process. The default signal,
+    // SIGIO, would kill the process, so first switch to SIGURG, which is ignored.
+    // SAFETY: the calls take no pointers, and return an error for an invalid descriptor.
     unsafe {
         libc::fcntl(descriptor, F_SETSIG, libc::SIGURG) == 0
             && libc::fcntl(descriptor, libc::F_SETLEASE, libc::F_WRLCK) == 0

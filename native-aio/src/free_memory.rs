@@ -1,15 +1,16 @@
-//! Gives memory back to the system, which Node.js cannot do.
+//! Returns free memory to the operating system, which Node.js cannot do.
 
 use napi_derive::napi;
 
-/// Gives memory back that the C library keeps after it was freed. It does this on a thread of its own: it may take some 100 ms, and other
-/// threads wait when they need memory meanwhile. So call it when the process is idle.
+/// Returns memory that the C allocator retains after `free` to the operating system. This runs on a
+/// background thread and may take a few hundred milliseconds, during which other threads block if they
+/// allocate. Call it only when the process is idle.
 #[napi]
 pub fn release_free_memory() {
     #[cfg(target_env = "gnu")]
-    // Without a thread the memory stays for the next call.
+    // If the thread cannot be spawned, the memory is left for the next call.
     let _ = std::thread::Builder::new().name("dqlited-memory".into()).spawn(|| {
-        // SAFETY: the call has no conditions.
+        // SAFETY: the call has no preconditions.
         unsafe { libc::malloc_trim(0) }
     });
 }

@@ -1,7 +1,7 @@
-//! The parts of dqlited that Node.js cannot do, or cannot do fast enough. README.md lists them.
+//! Native code for the things that Node.js cannot do, or cannot do fast enough. README.md lists them.
 //!
-//! The public modules export functions and classes to JavaScript: everything that is marked `#[napi]`. `build.mjs`
-//! copies their comments into `addon.d.ts`, so these comments use the JavaScript names.
+//! The public modules export everything marked `#[napi]` to JavaScript. `build.mjs` copies the doc comments
+//! of those items into `addon.d.ts`, so they use the JavaScript names.
 
 pub mod abstract_socket;
 pub mod arena;
@@ -30,14 +30,15 @@ use napi::bindgen_prelude::{Env, JsValue, Result, Unknown};
 use napi::sys;
 use napi_derive::napi;
 
-/// The version of this addon. `index.js` refuses an addon whose version is not that of `package.json`.
+/// Returns the addon's version. `index.js` rejects an addon whose version differs from that in
+/// `package.json`.
 #[napi]
 pub fn version() -> &'static str {
     env!("CARGO_PKG_VERSION")
 }
 
-/// The reason why io_uring cannot be used on this machine, or null when it can. The function opens an io_uring to find out,
-/// because the version of the kernel does not tell.
+/// Returns the reason why io_uring is unusable on this machine, or null if it works. This actually opens a
+/// ring, because the kernel version alone is not conclusive.
 #[napi]
 pub fn io_uring_obstacle() -> Option<String> {
     if uv::uv().is_none() {
@@ -46,24 +47,24 @@ pub fn io_uring_obstacle() -> Option<String> {
     ring::Ring::new(4).err().map(|error| error.to_string())
 }
 
-/// The checksum of the log: the same as `crc` in src/storage/disk/crc.ts, but faster. `previous` is the checksum of the bytes
-/// before `bytes`, or 0.
+/// Computes the log checksum, like `crc` in src/storage/disk/crc.ts but faster. `previous` is the checksum of
+/// the preceding data, or 0.
 #[napi]
 pub fn crc(env: Env, #[napi(ts_arg_type = "Uint8Array")] bytes: Unknown, previous: u32) -> Result<u32> {
     let (data, length) = values::typed_array(env.raw(), bytes.raw(), sys::TypedarrayType::uint8_array)?;
     if length == 0 {
         return Ok(previous);
     }
-    // SAFETY: JavaScript owns the bytes, and it does not run during this call.
+    // SAFETY: JavaScript owns the bytes, and cannot run during this call.
     Ok(crc::crc(unsafe { std::slice::from_raw_parts(data, length) }, previous))
 }
 
-/// Tells V8 that JavaScript objects of the calling thread hold `changeBytes` more memory outside of the heap; a
-/// negative number means less. V8 then collects garbage sooner. Use it for memory that V8 does not count itself, such
-/// as SharedArrayBuffers.
+/// Reports to V8 that the off-heap memory held by the calling thread's objects has changed by `changeBytes`,
+/// which may be negative. More external memory makes V8 collect garbage sooner. Use this for memory that V8
+/// does not track itself, such as SharedArrayBuffers.
 #[napi]
 pub fn adjust_external_memory(env: Env, change_bytes: f64) {
     let mut total = 0;
-    // SAFETY: `total` is valid memory for the result.
+    // SAFETY: `total` is a valid output location.
     unsafe { sys::napi_adjust_external_memory(env.raw(), change_bytes as i64, &mut total) };
 }

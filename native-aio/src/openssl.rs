@@ -1,8 +1,8 @@
-//! The OpenSSL of Node.js, which exports it for addons, and a list of the TLS connections that exist on a thread.
+//! Bindings to the OpenSSL that Node.js exports for addons, and a per-thread registry of TLS connections.
 //!
-//! Node.js does not tell addons its `SSL` objects. But OpenSSL calls whoever asks for it when one is made and when one is
-//! freed (`CRYPTO_get_ex_new_index`). So a `Connection` never points to freed memory. The addon is linked with
-//! `nodelete`, so these functions stay when its thread ends.
+//! Node.js does not expose its `SSL` objects to addons, but OpenSSL can call hooks whenever one is created or
+//! freed (`CRYPTO_get_ex_new_index`). A `Connection` therefore never dangles. The addon is linked with
+//! `nodelete`, so the hooks stay loaded after its thread exits.
 
 use crate::symbol::symbol;
 use std::cell::{Cell, RefCell};
@@ -20,10 +20,11 @@ pub const ERROR_ZERO_RETURN: c_int = 6;
 const EX_INDEX_SSL: c_int = 0;
 const TLS_1_3: c_int = 0x0304;
 
-/// `CRYPTO_EX_new` and `CRYPTO_EX_free`.
+/// The signature of the hooks that OpenSSL calls when it creates or frees an `SSL` object (`CRYPTO_EX_new`
+/// and `CRYPTO_EX_free` in its headers).
 type Hook = extern "C" fn(*mut Ssl, *mut c_void, *mut c_void, c_int, c_long, *mut c_void);
 
-/// These signatures are those of OpenSSL 3.
+/// The function signatures of OpenSSL 3.
 pub struct OpenSsl {
     pub read: unsafe extern "C" fn(*mut Ssl, *mut u8, c_int) -> c_int,
     pub write: unsafe extern "C" fn(*mut Ssl, *const u8, c_int) -> c_int,
@@ -41,11 +42,11 @@ pub struct OpenSsl {
     get_finished: unsafe extern "C" fn(*const Ssl, *mut u8, usize) -> usize,
 }
 
-// The fields of `OpenSsl` give the type of each function, so an annotation at the cast would only repeat it.
+// The types are inferred from the fields of `OpenSsl`, so annotating each transmute would be redundant.
 #[allow(clippy::missing_transmute_annotations)]
 fn load() -> Option<OpenSsl> {
     let major_version: unsafe extern "C" fn() -> u32 = symbol!("OPENSSL_version_major");
-    // SAFETY: the call uses no memory.
+    // SAFETY: the call takes no pointers.
     if unsafe { major_version() } != 3 {
         return None;
     }
@@ -67,27 +68,29 @@ fn load() -> Option<OpenSsl> {
     };
     let add_hooks: unsafe extern "C" fn(c_int, c_long, *mut c_void, Hook, *mut c_void, Hook) -> c_int =
         symbol!("CRYPTO_get_ex_new_index");
-    // SAFETY: the hooks exist as long as the process.
+    // SAFETY: the hooks remain valid for the life of the process.
     let index = unsafe { add_hooks(EX_INDEX_SSL, 0, null_mut(), on_new, null_mut(), on_free) };
     (index >= 0).then_some(openssl)
 }
 
-/// The OpenSSL of this process, or `None` when it has none that fits. Connections are listed from the first call on.
+/// Returns the process's OpenSSL, or `None` if there is no compatible one. The first call starts tracking
+/// connections.
 pub fn openssl() -> Option<&'static OpenSsl> {
     static OPENSSL: OnceLock<Option<OpenSsl>> = OnceLock::new();
     OPENSSL.get_or_init(load).as_ref()
 }
 
-/// Points to an `SSL` object. Null after the object was freed.
+/// A pointer to an `SSL` object, which becomes null when the object is freed.
 pub type Connection = Rc<Cell<*mut Ssl>>;
 
 thread_local! {
-    /// Node.js makes, uses and frees each connection on one thread.
+    /// The live `SSL` objects of this thread. A per-thread registry is enough, because Node.js creates, uses
+    /// and frees each connection on a single thread.
     static CONNECTIONS: RefCell<HashMap<*mut Ssl, Connection>> = RefCell::default();
 }
 
 extern "C" fn on_new(ssl: *mut Ssl, _: *mut c_void, _: *mut c_void, _: c_int, _: c_long, _: *mut c_void) {
-    // The list is gone when the thread ends.
+    // The registry may already be destroyed if the thread is exiting.
     let _ = CONNECTIONS.try_with(|all| all.borrow_mut().insert(ssl, Rc::new(Cell::new(ssl))));
 }
 
@@ -98,12 +101,13 @@ extern "C" fn on_free(ssl: *mut Ssl, _: *mut c_void, _: *mut c_void, _: c_int, _
 }
 
 impl OpenSsl {
-    /// Finds the accepted TLS 1.3 connection of this thread that has sent this message Finished, which no other connection
-    /// has sent. Finds each connection once.
+    /// Finds this thread's server-side TLS 1.3 connection that sent `finished` as its Finished handshake
+    /// message. That message is unique to a connection. A connection is skipped if the result of an earlier
+    /// `claim` still refers to it.
     pub fn claim(&self, finished: &[u8]) -> Option<Connection> {
         let has_sent = |ssl: *mut Ssl| {
             let mut sent = [0; 64];
-            // SAFETY: the list holds only objects that exist, and `sent` has the given length.
+            // SAFETY: the registry holds only live objects, and `sent` has the given length.
             unsafe {
                 let length = (self.get_finished)(ssl, sent.as_mut_ptr(), sent.len());
                 length > 0

@@ -1,43 +1,46 @@
-//! Durable writes through an io_uring. This module does not use Node.js, so unit tests can call it directly.
+//! Durable writes through io_uring. This module is independent of Node.js, so unit tests can call it
+//! directly.
 //!
-//! A durable write is one request that writes and syncs, or a *link*: a write and a sync as two requests, where the
-//! kernel starts the sync when the write has succeeded. The kernel needs a thread of its own for such a sync, and
-//! sometimes it cannot get one. Then the ring repeats the write as one request.
+//! A durable write is either a single request that writes and syncs, or a *link*: a write followed by a
+//! separate fsync, which the kernel starts once the write has succeeded. That fsync needs a kernel worker
+//! thread, which is sometimes unavailable. The ring then retries the write as a single request.
 
 use crate::request::{write_durably, Completion, Request};
 use io_uring::{cqueue, opcode, squeue, types, EnterFlags, IoUring, Probe};
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 
-/// How often a submission is tried when the kernel has no memory for it at the moment.
+/// The number of attempts for a submission that fails because the kernel is temporarily out of memory.
 const SUBMIT_ATTEMPTS: usize = 16;
 
-/// How many threads the kernel may use for the syncs of one thread. The log has only one sync in flight. With a higher
-/// limit the kernel would often create a second thread when the first is about to sleep, and the submitting thread
-/// would pay for it.
+/// The maximum number of kernel worker threads that run the fsyncs submitted by one thread. One is enough,
+/// because the Raft log has only one fsync in flight at a time. With a higher limit, the kernel would often
+/// spawn a second worker just as the first goes to sleep, and the time to spawn it would be spent on the
+/// submitting thread.
 const SYNC_THREADS: u32 = 1;
 
-/// Every request to the kernel carries a number that comes back in its completion. It has three parts: the ticket in
-/// the lowest bits, then one bit that marks the sync of a link, then the number of the write. Write numbers are never
-/// used again.
+/// The layout of `user_data`, which the kernel echoes in each completion. From the lowest bit up, it holds
+/// the ticket, a flag that marks the fsync of a link, and the write's sequence number, which is never reused.
 const TICKET_BITS: u32 = 16;
 const SYNC: u64 = 1 << TICKET_BITS;
 const NUMBER_SHIFT: u32 = TICKET_BITS + 1;
-/// For requests that belong to no write. The write numbers start at 1.
+/// The `user_data` of requests that do not belong to a write, such as cancellations. It cannot match a write,
+/// because the sequence numbers of writes start at 1.
 const NO_WRITE: u64 = 0;
 
 pub struct Ring {
     ring: IoUring,
-    /// The write in flight, by ticket. Completions that belong to none of these writes are ignored.
+    /// The writes in flight, indexed by ticket. Completions that match none of them are ignored.
     writes: Vec<Option<InFlight>>,
     in_flight: usize,
     last_number: u64,
-    /// Whether the kernel supports links, and can keep silent about the write of a link when it succeeds.
+    /// Whether the kernel supports linking a write to an fsync, and can suppress the write's own completion
+    /// when it succeeds.
     has_links: bool,
-    /// How many writes were repeated because the kernel could not carry them out. Only the tests read this.
+    /// The number of writes that were retried after the kernel cancelled them. Only tests read this.
     repeated: u64,
-    /// The kernel refused a submission, and its entries are still in the queue. Their bytes may be freed soon, so the
-    /// ring must never submit anything again.
+    /// Set once the kernel has rejected a submission. Its entries are still queued and their buffers may soon
+    /// be freed, so the ring must never submit again.
     broken: bool,
 }
 
@@ -45,16 +48,17 @@ pub struct Ring {
 struct InFlight {
     number: u64,
     request: Request,
-    /// The write was submitted as a link.
+    /// Whether the write and its fsync were submitted as two linked requests.
     linked: bool,
 }
 
 impl Ring {
-    /// Opens a ring for the tickets from 0 to `tickets` - 1. Fails when the kernel or the seccomp profile of a
-    /// container forbids io_uring.
+    /// Opens a ring for tickets 0 through `tickets` - 1. Fails if the kernel or a container's seccomp profile
+    /// forbids io_uring.
     pub fn new(tickets: u32) -> io::Result<Self> {
-        // Do not add flags here. With DEFER_TASKRUN the descriptor of the ring never becomes readable, and the event loop
-        // would wait for ever. With COOP_TASKRUN the sync of a link would not start before JavaScript returns.
+        // Do not add io_uring setup flags here. With DEFER_TASKRUN, the ring's descriptor never becomes
+        // readable, so the event loop would wait forever. With COOP_TASKRUN, an fsync that is linked to a
+        // write would not start until the running JavaScript returns to the event loop.
         let ring = IoUring::builder().dontfork().build(2 * tickets)?;
         let mut probe = Probe::new();
         ring.submitter().register_probe(&mut probe)?;
@@ -64,14 +68,15 @@ impl Ring {
         let has_links =
             ring.params().is_feature_skip_cqe_on_success() && probe.is_supported(opcode::Fsync::CODE);
         if has_links {
-            // This call needs Linux 5.15. Older kernels have `has_links` false, because they lack the other feature too.
+            // This call requires Linux 5.15 or later. It is never reached on older kernels: they also lack
+            // the skip-CQE-on-success feature, so `has_links` is false there.
             ring.submitter().register_iowq_max_workers(&mut [SYNC_THREADS, 0])?;
         }
         let writes = vec![None; tickets as usize];
         Ok(Ring { ring, writes, in_flight: 0, last_number: 0, has_links, repeated: 0, broken: false })
     }
 
-    /// Becomes readable when a write has completed.
+    /// Returns a descriptor that becomes readable when a write has completed.
     pub fn descriptor(&self) -> RawFd {
         self.ring.as_raw_fd()
     }
@@ -79,18 +84,18 @@ impl Ring {
     /// Starts one write.
     ///
     /// # Safety
-    /// The bytes of `request` must stay valid until `drain` has returned its completion. No other write in flight may have
-    /// the same ticket.
+    /// The bytes of `request` must stay valid until `drain` has returned its completion. No other write in
+    /// flight may have the same ticket.
     pub unsafe fn submit(&mut self, request: &Request) -> io::Result<()> {
         let linked = request.separate_sync && self.has_links;
-        // SAFETY: the caller promises the same.
+        // SAFETY: guaranteed by the caller.
         unsafe { self.start(*request, linked)? };
         self.in_flight += 1;
         Ok(())
     }
 
     /// # Safety
-    /// The same as for `submit`.
+    /// See `submit`.
     unsafe fn start(&mut self, request: Request, linked: bool) -> io::Result<()> {
         self.last_number += 1;
         let data = self.last_number << NUMBER_SHIFT | u64::from(request.ticket);
@@ -100,7 +105,7 @@ impl Ring {
             let link = squeue::Flags::IO_LINK | squeue::Flags::SKIP_SUCCESS;
             let write = write.build().user_data(data).flags(link);
             let sync = opcode::Fsync::new(file).flags(types::FsyncFlags::DATASYNC);
-            // SAFETY: the caller keeps the bytes valid. The queue has its own copy of the entries.
+            // SAFETY: the caller keeps the bytes valid, and the queue copies the entries.
             unsafe { self.hand_over(&[write, sync.build().user_data(data | SYNC)])? };
         } else {
             let write = write.rw_flags(libc::RWF_DSYNC);
@@ -111,8 +116,8 @@ impl Ring {
         Ok(())
     }
 
-    /// Submits all entries together. The requests of a link must be in one submission, or the sync would not wait for
-    /// the write.
+    /// Submits all entries to the kernel at once. A write and the fsync linked to it must be in the same
+    /// submission, or the fsync would not wait for the write.
     ///
     /// # Safety
     /// The memory that the entries refer to must stay valid until they have completed.
@@ -120,7 +125,7 @@ impl Ring {
         if self.broken {
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
-        // SAFETY: the caller promises the same.
+        // SAFETY: guaranteed by the caller.
         let pushed = unsafe { self.ring.submission().push_multiple(entries) };
         pushed.map_err(|_| io::Error::from_raw_os_error(libc::EBUSY))?;
         let handed_over = self.submit_all(entries.len());
@@ -140,8 +145,9 @@ impl Ring {
         Ok(())
     }
 
-    /// Cancels the syncs that the kernel has not begun, because it may have no thread for them. `drain` then repeats
-    /// their writes, and returns the completions as usual. A sync that has begun is not affected.
+    /// Cancels the fsyncs that have not started, in case the kernel has no worker for them. `drain` then
+    /// retries their writes and returns the completions as usual. An fsync that is already running is not
+    /// affected.
     pub fn take_back_syncs(&mut self) -> io::Result<()> {
         for at in 0..self.writes.len() {
             let Some(write) = self.writes[at].filter(|write| write.linked) else { continue };
@@ -153,15 +159,16 @@ impl Ring {
         Ok(())
     }
 
-    /// Calls `completed` for each write that has completed. May block in one case: when the kernel has failed to carry
-    /// out a write twice, this thread writes itself and waits for the disk.
+    /// Calls `completed` for each completed write. This blocks in only one case: if the kernel has cancelled
+    /// a write that cannot be resubmitted, the write is performed synchronously on this thread.
     pub fn drain(&mut self, mut completed: impl FnMut(Completion)) {
         while let Some(entry) = self.next_completion() {
             let data = entry.user_data();
             let ticket = (data & (SYNC - 1)) as u32;
             let slot = &mut self.writes[ticket as usize];
-            // When the write of a link fails, the completion of its sync comes later. The ticket may have a new write
-            // by then, but that write has another number.
+            // Ignore a stale completion. If a write with a linked fsync fails, the fsync's completion arrives
+            // later, when a new write may already be using the same ticket. The sequence number tells the two
+            // writes apart.
             let Some(write) = slot.filter(|write| write.number == data >> NUMBER_SHIFT) else { continue };
             *slot = None;
             let mut result = entry.result();
@@ -180,11 +187,12 @@ impl Ring {
         self.ring.completion().next()
     }
 
-    /// Repeats a write that the kernel has cancelled. This happens after `take_back_syncs`, and when the kernel could
-    /// not create a thread: because of a limit on processes, a signal, or a frozen container.
+    /// Retries a write that the kernel cancelled. That happens after `take_back_syncs`, or if the kernel
+    /// could not create a worker thread because of a process limit, a signal or a frozen container.
     ///
-    /// A link is repeated as one request, which usually needs no thread. Its result comes later, so this returns
-    /// `None`. If one request was cancelled too, this thread writes itself and returns the result.
+    /// A write with a linked fsync is resubmitted as a single request that writes and syncs, which usually
+    /// needs no worker thread. Its result arrives later, so this returns `None`. If the cancelled write was
+    /// already a single request, this performs it synchronously and returns its result.
     fn repeat(&mut self, write: InFlight) -> Option<i32> {
         self.repeated += 1;
         // SAFETY: the bytes are still valid, because `drain` has not returned the completion.
@@ -196,16 +204,17 @@ impl Ring {
         }
     }
 
-    /// Blocks until no write is in flight, so that the caller can free the bytes.
+    /// Blocks until no write is in flight, so that the caller can free the buffers.
     pub fn wait_all(&mut self) {
         while self.in_flight > 0 {
-            // This submits nothing, because the queue of a broken ring may still hold entries.
-            // SAFETY: the call gets no memory.
+            // Wait without submitting. If the kernel has rejected a submission, its entries are still queued,
+            // and they must never be submitted.
+            // SAFETY: the call takes no pointers.
             let waited = unsafe {
                 self.ring.submitter().enter::<libc::sigset_t>(0, 1, EnterFlags::GETEVENTS.bits(), None)
             };
             if waited.is_err_and(|error| !is_temporary(&error)) {
-                // The ring does not work any more. The kernel cancels the remaining writes when the ring is closed.
+                // The ring is unusable. The kernel cancels the remaining writes when it is closed.
                 return;
             }
             self.drain(|_| {});
@@ -213,7 +222,7 @@ impl Ring {
     }
 }
 
-/// Whether the same call may succeed when it is made again.
+/// Returns true if retrying the call may succeed.
 fn is_temporary(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN | libc::EBUSY))
 }
@@ -273,7 +282,8 @@ mod tests {
         std::fs::remove_file(path).unwrap();
     }
 
-    /// The sync of the failed link completes late, when the ticket already belongs to the next write.
+    /// When a linked write fails, its fsync completes late, after the ticket has been reused for the next
+    /// write.
     #[test]
     fn a_failed_link_does_not_complete_the_next_write_with_its_ticket() {
         let Ok(mut ring) = Ring::new(8) else { return };
@@ -291,7 +301,7 @@ mod tests {
         std::fs::remove_file(path).unwrap();
     }
 
-    /// All syncs share one thread of the kernel, so most of them have not begun when they are cancelled.
+    /// All fsyncs share one kernel worker, so most have not started when they are cancelled.
     #[test]
     fn writes_are_repeated_after_their_syncs_were_cancelled() {
         let Ok(mut ring) = Ring::new(64) else { return };
@@ -318,7 +328,7 @@ mod tests {
         std::fs::remove_file(path).unwrap();
     }
 
-    /// Waits for completions, and returns the ticket and the result of each.
+    /// Waits for completions, and returns the ticket and result of each.
     fn results_of(ring: &mut Ring) -> Vec<(u32, i32)> {
         let mut seen = Vec::new();
         while seen.is_empty() {

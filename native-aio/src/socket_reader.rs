@@ -1,5 +1,5 @@
-//! Connects the sockets of `sockets.rs` to the event loop of Node.js. JavaScript gets one call for all sockets that
-//! have new data. The event loop stays alive while the reader has sockets.
+//! Integrates `sockets.rs` with the Node.js event loop. JavaScript gets one callback for all readable
+//! sockets. The event loop is kept alive while the reader has sockets.
 
 use crate::callback::{reference, Callback};
 use crate::sockets::{Sockets, MAX_READY};
@@ -14,11 +14,11 @@ use std::io;
 use std::ptr::null_mut;
 use std::rc::Rc;
 
-/// Reads many TCP sockets on the event loop of the thread that creates it, with one call into JavaScript for all
+/// Reads many TCP sockets on the creating thread's event loop, with a single JavaScript callback for all
 /// sockets that have new data.
 ///
-/// The kernel is told that the data has been read only after this call returns. So when JavaScript answers during the
-/// call, the answer also carries the acknowledgement of TCP, and the kernel sends one packet less.
+/// The data is not consumed from the kernel until that callback returns. If JavaScript responds during the
+/// callback, the TCP acknowledgement piggybacks on the response, which saves a packet.
 #[napi]
 pub struct SocketReader {
     slot: Slot,
@@ -26,12 +26,13 @@ pub struct SocketReader {
 
 #[napi]
 impl SocketReader {
-    /// When sockets have new data, the reader copies the data into `bytes`, for one socket after the other. For each
-    /// socket it stores two numbers into `pieces`: the number of the socket, and a result. The result is the number of
-    /// bytes, 0 at the end of the stream, or a negative errno; after 0 and errors the socket gives no more data. Then
-    /// the reader calls `onReadable` with the number of pairs.
+    /// When sockets have new data, the reader copies it consecutively into `bytes`, and stores a (socket
+    /// number, result) pair for each in `pieces`. It then calls `onReadable` with the number of pairs. The
+    /// result is a byte count, 0 for end of stream, or a negative errno. After end of stream or an error, the
+    /// socket delivers no more data.
     ///
-    /// `bytes` is valid until `onReadable` returns. `pieces` needs at least 128 elements. Neither may be transferred.
+    /// `bytes` is valid until `onReadable` returns. `pieces` must have at least 128 elements. Neither may be
+    /// transferred.
     #[napi(constructor)]
     pub fn new(
         env: Env,
@@ -51,8 +52,8 @@ impl SocketReader {
         Ok(SocketReader { slot })
     }
 
-    /// Adds a socket and returns its number. Reading begins with `start`. Until `remove`, the socket must stay open and
-    /// nothing else may read it. Throws when it is not a TCP socket.
+    /// Adds a socket and returns its number. Reading begins with `start`. Until `remove`, the socket must
+    /// stay open and nothing else may read from it. Throws if it is not a TCP socket.
     #[napi]
     pub fn add(&self, descriptor: i32) -> Result<u32> {
         self.with(|reader| {
@@ -62,7 +63,7 @@ impl SocketReader {
         })
     }
 
-    /// Starts to read a socket, or continues after `stop`.
+    /// Starts reading a socket, or resumes after `stop`.
     #[napi]
     pub fn start(&self, number: u32) -> Result<()> {
         self.with(|reader| reader.sockets.watch(number))
@@ -77,8 +78,9 @@ impl SocketReader {
         })
     }
 
-    /// Reads more data of a socket at once, without waiting: the data after everything that `onReadable` got. Returns
-    /// the number of bytes in `target`, 0 at the end of the stream, a negative errno, or null when no data has arrived.
+    /// Performs a non-blocking read of the data that follows everything delivered to `onReadable`. Returns
+    /// the number of bytes stored in `target`, 0 for end of stream, a negative errno, or null if no data is
+    /// available.
     #[napi]
     pub fn take(
         &self,
@@ -87,12 +89,13 @@ impl SocketReader {
         #[napi(ts_arg_type = "Uint8Array")] target: Unknown,
     ) -> Result<Option<i32>> {
         let (data, length) = typed_array(env.raw(), target.raw(), sys::TypedarrayType::uint8_array)?;
-        // SAFETY: JavaScript owns the memory, and it does not run during this call.
+        // SAFETY: JavaScript owns the memory, and cannot run during this call.
         let room = unsafe { std::slice::from_raw_parts_mut(data, length) };
         self.with(|reader| Ok(reader.sockets.take(number, room)))
     }
 
-    /// Removes a socket. Other code may read or close it now. It will not see the data that `onReadable` got.
+    /// Removes a socket, which other code may then read or close. Data already delivered to `onReadable` is
+    /// not read again.
     #[napi]
     pub fn remove(&self, number: u32) -> Result<()> {
         self.with(|reader| {
@@ -122,7 +125,8 @@ impl Drop for SocketReader {
     }
 }
 
-/// Points to the reader while it is open; null after JavaScript has dropped the reader or its thread has ended.
+/// Points to the reader while it is open. Null once JavaScript has dropped the reader or its thread has
+/// exited.
 type Slot = Rc<Cell<*mut Reader>>;
 
 struct Reader {
@@ -136,16 +140,17 @@ struct Reader {
     slot: Slot,
 }
 
-/// The memory of the typed arrays `bytes` and `pieces`.
+/// The backing memory of the typed arrays `bytes` and `pieces`.
 #[derive(Clone, Copy)]
 struct Memory {
     bytes: *mut u8,
     bytes_length: usize,
-    /// At least 2 * MAX_READY elements.
+    /// Points to an array of at least 2 * MAX_READY elements: a (socket number, result) pair for each socket
+    /// that one call can read.
     pieces: *mut i32,
 }
 
-/// The arguments of the constructor.
+/// The constructor's JavaScript arguments.
 struct Values {
     on_readable: sys::napi_value,
     bytes: sys::napi_value,
@@ -154,7 +159,8 @@ struct Values {
 
 impl Reader {
     /// # Safety
-    /// `env` and `values` must belong to the current call from JavaScript. `memory` must be the memory of `values`.
+    /// `env` and `values` must belong to the current call from JavaScript, and `memory` must be the backing
+    /// memory of `values`.
     unsafe fn open(env: sys::napi_env, values: &Values, memory: Memory) -> io::Result<Slot> {
         let uv = uv().ok_or_else(|| io::Error::other("this process has no libuv"))?;
         let sockets = Sockets::new()?;
@@ -192,7 +198,7 @@ impl Reader {
         }
     }
 
-    /// Keeps the event loop alive if the reader has sockets. Call this after a socket was added or removed.
+    /// Keeps the event loop alive as long as the reader has sockets. Call this after adding or removing one.
     fn keep_loop_alive(&self) {
         let Some(uv) = uv() else { return };
         // SAFETY: the handle is open while the reader is open.
@@ -205,14 +211,14 @@ impl Reader {
         }
     }
 
-    /// Stores new data in the memory of JavaScript, and returns the number of pairs in `pieces`.
+    /// Copies new data into the JavaScript buffers, and returns the number of pairs in `pieces`.
     fn look(&mut self) -> u32 {
         let Memory { bytes, bytes_length, pieces } = self.memory;
         let mut count = 0;
-        // SAFETY: `references` keep the memory valid, and JavaScript does not run during this call.
+        // SAFETY: `references` keep the memory alive, and JavaScript cannot run during this call.
         let room = unsafe { std::slice::from_raw_parts_mut(bytes, bytes_length) };
         self.sockets.look(room, |piece| {
-            // SAFETY: there is room for MAX_READY pairs, and `Sockets::look` finds at most so many.
+            // SAFETY: there is room for MAX_READY pairs, which is the most that `Sockets::look` reports.
             unsafe {
                 *pieces.add(count * 2) = piece.number as i32;
                 *pieces.add(count * 2 + 1) = piece.result;
@@ -226,8 +232,8 @@ impl Reader {
 
 extern "C" fn on_poll(handle: *mut uv::Handle, _status: c_int, _events: c_int) {
     let Some(uv) = uv() else { return };
-    // SAFETY: libuv calls this on the thread of the reader, while its handle is open. JavaScript may close the reader during the
-    // call. The slot still exists then, and tells whether the reader may be used.
+    // SAFETY: libuv calls this on the reader's thread while its handle is open. JavaScript may close the
+    // reader during the callback, but the slot outlives it and shows whether the reader is still usable.
     unsafe {
         let reader: *mut Reader = (uv.handle_get_data)(handle).cast();
         let slot = Rc::clone(&(*reader).slot);
@@ -264,7 +270,7 @@ unsafe fn close(reader: *mut Reader) {
 
 extern "C" fn on_closed(handle: *mut uv::Handle) {
     let Some(uv) = uv() else { return };
-    // SAFETY: the handle is closed, and nothing refers to the reader any more.
+    // SAFETY: the handle is closed, and nothing else refers to the reader.
     unsafe {
         let reader = Box::from_raw((uv.handle_get_data)(handle).cast::<Reader>());
         libc::free(handle);
@@ -272,7 +278,7 @@ extern "C" fn on_closed(handle: *mut uv::Handle) {
     }
 }
 
-/// Node.js calls this when a worker or the process ends and the reader still exists.
+/// Called by Node.js if the reader still exists when its worker or the process exits.
 extern "C" fn on_environment_end(_hook: sys::napi_async_cleanup_hook_handle, reader: *mut c_void) {
     let reader: *mut Reader = reader.cast();
     // SAFETY: the hook is removed when the reader is freed, so the reader still exists.

@@ -1,57 +1,58 @@
-//! Reads many TCP sockets together. This module does not use Node.js, so unit tests can call it directly.
+//! Reads many TCP sockets in a batch. This module is independent of Node.js, so unit tests can call it
+//! directly.
 //!
-//! Data is read in two steps. `look` copies new data and leaves it in the kernel (`MSG_PEEK`). Later, when the data has
-//! been handled, `discard` removes it from the kernel. The reason is the acknowledgement of TCP. When a program removes
-//! data that came in two segments, the kernel sends an acknowledgement at once, in its own packet. But if the program
-//! has sent an answer before, that answer has carried the acknowledgement, and no other packet is needed. On loopback
-//! such a packet is a quarter of the kernel's work for a small request.
+//! Reading takes two steps. `look` copies new data but leaves it in the kernel (`MSG_PEEK`), and `discard`
+//! consumes it after it has been handled. This saves a TCP acknowledgement. When a program consumes data that
+//! arrived in two segments, the kernel immediately sends a separate ACK packet. If the response has already
+//! been sent, the ACK has piggybacked on it instead. On loopback, that extra packet is a quarter of the
+//! kernel's work for a small request.
 
 use std::io::{Error, Result};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::ptr::null_mut;
 
-/// The most sockets that one call of `look` reads. The next call reads the other sockets.
+/// The maximum number of sockets that one call to `look` reads. The rest wait for the next call.
 pub const MAX_READY: usize = 64;
-/// The most bytes that one call of `look` reads from one socket.
+/// The maximum number of bytes that one call to `look` reads from one socket.
 const MAX_PIECE_BYTES: usize = 64 * 1024;
-/// `look` ends when less room than this is left.
+/// `look` reads no further sockets once its output buffer has fewer than this many bytes free.
 const MIN_ROOM_BYTES: usize = 4096;
 
-/// New data of one socket.
+/// The result of reading one socket.
 #[derive(Debug, PartialEq)]
 pub struct Piece {
-    /// The number of the socket.
+    /// The socket's number, as returned by `add`.
     pub number: u32,
-    /// The number of bytes, 0 at the end of the stream, or a negative errno.
+    /// A byte count, 0 for end of stream, or a negative errno.
     pub result: i32,
 }
 
 struct Entry {
     file: libc::c_int,
     watched: bool,
-    /// How many bytes `look` has copied and `discard` has not removed yet.
+    /// The number of bytes that `look` has copied but `discard` has not yet consumed.
     peeked: usize,
 }
 
 pub struct Sockets {
     epoll: OwnedFd,
-    /// The sockets, by number. `None` means that the number is free.
+    /// The sockets, indexed by number. `None` marks a free number.
     entries: Vec<Option<Entry>>,
     free: Vec<u32>,
-    /// The numbers of the sockets whose data has to be removed from the kernel.
+    /// The numbers of the sockets that have peeked data to discard.
     peeked: Vec<u32>,
 }
 
 impl Sockets {
     pub fn new() -> Result<Self> {
-        // SAFETY: the call uses no memory.
+        // SAFETY: the call takes no pointers.
         let epoll = unsafe { checked(libc::epoll_create1(libc::EPOLL_CLOEXEC))? };
-        // SAFETY: the descriptor is new, and nothing else owns it.
+        // SAFETY: the descriptor is new and has no other owner.
         let epoll = unsafe { OwnedFd::from_raw_fd(epoll) };
         Ok(Sockets { epoll, entries: Vec::new(), free: Vec::new(), peeked: Vec::new() })
     }
 
-    /// A descriptor that is readable when `look` would find data.
+    /// Returns a descriptor that is readable whenever `look` would find data.
     pub fn descriptor(&self) -> libc::c_int {
         self.epoll.as_raw_fd()
     }
@@ -60,16 +61,16 @@ impl Sockets {
         self.free.len() == self.entries.len()
     }
 
-    /// Adds a socket and returns its number. `look` ignores the socket until `watch` is called. The socket must stay
-    /// open until `remove` is called.
+    /// Adds a socket and returns its number. `look` ignores the socket until `watch` is called. The socket
+    /// must stay open until `remove` is called.
     pub fn add(&mut self, file: libc::c_int) -> Result<u32> {
         let (mut protocol, mut size) = (0, size_of::<libc::c_int>() as libc::socklen_t);
-        // SAFETY: `protocol` and `size` are valid memory for the results.
+        // SAFETY: `protocol` and `size` are valid output locations.
         checked(unsafe {
             libc::getsockopt(file, libc::SOL_SOCKET, libc::SO_PROTOCOL, (&raw mut protocol).cast(), &mut size)
         })?;
         if protocol != libc::IPPROTO_TCP {
-            // Only TCP can remove data without copying it (MSG_TRUNC), as `discard` does.
+            // Only TCP can discard data without copying it (MSG_TRUNC), which `discard` relies on.
             return Err(Error::from_raw_os_error(libc::EPROTONOSUPPORT));
         }
         let entry = Some(Entry { file, watched: false, peeked: 0 });
@@ -81,7 +82,7 @@ impl Sockets {
         Ok(self.entries.len() as u32 - 1)
     }
 
-    /// From now on `look` reads this socket. Does nothing when the socket is watched already, or does not exist.
+    /// Makes `look` read this socket. Does nothing if it is already watched or does not exist.
     pub fn watch(&mut self, number: u32) -> Result<()> {
         let epoll = self.descriptor();
         let Some(entry) = self.entry(number).filter(|entry| !entry.watched) else { return Ok(()) };
@@ -92,16 +93,17 @@ impl Sockets {
         Ok(())
     }
 
-    /// `look` ignores this socket until `watch` is called again. No data is lost.
+    /// Makes `look` ignore this socket until `watch` is called again. No data is lost.
     pub fn ignore(&mut self, number: u32) {
         let epoll = self.descriptor();
         let Some(entry) = self.entry(number).filter(|entry| entry.watched) else { return };
         entry.watched = false;
-        // SAFETY: the kernel does not use the event argument when it removes a socket.
+        // SAFETY: EPOLL_CTL_DEL ignores the event argument.
         unsafe { libc::epoll_ctl(epoll, libc::EPOLL_CTL_DEL, entry.file, null_mut()) };
     }
 
-    /// Removes a socket. Other code may read or close it now, and will not see data that `look` has copied.
+    /// Removes a socket, which other code may then read or close. Data that `look` has copied is not read
+    /// again.
     pub fn remove(&mut self, number: u32) {
         self.discard_of(number);
         self.ignore(number);
@@ -112,8 +114,8 @@ impl Sockets {
         }
     }
 
-    /// Copies new data of the watched sockets into `room`, for one socket after the other, and calls `found` for each
-    /// socket. Call `discard` when the data has been handled.
+    /// Copies new data from the watched sockets consecutively into `room`, and calls `found` for each socket.
+    /// Call `discard` once the data has been handled.
     pub fn look(&mut self, room: &mut [u8], mut found: impl FnMut(Piece)) {
         let mut events = [libc::epoll_event { events: 0, u64: 0 }; MAX_READY];
         // SAFETY: `events` has room for MAX_READY events.
@@ -132,13 +134,13 @@ impl Sockets {
         }
     }
 
-    /// Copies new data of one socket and leaves it in the kernel. `None` when there is no data.
+    /// Copies one socket's new data without consuming it. Returns `None` if there is none.
     fn peek(&mut self, number: u32, room: &mut [u8]) -> Option<i32> {
         self.discard_of(number);
         let entry = self.entry(number)?;
         let length = room.len().min(MAX_PIECE_BYTES);
         let flags = libc::MSG_PEEK | libc::MSG_DONTWAIT;
-        // SAFETY: `room` has `length` bytes.
+        // SAFETY: `room` is at least `length` bytes long.
         let result = received(unsafe { libc::recv(entry.file, room.as_mut_ptr().cast(), length, flags) })?;
         if result > 0 {
             entry.peeked = result as usize;
@@ -149,7 +151,7 @@ impl Sockets {
         Some(result)
     }
 
-    /// Reads more data of one socket without waiting: the data after everything that `look` has copied. `None` when
+    /// Performs a non-blocking read of the data that follows everything `look` has copied. Returns `None` if
     /// there is none.
     pub fn take(&mut self, number: u32, room: &mut [u8]) -> Option<i32> {
         self.discard_of(number);
@@ -158,7 +160,7 @@ impl Sockets {
         received(unsafe { libc::recv(entry.file, room.as_mut_ptr().cast(), room.len(), libc::MSG_DONTWAIT) })
     }
 
-    /// Removes all data from the kernel that `look` has copied.
+    /// Consumes all data that `look` has copied.
     pub fn discard(&mut self) {
         while let Some(number) = self.peeked.pop() {
             self.discard_of(number);
@@ -169,12 +171,12 @@ impl Sockets {
         let Some(entry) = self.entry(number) else { return };
         while entry.peeked > 0 {
             let flags = libc::MSG_TRUNC | libc::MSG_DONTWAIT;
-            // SAFETY: with MSG_TRUNC, TCP removes the bytes without writing them to memory.
+            // SAFETY: with MSG_TRUNC, TCP discards the bytes without writing to the buffer.
             let result = unsafe { libc::recv(entry.file, null_mut(), entry.peeked, flags) };
             if result <= 0 {
-                // The bytes must be in the kernel, since `look` has copied them. If they cannot be removed, they would be
-                // read twice. So the connection is closed.
-                // SAFETY: the call uses no memory.
+                // The bytes must be in the kernel, since `look` copied them. If they cannot be discarded,
+                // they would be read twice, so shut down the connection.
+                // SAFETY: the call takes no pointers.
                 unsafe { libc::shutdown(entry.file, libc::SHUT_RDWR) };
                 entry.peeked = 0;
                 return;
@@ -188,8 +190,8 @@ impl Sockets {
     }
 }
 
-/// Converts the result of `recv`: the number of bytes, 0 at the end of the stream, a negative errno, or `None` when
-/// there is no data now.
+/// Converts the result of `recv` to a byte count, 0 for end of stream, a negative errno, or `None` if no data
+/// is available.
 fn received(result: isize) -> Option<i32> {
     if result >= 0 {
         return Some(result as i32);
@@ -214,7 +216,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
     use std::os::unix::net::UnixStream;
 
-    /// A connection: first the end of the client, then the end that the server accepted.
+    /// Returns the client and server ends of a new connection.
     fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -328,7 +330,8 @@ mod tests {
         assert_eq!(sockets.add(next.as_raw_fd()).unwrap(), number);
         other.write_all(b"untouched").unwrap();
         while next.peek(&mut [0; 16]).unwrap() < 9 {}
-        // Data that was found on the first socket is not removed from the second.
+        // The second socket reuses the number of the removed first one. `discard` must not consume the second
+        // socket's data on account of bytes that were peeked on the first.
         sockets.discard();
         assert_eq!(next.peek(&mut [0; 16]).unwrap(), 9);
     }

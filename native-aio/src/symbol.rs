@@ -1,7 +1,7 @@
-//! Looks up the functions of the libraries inside Node.js at run time.
+//! Resolves functions of the libraries built into Node.js at run time.
 
-/// The function of this process with this name. Returns `None` from the caller when there is none. The caller gives the
-/// result its type, which must be the signature of the function.
+/// Looks up a function by name in this process, and makes the enclosing function return `None` if it is
+/// missing. The result's type is inferred at the call site, and must match the function's signature.
 macro_rules! symbol {
     ($name:literal) => {{
         // SAFETY: this only looks up a symbol by its name.
@@ -9,7 +9,7 @@ macro_rules! symbol {
         if address.is_null() {
             return None;
         }
-        // SAFETY: see the comment of the macro.
+        // SAFETY: the caller supplies the correct signature, as the macro requires.
         unsafe { std::mem::transmute::<*mut libc::c_void, _>(address) }
     }};
 }

@@ -1,4 +1,4 @@
-//! Functions for the unit tests.
+//! Helpers for the unit tests.
 
 use crate::arena::Arena;
 use crate::request::Request;
@@ -7,7 +7,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
-/// Creates a file and opens it for direct I/O, or for normal I/O when the file system refuses direct I/O.
+/// Creates a file and opens it for direct I/O, falling back to buffered I/O if the file system rejects that.
 pub fn direct_file(name: &str) -> (PathBuf, File) {
     let path = std::env::temp_dir().join(format!("native-aio-{}-{name}", std::process::id()));
     let mut options = OpenOptions::new();
@@ -17,7 +17,7 @@ pub fn direct_file(name: &str) -> (PathBuf, File) {
     (path, file)
 }
 
-/// A request that writes the whole arena at `position`.
+/// Returns a request that writes the whole arena at `position`.
 pub fn write_request(file: &File, arena: &Arena, position: u64, ticket: u32) -> Request {
     Request {
         ticket,

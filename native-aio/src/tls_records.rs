@@ -1,10 +1,11 @@
-//! Calls OpenSSL for a TLS connection of Node.js, without the calls into JavaScript that Node.js makes for each record.
+//! Drives OpenSSL directly for a Node.js TLS connection, avoiding the per-record calls into JavaScript.
 //!
-//! Node.js still owns the connection. It makes the handshake, writes what has to wait, and ends the connection. Both use the
-//! same two buffers of OpenSSL for encrypted bytes (`rbio` and `wbio`). Node.js removes bytes from `wbio` only after the
-//! kernel has taken them, so an empty `wbio` means that no write is under way.
+//! Node.js still owns the connection. It performs the handshake, completes writes that would block, and
+//! closes the connection. Both sides use OpenSSL's two ciphertext buffers, `rbio` and `wbio`. Node.js removes
+//! bytes from `wbio` only after the kernel has accepted them, so an empty `wbio` means that no write is in
+//! flight.
 //!
-//! TLS 1.2 is left to Node.js, because a client may begin a new handshake there at any time.
+//! TLS 1.2 is left to Node.js, because it allows a client to renegotiate at any time.
 
 use crate::openssl::{openssl, Connection, OpenSsl, Ssl, ERROR_WANT_READ, ERROR_ZERO_RETURN};
 use crate::values::typed_array;
@@ -14,25 +15,28 @@ use napi_derive::napi;
 use std::cell::RefCell;
 use std::ffi::{c_int, CStr};
 
-/// `send` leaves longer writes to Node.js, so that `OUTGOING` stays small.
+/// The largest write that `send` handles. Larger writes are left to Node.js, so that the staging buffer
+/// `OUTGOING` stays small.
 const MAX_SEND_BYTES: usize = 64 * 1024;
 
 thread_local! {
-    /// Encrypted bytes between OpenSSL and the kernel.
+    /// The staging buffer for ciphertext on its way from OpenSSL to the kernel.
     static OUTGOING: RefCell<Vec<u8>> = RefCell::default();
 }
 
-/// Lets `TlsRecords` find the TLS connections that begin from now on. False: this Node.js does not export OpenSSL 3.
+/// Starts tracking new TLS connections, so that `TlsRecords` can find them. Returns false if this Node.js
+/// does not export OpenSSL 3.
 #[napi]
 pub fn watch_tls_connections() -> bool {
     openssl().is_some()
 }
 
-/// Decrypts and encrypts for one accepted TLS connection of this thread, with the OpenSSL of Node.js.
+/// Encrypts and decrypts the records of one accepted TLS connection on this thread, using the OpenSSL in
+/// Node.js.
 #[napi]
 pub struct TlsRecords {
     openssl: &'static OpenSsl,
-    /// `None` after `close`.
+    /// The OpenSSL connection, or `None` once `close` has been called.
     connection: Option<Connection>,
     file: c_int,
     has_ended: bool,
@@ -40,8 +44,8 @@ pub struct TlsRecords {
 
 #[napi]
 impl TlsRecords {
-    /// `finished` is the result of `getFinished` of a `TLSSocket` whose handshake is over, and `descriptor` that of its
-    /// socket. Throws when no such connection is known, or when it does not speak TLS 1.3.
+    /// `finished` is the result of `getFinished` on a `TLSSocket` that has completed its handshake, and
+    /// `descriptor` is that socket's descriptor. Throws if the connection is unknown or does not use TLS 1.3.
     #[napi(constructor)]
     pub fn new(
         env: Env,
@@ -55,9 +59,9 @@ impl TlsRecords {
         Ok(TlsRecords { openssl, connection: Some(connection), file: descriptor, has_ended: false })
     }
 
-    /// Takes the encrypted bytes of `source` from `start` to `end`, and decrypts all complete records into `target`, which
-    /// is other memory. Returns the number of bytes there; when `target` is full, call again without new bytes. Throws
-    /// when OpenSSL has given up the connection.
+    /// Feeds in the ciphertext in `source` from `start` to `end`, and decrypts all complete records into
+    /// `target`, which must not overlap `source`. Returns the number of decrypted bytes. If they fill
+    /// `target`, call again with no new input. Throws on a fatal TLS error.
     #[napi]
     pub fn decrypt(
         &mut self,
@@ -74,13 +78,13 @@ impl TlsRecords {
             .get(start as usize..end as usize)
             .ok_or_else(|| Error::new(Status::InvalidArg, "start or end is outside of source"))?;
         let openssl = self.openssl;
-        // SAFETY: the connection exists, and OpenSSL gets the lengths of the slices.
+        // SAFETY: the connection is alive, and OpenSSL is given the lengths of the slices.
         unsafe {
             let was_idle = self.is_idle(ssl);
             if !encrypted.is_empty() {
                 (openssl.bio_write)((openssl.get_rbio)(ssl), encrypted.as_ptr(), length_of(encrypted));
             }
-            // `get_error` would take an old error for one of this connection.
+            // Clear stale errors, which `get_error` would attribute to this connection.
             if (openssl.peek_error)() != 0 {
                 (openssl.clear_errors)();
             }
@@ -103,28 +107,28 @@ impl TlsRecords {
         }
     }
 
-    /// Whether `decrypt` has found the alert close_notify.
+    /// Returns true if `decrypt` has received the close_notify alert.
     #[napi]
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
 
-    /// Encrypts bytes and sends them, without waiting. Returns how many encrypted bytes the kernel has not taken. These
-    /// leave with the next write of Node.js, which may be an empty one.
+    /// Encrypts and sends bytes without blocking. Returns the number of encrypted bytes that the kernel did
+    /// not accept. These are sent with the next write by Node.js, which may be empty.
     ///
-    /// Returns -1 and does nothing when Node.js has to write the bytes: they are more than 64 KiB, or earlier bytes wait, or
-    /// the connection has ended.
+    /// Returns -1 and does nothing if Node.js must perform the write: the data exceeds 64 KiB, earlier data
+    /// is still pending, or the connection has ended.
     #[napi]
     pub fn send(&self, env: Env, #[napi(ts_arg_type = "Uint8Array")] bytes: Unknown) -> Result<i32> {
         // SAFETY: the bytes are used only during this call.
         let bytes = unsafe { bytes_of(&env, &bytes)? };
         let Some(ssl) = self.ssl().filter(|_| bytes.len() <= MAX_SEND_BYTES) else { return Ok(-1) };
-        // SAFETY: the connection exists, and OpenSSL gets the length of the slice.
+        // SAFETY: the connection is alive, and OpenSSL is given the length of the slice.
         unsafe {
             if !self.is_idle(ssl) {
                 return Ok(-1);
             }
-            // OpenSSL takes all bytes or fails, because `wbio` is memory that grows.
+            // There are no partial writes, because `wbio` is a memory buffer that grows as needed.
             if (self.openssl.write)(ssl, bytes.as_ptr(), length_of(bytes)) <= 0 {
                 (self.openssl.clear_errors)();
                 return Ok(-1);
@@ -133,7 +137,7 @@ impl TlsRecords {
         }
     }
 
-    /// Call this before the descriptor is closed. Afterwards `decrypt` returns 0, and `send` returns -1.
+    /// Call this before closing the descriptor. Afterwards, `decrypt` returns 0 and `send` returns -1.
     #[napi]
     pub fn close(&mut self) {
         self.connection = None;
@@ -143,12 +147,13 @@ impl TlsRecords {
         Some(self.connection.as_ref()?.get()).filter(|ssl| !ssl.is_null())
     }
 
-    /// Whether no encrypted bytes wait to be sent.
+    /// Returns true if no ciphertext is waiting to be sent.
     unsafe fn is_idle(&self, ssl: *mut Ssl) -> bool {
         unsafe { (self.openssl.bio_pending)((self.openssl.get_wbio)(ssl)) == 0 }
     }
 
-    /// Sends the bytes of `wbio`, none of which Node.js may be writing. Returns how many are left there.
+    /// Sends the contents of `wbio`, and returns the number of bytes that remain. Node.js must not be writing
+    /// any of them.
     unsafe fn flush(&self, ssl: *mut Ssl) -> usize {
         let openssl = self.openssl;
         OUTGOING.with_borrow_mut(|outgoing| unsafe {
@@ -159,7 +164,7 @@ impl TlsRecords {
             }
             let count = (openssl.bio_read)(wbio, outgoing.as_mut_ptr(), pending as c_int).max(0) as usize;
             let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
-            // After an error all bytes are left. Node.js meets the same error, and reports it.
+            // On error, leave all bytes in `wbio`. Node.js will hit the same error and report it.
             let sent = libc::send(self.file, outgoing.as_ptr().cast(), count, flags).max(0) as usize;
             let rest = &outgoing[sent..count];
             if !rest.is_empty() {
@@ -169,7 +174,8 @@ impl TlsRecords {
         })
     }
 
-    /// Sends the alert of OpenSSL, unless other bytes wait before it. Returns the error of OpenSSL.
+    /// Handles a fatal error: sends OpenSSL's alert, unless other data is queued ahead of it, and returns the
+    /// error.
     unsafe fn give_up(&mut self, ssl: *mut Ssl, was_idle: bool) -> Error {
         self.close();
         unsafe {
@@ -185,7 +191,7 @@ impl TlsRecords {
 }
 
 /// # Safety
-/// JavaScript must not run while the result is used.
+/// JavaScript must not run while the result is in use.
 unsafe fn bytes_of<'a>(env: &Env, array: &Unknown) -> Result<&'a mut [u8]> {
     let (data, length) = typed_array(env.raw(), array.raw(), sys::TypedarrayType::uint8_array)?;
     if length == 0 {

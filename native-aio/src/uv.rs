@@ -1,11 +1,11 @@
-//! The functions of libuv that the addon needs. Node.js exports them, and this module looks them up at run time. So the unit
-//! tests can run without Node.js, and a runtime without libuv (Deno, Bun) gets an error instead of a crash.
+//! Bindings to the libuv functions that Node.js exports. They are resolved at run time, so the unit tests can
+//! run without Node.js, and a runtime without libuv (Deno, Bun) gets an error instead of a crash.
 
 use crate::symbol::symbol;
 use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
 
-/// `uv_handle_type` of libuv 1.x.
+/// Values of `uv_handle_type` in libuv 1.x.
 pub const HANDLE_ASYNC: c_int = 1;
 pub const HANDLE_POLL: c_int = 8;
 pub const READABLE: c_int = 1;
@@ -16,7 +16,7 @@ pub type PollCallback = extern "C" fn(*mut Handle, c_int, c_int);
 pub type AsyncCallback = extern "C" fn(*mut Handle);
 pub type CloseCallback = extern "C" fn(*mut Handle);
 
-/// These signatures are those of every release of libuv 1.x.
+/// These signatures are the same in every libuv 1.x release.
 pub struct Uv {
     pub handle_size: unsafe extern "C" fn(c_int) -> usize,
     pub handle_set_data: unsafe extern "C" fn(*mut Handle, *mut c_void),
@@ -31,7 +31,7 @@ pub struct Uv {
     pub async_send: unsafe extern "C" fn(*mut Handle) -> c_int,
 }
 
-// The fields of `Uv` give the type of each function, so an annotation at the cast would only repeat it.
+// The types are inferred from the fields of `Uv`, so annotating each transmute would be redundant.
 #[allow(clippy::missing_transmute_annotations)]
 fn load() -> Option<Uv> {
     Some(Uv {
@@ -51,7 +51,7 @@ fn load() -> Option<Uv> {
 
 /// A `uv_async_t` that other threads use to wake its event loop.
 pub struct AsyncHandle(pub *mut Handle);
-// SAFETY: only `uv_async_send` uses the handle, and any thread may call it while the handle is open.
+// SAFETY: the handle is only passed to `uv_async_send`, which is thread-safe while the handle is open.
 unsafe impl Send for AsyncHandle {}
 unsafe impl Sync for AsyncHandle {}
 
@@ -65,7 +65,7 @@ impl AsyncHandle {
     }
 }
 
-/// The libuv of this process, or `None` when it has none.
+/// Returns the process's libuv, or `None` if it has none.
 pub fn uv() -> Option<&'static Uv> {
     static UV: OnceLock<Option<Uv>> = OnceLock::new();
     UV.get_or_init(load).as_ref()

@@ -1,11 +1,11 @@
-//! Converts between the values of JavaScript and those of Rust.
+//! Conversions between JavaScript and Rust values.
 
 use napi::bindgen_prelude::{Error, Result, Status};
 use napi::sys;
 use std::io;
 use std::ptr::null_mut;
 
-/// The address of a typed array's memory, and its number of elements. Fails when `value` is not a typed array of type
+/// Returns a typed array's data pointer and element count. Fails if `value` is not a typed array of type
 /// `wanted`.
 pub fn typed_array(
     env: sys::napi_env,
@@ -13,7 +13,8 @@ pub fn typed_array(
     wanted: sys::napi_typedarray_type,
 ) -> Result<(*mut u8, usize)> {
     let (mut kind, mut length, mut data) = (0, 0usize, null_mut());
-    // SAFETY: all results have valid memory. For another type of value the function returns an error status.
+    // SAFETY: all output pointers are valid, and the function returns an error status for any other kind of
+    // value.
     let status = unsafe {
         sys::napi_get_typedarray_info(env, value, &mut kind, &mut length, &mut data, null_mut(), null_mut())
     };
@@ -23,7 +24,7 @@ pub fn typed_array(
     Ok((data.cast(), length))
 }
 
-/// An error of the operating system as an exception in JavaScript.
+/// Converts an I/O error to a JavaScript exception.
 pub fn io_error(error: io::Error) -> Error {
     Error::new(Status::GenericFailure, error.to_string())
 }

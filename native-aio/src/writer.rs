@@ -1,7 +1,8 @@
-//! Connects the io_uring of `ring.rs`, or the thread of `writer_thread.rs`, to the event loop of Node.js.
+//! Integrates the io_uring backend (`ring.rs`) and the thread backend (`writer_thread.rs`) with the Node.js
+//! event loop.
 //!
-//! When writes have completed, JavaScript gets one call for all of them. While writes are in flight, the event loop
-//! stays alive and the memory that the kernel reads is not freed.
+//! JavaScript gets one callback for each batch of completed writes. While writes are in flight, the event
+//! loop and their buffers are kept alive.
 
 use crate::callback::{reference, Callback};
 use crate::request::{Completion, Request};
@@ -16,7 +17,7 @@ use std::io;
 use std::ptr::null_mut;
 use std::rc::Rc;
 
-/// How many writes can be in flight at once. The log needs only one for each file.
+/// The maximum number of writes in flight. The log needs only one per file.
 pub const MAX_IN_FLIGHT: u32 = 128;
 
 enum Backend {
@@ -24,7 +25,8 @@ enum Backend {
     Thread(WriterThread),
 }
 
-/// Points to the writer while it is open; null after JavaScript has closed the writer or its thread has ended.
+/// Points to the writer while it is open. Null once JavaScript has closed the writer or its thread has
+/// exited.
 pub type Slot = Rc<Cell<*mut Writer>>;
 
 pub struct Writer {
@@ -32,10 +34,10 @@ pub struct Writer {
     backend: Backend,
     handle: *mut uv::Handle,
     on_completions: Callback,
-    /// The memory of an Int32Array of JavaScript. It gets pairs of ticket and result.
+    /// The backing memory of the JavaScript Int32Array that receives (ticket, result) pairs.
     completions: *mut i32,
     completions_reference: sys::napi_ref,
-    /// For each ticket, the reference that keeps the bytes of its write alive; null when there is none.
+    /// For each ticket, the reference that keeps its write's buffer alive, or null if there is none.
     pinned: Vec<sys::napi_ref>,
     free_tickets: Vec<u32>,
     hook: sys::napi_async_cleanup_hook_handle,
@@ -46,12 +48,12 @@ pub struct Writer {
 pub struct Callbacks {
     pub on_completions: sys::napi_value,
     pub completions: sys::napi_value,
-    /// The memory of `completions`: at least 2 * MAX_IN_FLIGHT elements.
+    /// The backing memory of `completions`, with at least 2 * MAX_IN_FLIGHT elements.
     pub completions_data: *mut i32,
 }
 
 impl Writer {
-    /// Opens a writer with an io_uring if `ring` is true, else with a thread.
+    /// Opens a writer that uses io_uring if `ring` is true, and a thread otherwise.
     ///
     /// # Safety
     /// `env` and `callbacks` must belong to the current call from JavaScript.
@@ -99,8 +101,8 @@ impl Writer {
         MAX_IN_FLIGHT as usize - self.free_tickets.len()
     }
 
-    /// Starts one write and returns its ticket. The ticket in `request` is ignored. Keeps `source` alive until the
-    /// completion.
+    /// Starts one write and returns its ticket, ignoring the one in `request`. Keeps `source` alive until the
+    /// write completes.
     ///
     /// # Safety
     /// `source` must be the JavaScript value that owns the bytes of `request`.
@@ -110,7 +112,8 @@ impl Writer {
         };
         let request = Request { ticket, ..request };
         let submitted = match &mut self.backend {
-            // SAFETY: the reference below keeps the bytes alive. JavaScript, which could free them, does not run before that.
+            // SAFETY: the reference created below keeps the bytes alive, and JavaScript cannot run and free
+            // them before then.
             Backend::Ring(ring) => unsafe { ring.submit(&request) },
             Backend::Thread(thread) => {
                 unsafe { thread.submit(Job::Write(request)) };
@@ -126,7 +129,7 @@ impl Writer {
         Ok(ticket)
     }
 
-    /// Starts to create a file and returns a ticket. The result in the completion is the descriptor of the file.
+    /// Starts creating a file and returns a ticket. The completion's result is the file's descriptor.
     pub fn create(&mut self, file: ZeroedFile) -> io::Result<u32> {
         let Backend::Thread(thread) = &mut self.backend else {
             return Err(io::Error::other("a writer with io_uring cannot create files"));
@@ -134,13 +137,13 @@ impl Writer {
         let Some(ticket) = self.free_tickets.pop() else {
             return Err(io::Error::other("too many writes in flight"));
         };
-        // SAFETY: this job refers to no memory of the caller.
+        // SAFETY: this job does not refer to the caller's memory.
         unsafe { thread.submit(Job::Create(ticket, file)) };
         self.keep_loop_alive();
         Ok(ticket)
     }
 
-    /// Keeps the event loop alive. Call this after each start of a write or of a new file.
+    /// Keeps the event loop alive. Call this after starting each write or file creation.
     fn keep_loop_alive(&mut self) {
         if self.in_flight() == 1 {
             if let Some(uv) = uv() {
@@ -150,7 +153,7 @@ impl Writer {
         }
     }
 
-    /// See `Ring::take_back_syncs`. Does nothing for a thread, which always syncs in the same request.
+    /// See `Ring::take_back_syncs`. A no-op for the thread backend, which writes and syncs in one call.
     pub fn take_back_syncs(&mut self) -> io::Result<()> {
         match &mut self.backend {
             Backend::Ring(ring) => ring.take_back_syncs(),
@@ -158,7 +161,7 @@ impl Writer {
         }
     }
 
-    /// Stores all new completions in the array of JavaScript and returns their number.
+    /// Stores all new completions in the JavaScript array, and returns their number.
     unsafe fn collect(&mut self) -> u32 {
         let mut count = 0usize;
         let (env, pairs) = (self.env, self.completions);
@@ -228,11 +231,11 @@ unsafe fn open_backend(
         return Ok(Backend::Ring(Box::new(ring)));
     }
     let sender = AsyncHandle(handle);
-    // Start the thread before the handle is opened. If starting fails, the caller frees the handle at once, and that is not
-    // allowed for an open handle.
+    // Start the thread before opening the libuv handle. If starting the thread fails, the caller frees the
+    // handle immediately, which libuv does not allow for an open handle.
     let thread = WriterThread::new(move || {
-        // SAFETY: the thread calls this only after a job, and the first job comes when the handle is open. `close` waits for
-        // the end of the thread before it closes the handle.
+        // SAFETY: the thread calls this only after a job, and no job is submitted before the handle is open.
+        // `close` joins the thread before closing the handle.
         unsafe { sender.wake(uv) };
     })?;
     let status = unsafe { (uv.async_init)(event_loop, handle, on_wake) };
@@ -248,8 +251,8 @@ extern "C" fn on_readable(handle: *mut uv::Handle, _status: c_int, _events: c_in
 
 extern "C" fn on_wake(handle: *mut uv::Handle) {
     let Some(uv) = uv() else { return };
-    // SAFETY: libuv calls this on the thread of the writer, while its handle is open. The writer is not used after the call into
-    // JavaScript, because JavaScript may close it.
+    // SAFETY: libuv calls this on the writer's thread while its handle is open. The writer is not used after
+    // the call into JavaScript, which may close it.
     unsafe {
         let writer: *mut Writer = (uv.handle_get_data)(handle).cast();
         if (*writer).slot.get().is_null() {
@@ -265,7 +268,7 @@ extern "C" fn on_wake(handle: *mut uv::Handle) {
 
 extern "C" fn on_closed(handle: *mut uv::Handle) {
     let Some(uv) = uv() else { return };
-    // SAFETY: the handle is closed, and nothing refers to the writer any more.
+    // SAFETY: the handle is closed, and nothing else refers to the writer.
     unsafe {
         let writer = Box::from_raw((uv.handle_get_data)(handle).cast::<Writer>());
         libc::free(handle);
@@ -273,7 +276,7 @@ extern "C" fn on_closed(handle: *mut uv::Handle) {
     }
 }
 
-/// Node.js calls this when a worker or the process ends and the writer still exists.
+/// Called by Node.js if the writer still exists when its worker or the process exits.
 extern "C" fn on_environment_end(_hook: sys::napi_async_cleanup_hook_handle, writer: *mut c_void) {
     let writer: *mut Writer = writer.cast();
     // SAFETY: the hook is removed when the writer is freed, so the writer still exists.

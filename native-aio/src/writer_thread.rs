@@ -1,4 +1,4 @@
-//! Durable writes by a thread of the addon, for machines where io_uring is not available. Many containers forbid it.
+//! Durable writes on a background thread, for machines without io_uring, which many containers forbid.
 
 use crate::request::{write_durably, Completion, Request};
 use crate::zeroed_file::ZeroedFile;
@@ -8,10 +8,11 @@ use std::os::fd::{IntoRawFd, OwnedFd};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{Builder, JoinHandle};
 
-/// A task for the thread.
+/// A job for the writer thread.
 pub enum Job {
     Write(Request),
-    /// Creates a file, for a ticket. The result in the completion is a descriptor.
+    /// Creates a zero-filled file. The `u32` is the ticket that identifies the job in its completion, whose
+    /// result is the new file's descriptor.
     Create(u32, ZeroedFile),
 }
 
@@ -59,7 +60,7 @@ impl WriterThread {
         Ok(WriterThread { shared, thread: Some(thread) })
     }
 
-    /// Adds a job to the queue. The thread carries out the jobs in order.
+    /// Queues a job. The thread runs jobs in order.
     ///
     /// # Safety
     /// The bytes of a write must stay valid until `drain` has returned its completion.
@@ -68,7 +69,7 @@ impl WriterThread {
         self.shared.arrived.notify_one();
     }
 
-    /// Calls `completed` for each job that is done. Never waits for the disk.
+    /// Calls `completed` for each finished job. Never blocks on the disk.
     pub fn drain(&mut self, mut completed: impl FnMut(Completion)) {
         let done = std::mem::take(&mut *lock(&self.shared.done));
         for job in done {
@@ -76,7 +77,7 @@ impl WriterThread {
         }
     }
 
-    /// Waits until all jobs in the queue are done, and ends the thread. New files that `drain` has not returned are
+    /// Waits for all queued jobs to finish, and joins the thread. New files that `drain` has not returned are
     /// closed when the `WriterThread` is dropped.
     pub fn finish(&mut self) {
         if let Some(thread) = self.thread.take() {
@@ -93,7 +94,8 @@ impl Drop for WriterThread {
     }
 }
 
-/// Ignores the poison flag of a mutex. No code panics while it holds one of these locks, so their data is always complete.
+/// Locks a mutex, ignoring poisoning. Nothing panics while holding these locks, so their data is always
+/// consistent.
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }

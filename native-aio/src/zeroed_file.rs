@@ -1,4 +1,4 @@
-//! Creates the files for the log: full of zeros and durable.
+//! Creates durable, zero-filled files for the log.
 
 use crate::arena::Arena;
 use std::fs::{remove_file, rename, File, OpenOptions};
@@ -7,25 +7,27 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{fchown, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// How many bytes are written in one call. A write of the log may have to wait for one such call, so the number is small.
+/// How many bytes of zeros are written at a time. This is kept small, because a write to the Raft log may
+/// have to wait for one such chunk to finish.
 const CHUNK_BYTES: usize = 128 * 1024;
 
-/// Describes a file that is to be created.
+/// The specification of a file to create.
 pub struct ZeroedFile {
     pub directory: PathBuf,
-    /// The name of the file until it is complete. So after a crash, a file with the name `name` has its full size.
+    /// The file's name until it is complete, so that a file called `name` has its full size even after a
+    /// crash.
     pub temporary_name: String,
     pub name: String,
-    /// A multiple of the block size of direct I/O.
+    /// Must be a multiple of the direct I/O block size.
     pub size: u64,
 }
 
 impl ZeroedFile {
-    /// Creates the file on the calling thread and waits for the disk. Returns a descriptor for direct writes when the
-    /// zeros and the name are durable. After an error no file is left.
+    /// Creates the file synchronously. Returns a descriptor for direct writes once both the zeros and the
+    /// directory entry are durable. No file is left behind on error.
     ///
-    /// The zeros do not go through the page cache. Otherwise every later direct write would first have to remove its
-    /// page from the cache.
+    /// The zeros bypass the page cache. Otherwise every later direct write would first have to evict its
+    /// page.
     pub fn create(&self) -> io::Result<OwnedFd> {
         let (temporary, path) = (self.directory.join(&self.temporary_name), self.directory.join(&self.name));
         let made = self.write_zeros(&temporary).and_then(|file| rename(&temporary, &path).map(|()| file));
@@ -49,9 +51,9 @@ impl ZeroedFile {
         Ok(file)
     }
 
-    /// Gives the file to the owner of the directory when root creates it. Otherwise a server that runs as another user
-    /// could not open it later. In some containers root cannot do this; the error is ignored. src/storage/disk/node-disk.ts
-    /// does the same for all other files.
+    /// When running as root, chowns the file to the directory's owner, so that a server running as that user
+    /// can open it later. Errors are ignored, because some containers do not let root do this.
+    /// src/storage/disk/node-disk.ts does the same for all other files.
     fn keep_owner(&self, file: &File) -> io::Result<()> {
         let directory = self.directory.metadata()?;
         if file.metadata()?.uid() == 0 && (directory.uid(), directory.gid()) != (0, 0) {

@@ -1,4 +1,7 @@
-/** Builds the package: `dist/index.js` for `import`, `dist/index.cjs` for `require`, and their types. */
+/**
+ * Builds the package: `dist/index.js` for `import`, `dist/index.cjs` for `require`, and their type
+ * declarations.
+ */
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,8 +13,8 @@ const here = join(root, 'packages/client');
 const dist = join(here, 'dist');
 
 /**
- * Removes texts from the tables of src/protocol and src/base: they are for the documentation, or messages of a server. Without them
- * the module is a sixth smaller.
+ * Strips the documentation strings and server error messages from the tables in src/protocol and
+ * src/base. The client does not need them, and the bundle shrinks by a sixth.
  */
 const withoutTexts = {
   name: 'without-texts',
@@ -33,7 +36,8 @@ async function buildModule(file, format) {
     target: 'node20.19',
     format,
     plugins: [withoutTexts],
-    minify: true,
+    // Do not minify: Node.js prints the source line of an uncaught error, however long it is.
+    minify: false,
     logLevel: 'warning',
   });
 }

@@ -3,14 +3,15 @@ import { errorTable, Failure } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
-/** The settings of a database by name, as the leader tells them. */
+/** A database's settings as reported by the leader, keyed by name. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** The leader is a C server, or of a release without settings of databases. */
+/** Thrown if the leader is a C server, or a release that predates per-database settings. */
 export class SettingsUnknown extends Failure {}
 
 /**
- * Asks the leader for the settings of a database, and changes one of them first if `change` is given. Undefined: there is no such database.
+ * Fetches a database's settings from the leader, after applying `change` if it is given. Returns
+ * undefined if the database does not exist.
  * @throws SettingsUnknown
  */
 export function askForSettings(
@@ -19,13 +20,13 @@ export function askForSettings(
   change?: { readonly name: string; readonly value: string },
 ): Promise<Settings | undefined> {
   const named = { format: 0n, filename: nameOfText(database) };
-  // A change that is made twice has the same result.
-  return leader.repeating(() =>
+  // Changing a setting is idempotent, so the request is safe to retry.
+  return leader.withRetries(() =>
     leader.withConnection(async (connection) => {
       if (change === undefined) connection.send({ kind: 'settings', ...named });
       else connection.send({ kind: 'changeSetting', ...named, ...change });
       const answer = await connection.receive(leader.signal);
-      if (answer.kind === 'metadata') throw unknownTo(connection.address);
+      if (answer.kind === 'metadata') throw unsupportedBy(connection.address);
       try {
         const { settings } = connection.expect(answer, 'settings');
         return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
@@ -33,13 +34,13 @@ export function askForSettings(
         if (!(error instanceof ClientError)) throw error;
         if (error.wire === errorTable.databaseNotFound.wire) return undefined;
         const isOlder = error.message === errorTable.unrecognizedSchema.message;
-        throw isOlder ? unknownTo(connection.address) : error;
+        throw isOlder ? unsupportedBy(connection.address) : error;
       }
     }),
   );
 }
 
-function unknownTo(leader: string): Failure {
+function unsupportedBy(leader: string): Failure {
   return new SettingsUnknown(
     `the leader ${leader} does not know settings of databases: upgrade it, or let another server lead`,
   );

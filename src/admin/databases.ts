@@ -6,30 +6,33 @@ import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts
 import { nameOfText } from '../protocol/kinds.ts';
 import { type ListedDatabase, listDatabases } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
-import { withoutLog } from './dump.ts';
+import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { type LoadedFile, loadFile } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
 
-/** Gets the bytes that are copied, and those of the whole database. */
+/** Receives the number of bytes copied so far, and the size of the database. */
 export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
 
-/** The size of the parts in which a database is sent. */
+/** The size of the chunks in which a database is uploaded. */
 const PART_BYTES = 1024 ** 2;
 
-/** A server of an older release is asked for the tables of this many databases at a time. */
-const COUNTED_AT_ONCE = 16;
+/**
+ * The maximum number of concurrent queries that count a database's tables. They are needed only
+ * with older releases, which don't report table counts.
+ */
+const MAX_CONCURRENT_COUNTS = 16;
 
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
 
-/** The database that a command names does not exist. */
+/** Thrown if a command names a database that does not exist. */
 export class NoSuchDatabase extends UsageError {}
 
-/** The name of a new database is taken. */
+/** Thrown if the name for a new database is already in use. */
 export class DatabaseExists extends UsageError {}
 
-/** Lists and changes whole databases of a cluster. */
+/** Administrative operations on entire databases, such as listing, copying and dropping them. */
 export class Databases {
   readonly #leader: LeaderAccess;
 
@@ -37,7 +40,7 @@ export class Databases {
     this.#leader = leader;
   }
 
-  /** All databases, with the numbers of their tables. */
+  /** Lists all databases with their table counts. */
   async list(): Promise<readonly ListedDatabase[]> {
     const listed = [...(await this.#listed())];
     const waiting = listed.entries();
@@ -47,11 +50,11 @@ export class Databases {
         listed[i] = { ...database, tables: await this.#tablesOf(database.name) };
       }
     };
-    await Promise.all(Array.from({ length: COUNTED_AT_ONCE }, count));
+    await Promise.all(Array.from({ length: MAX_CONCURRENT_COUNTS }, count));
     return listed;
   }
 
-  /** Makes an empty database. */
+  /** Creates an empty database. */
   async create(name: string): Promise<void> {
     await LockedDatabase.with(this.#leader, name, async (locked) => {
       if (await this.#exists(name)) throw existsAlready(name);
@@ -60,25 +63,25 @@ export class Databases {
     });
   }
 
-  /** Deletes a database with everything in it. */
+  /** Deletes a database and all of its contents. */
   async drop(name: string): Promise<void> {
     await this.#checkExists(name);
     await LockedDatabase.with(this.#leader, name, async (locked) => {
-      // Another client may have dropped it while this one waited for the lock.
+      // Another client may have dropped the database while we waited for the lock.
       await this.#checkExists(name);
       await locked.markDeleted();
       await locked.commit();
     });
   }
 
-  /** The settings of a database. */
+  /** Fetches a database's settings. */
   async settings(name: string): Promise<Settings> {
     const settings = await askForSettings(this.#leader, name);
     if (settings === undefined) throw doesNotExist(name);
     return settings;
   }
 
-  /** Changes a setting of a database, in the whole cluster. Returns all its settings. */
+  /** Changes one of a database's settings across the cluster, and returns all of its settings. */
   async set(database: string, name: string, value: string): Promise<Settings> {
     const problem = problemOfSetting(name, value);
     if (problem !== undefined) throw new UsageError(problem);
@@ -87,41 +90,49 @@ export class Databases {
     return settings;
   }
 
-  /** The bytes of an SQLite file with every write that was acknowledged before. */
+  /**
+   * Streams a database as an SQLite file that includes every write acknowledged before the call.
+   */
   async *file(name: string): AsyncGenerator<Buffer> {
     await this.#checkExists(name);
-    const dumps = await this.#leader.repeating(() => this.#leader.openDumps());
+    const dumps = await this.#leader.withRetries(() => this.#leader.openDumps());
     try {
-      yield* withoutLog(await dumps.image(nameOfText(name)));
+      yield* asStandaloneFile(await dumps.image(nameOfText(name)));
     } finally {
       dumps.close();
     }
   }
 
-  /** Makes a file the content of a database. @param onlyNew a database that exists is refused */
+  /**
+   * Replaces a database's contents with a file.
+   * @param onlyNew fail if the database already exists
+   */
   async load(name: string, file: LoadedFile, onlyNew: boolean): Promise<void> {
     const target = { leader: this.#leader, database: name, onlyNew, onProgress: () => {} };
     try {
-      await this.#leader.repeating(() => loadFile(file, target));
+      await this.#leader.withRetries(() => loadFile(file, target));
     } catch (error) {
-      throw explainedForNew(name, error);
+      throw translateExistsError(name, error);
     }
   }
 
-  /** Makes a new database with every write that was acknowledged before. */
+  /**
+   * Copies a database under a new name. The copy includes every write acknowledged before the call.
+   */
   async copy(from: string, to: string, onProgress: CopyProgress): Promise<void> {
-    await this.#leader.repeating(async () => {
+    await this.#leader.withRetries(async () => {
       await this.#checkNames(from, to);
       await this.#copy(from, to, onProgress);
     });
   }
 
   /**
-   * Gives a database another name: copies it with its settings, and deletes it, under its write lock. When the lock is lost in between, the copy is deleted instead. If
-   * this process ends in between, both stay.
+   * Renames a database by copying it with its settings and then deleting the original, all under
+   * the original's write lock. If the lock is lost between the two steps, the copy is deleted
+   * instead. If this process exits between them, both databases remain.
    */
   async rename(from: string, to: string, onProgress: CopyProgress): Promise<void> {
-    await this.#leader.repeating(async () => {
+    await this.#leader.withRetries(async () => {
       await this.#checkNames(from, to);
       let content: bigint | undefined;
       let isCommitting = false;
@@ -136,7 +147,9 @@ export class Databases {
         });
       } catch (error) {
         if (content === undefined) throw error;
-        // After a deletion, a writer may have made a new database with the old name. Then only the copy has the data.
+        // If the deletion of the original may have been committed, keep the copy, which may now be
+        // the only database with the data. Finding a database under the old name does not prove
+        // that the deletion failed, because a client may have created a new one since.
         const mayBeDeleted = isCommitting && isUncertain(error);
         const isGone = await this.#dropUnchanged(mayBeDeleted ? from : to, content);
         if (!isGone) throw bothExist(from, to, error as Error);
@@ -145,7 +158,7 @@ export class Databases {
     });
   }
 
-  /** Gives back the space of what was deleted. Returns the size before and after. */
+  /** Reclaims the space of deleted data, and returns the database's size before and after. */
   async vacuum(name: string): Promise<{ before: number; after: number }> {
     const { signal } = this.#leader;
     const before = await this.#find(name);
@@ -158,10 +171,13 @@ export class Databases {
     return { before: before.sizeBytes, after: after?.sizeBytes ?? 0 };
   }
 
-  /** The databases, as a leader has them that has applied its log. */
+  /**
+   * Lists the databases on the leader. First confirms that the leader has applied its Raft log, so
+   * that the list reflects every acknowledged write.
+   */
   #listed(): Promise<readonly ListedDatabase[]> {
     const { dial, signal } = this.#leader;
-    return this.#leader.repeating(async () => {
+    return this.#leader.withRetries(async () => {
       const confirmed = await this.#leader.openDumps();
       confirmed.close();
       return listDatabases(confirmed.address, signal, dial);
@@ -172,12 +188,15 @@ export class Databases {
     return (await this.#listed()).find((database) => database.name === name);
   }
 
-  /** Asks about this database alone, which costs the same however many others there are. */
+  /**
+   * Reports whether a database exists. Asks for its settings instead of listing all databases, so
+   * that the cost does not depend on how many there are.
+   */
   async #exists(name: string): Promise<boolean> {
     try {
       return (await askForSettings(this.#leader, name)) !== undefined;
     } catch (error) {
-      // Older leaders can only list all databases.
+      // An older leader does not support the settings request, so search its list of all databases.
       if (error instanceof SettingsUnknown) return (await this.#find(name)) !== undefined;
       throw error;
     }
@@ -200,7 +219,10 @@ export class Databases {
     });
   }
 
-  /** Returns `PagesDigest.content` of both databases. */
+  /**
+   * Copies a database, and returns the content digest (`PagesDigest.content`) of both the original
+   * and the copy.
+   */
   async #copy(from: string, to: string, onProgress: CopyProgress): Promise<bigint> {
     const leader = this.#leader;
     const dumps = await leader.openDumps();
@@ -217,7 +239,7 @@ export class Databases {
       );
       return content;
     } catch (error) {
-      throw explainedForNew(to, error);
+      throw translateExistsError(to, error);
     } finally {
       dumps.close();
     }
@@ -234,7 +256,10 @@ export class Databases {
     }
   }
 
-  /** Deletes a database if it has this content. False: the database has another one, or the cluster does not answer. */
+  /**
+   * Deletes a database if its digest still equals `content`. Returns false if the digest differs or
+   * the cluster does not respond.
+   */
   #dropUnchanged(name: string, content: bigint): Promise<boolean> {
     const attempt = async (locked: LockedDatabase): Promise<boolean> => {
       if (!(await this.#exists(name))) return true;
@@ -244,7 +269,7 @@ export class Databases {
       return true;
     };
     return this.#leader
-      .repeating(() => LockedDatabase.with(this.#leader, name, attempt))
+      .withRetries(() => LockedDatabase.with(this.#leader, name, attempt))
       .catch(() => false);
   }
 }
@@ -279,7 +304,7 @@ async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
   if (bytes > 0) yield Buffer.concat(held);
 }
 
-function explainedForNew(name: string, error: unknown): unknown {
+function translateExistsError(name: string, error: unknown): unknown {
   const exists =
     error instanceof ClientError && error.message === errorTable.databaseExists.message;
   return exists ? existsAlready(name) : error;

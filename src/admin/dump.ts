@@ -13,20 +13,24 @@ import { type Request, requests } from '../protocol/requests.ts';
 import { Writer } from '../protocol/words.ts';
 import { type DumpedFile, DumpInput } from './dump-input.ts';
 
-/** A database that arrives from a server. */
+/** A database that is being streamed from a server. */
 export interface DumpedImage {
   readonly sizeBytes: number;
-  /** The bytes of the file. @throws Failure after the last chunk, when they are not those of the server */
+  /**
+   * The contents of the database file.
+   * @throws Failure after the last chunk, if the digest does not match the server's
+   */
   readonly chunks: AsyncIterable<Buffer>;
-  /** Of the chunks so far. */
+  /** The digest of the chunks read so far. */
   readonly digest: PagesDigest;
-  /** The server sends its own digest. C servers and older releases do not. */
+  /** Whether the server sends a digest to verify against. C servers and older releases do not. */
   readonly isCompared: boolean;
 }
 
 /**
- * Copies a database from the server at `address`, which need not be the leader. Returns two files: the database, and its
- * write-ahead log, which is empty except on old C servers. Read all chunks of a file before you take the next file.
+ * Dumps a database from the server at `address`, which need not be the leader. Yields two files:
+ * the database and its write-ahead log, which is empty except on old C servers. The caller must
+ * consume each file's chunks before advancing to the next file.
  */
 export async function* dumpFiles(
   address: string,
@@ -43,7 +47,10 @@ export async function* dumpFiles(
   }
 }
 
-/** A connection for dumps, one after the other. Names of databases have one character for each byte. After a failure, close it. */
+/**
+ * A connection that runs dumps sequentially. Database names are passed as Latin-1 strings. The
+ * caller must close the connection after an error.
+ */
 export class DumpConnection {
   readonly address: string;
   readonly #socket: Socket;
@@ -74,18 +81,20 @@ export class DumpConnection {
     const abort = (): void => void socket.destroy(signal && errorOfSignal(signal));
     signal?.addEventListener('abort', abort);
     socket.once('close', () => signal?.removeEventListener('abort', abort));
-    // The next read reports the error.
+    // Ignore socket errors here, because the next read from the socket throws the same error.
     socket.on('error', () => {});
     socket.write(handshakeWord);
   }
 
   /**
-   * Makes sure that later dumps have every write that was acknowledged before. A server may still believe that it leads, or lead and not have
-   * applied its log yet. C servers cannot say so. @throws ClientError `notLeader`
+   * Ensures that subsequent dumps include every write acknowledged so far. Without this check, the
+   * server could be a deposed leader, or a new leader that has not yet applied its log. C servers
+   * do not support the check.
+   * @throws ClientError `notLeader`
    */
   async confirmLeader(): Promise<void> {
     this.#send({ kind: 'newestEntry', after: 0 });
-    await this.#answerIfKnown();
+    await this.#responseIfSupported();
   }
 
   /** See `dumpFiles`. */
@@ -95,7 +104,7 @@ export class DumpConnection {
     for (let left = await this.#input.word(); left > 0; left--) yield await this.#input.file();
   }
 
-  /** Begins to copy a database. Read all its chunks before the next call. */
+  /** Starts to dump a database. The caller must consume all chunks before making another call. */
   async image(filename: string): Promise<DumpedImage> {
     const digest = new PagesDigest(await loadHashing());
     const kind = await this.#askForImage(filename);
@@ -114,7 +123,7 @@ export class DumpConnection {
   async #askForImage(filename: string): Promise<string> {
     if (this.#knowsDigests) {
       this.#send({ kind: 'checkedDump', filename });
-      const kind = await this.#answerIfKnown();
+      const kind = await this.#responseIfSupported();
       if (kind !== undefined) return kind;
       this.#knowsDigests = false;
     }
@@ -144,8 +153,10 @@ export class DumpConnection {
     }
   }
 
-  /** Undefined: the server does not know the request. */
-  async #answerIfKnown(): Promise<string | undefined> {
+  /**
+   * Reads a response and returns its kind, or undefined if the server does not support the request.
+   */
+  async #responseIfSupported(): Promise<string | undefined> {
     try {
       return await this.#input.answer();
     } catch (error) {
@@ -163,11 +174,17 @@ export class DumpConnection {
   }
 }
 
-/** Bytes 18 and 19 of a database file tell its journal mode: 1 is a rollback journal, 2 is a write-ahead log. */
+/**
+ * Bytes 18 and 19 of a database file hold its journal mode: 1 for a rollback journal, 2 for a
+ * write-ahead log.
+ */
 const VERSIONS_OFFSET = 18;
 
-/** The bytes of the database file. Changes the journal mode to a rollback journal, so that no `-wal` file is needed. */
-export async function* withoutLog({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
+/**
+ * Yields the database file with its journal mode set to a rollback journal, so that it needs no
+ * `-wal` file.
+ */
+export async function* asStandaloneFile({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
   let offset = 0;
   for await (const chunk of chunks) {
     yield offset <= VERSIONS_OFFSET + 1 ? withRollbackJournal(chunk, offset) : chunk;
@@ -175,7 +192,7 @@ export async function* withoutLog({ chunks }: DumpedImage): AsyncGenerator<Buffe
   }
 }
 
-/** Changes the bytes that tell the journal mode, if they are in this chunk. */
+/** Returns a copy of the chunk in which any journal mode bytes are set to a rollback journal. */
 function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
   const copy = Buffer.from(chunk);
   for (const at of [VERSIONS_OFFSET - offset, VERSIONS_OFFSET + 1 - offset]) {

@@ -6,12 +6,18 @@ import type { Dial } from '../../packages/client/src/socket.ts';
 import { DumpConnection } from './dump.ts';
 
 const RETRY_PAUSE_MS = 100;
-/** A server that cuts every connection would keep a command busy until its timeout. */
+/**
+ * The maximum number of retries after a lost connection. Without it, a command would keep retrying
+ * until its timeout against a server that drops every connection.
+ */
 const MAX_LOST_CONNECTIONS = 5;
-/** How long a command waits for servers that have answered before, and refuse connections now. */
+/**
+ * How long a command tolerates refused connections once it has reached the cluster. The servers may
+ * be restarting.
+ */
 const RESTART_MS = 15_000;
 
-/** The way of one command to the leader, whichever server that is. */
+/** Connects a command to the current leader, and follows leader changes. */
 export class LeaderAccess {
   readonly dial: Dial;
   readonly signal: AbortSignal | undefined;
@@ -35,7 +41,10 @@ export class LeaderAccess {
     }
   }
 
-  /** Opens a connection whose dumps have every write that was acknowledged before. The caller closes it. */
+  /**
+   * Opens a connection whose dumps include every write acknowledged before this call. The caller
+   * must close it.
+   */
   async openDumps(): Promise<DumpConnection> {
     const leader = await this.withConnection(async ({ address }) => address);
     const dumps = await DumpConnection.open(leader, this.signal, this.dial);
@@ -48,8 +57,11 @@ export class LeaderAccess {
     }
   }
 
-  /** Calls `attempt` again when the leader has changed or is lost. A failed attempt must leave nothing behind. */
-  async repeating<T>(attempt: () => Promise<T>): Promise<T> {
+  /**
+   * Runs `attempt`, and retries it after a leader change or a lost connection. A failed attempt
+   * must have no side effects.
+   */
+  async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
     for (let lost = 0; ; ) {
       try {
         return await attempt();
@@ -67,7 +79,7 @@ function isLeaderChange(error: unknown): error is ClientError {
   return error instanceof ClientError && codes.includes(error.code);
 }
 
-/** Whether a request that has failed with this error may have been executed. */
+/** Reports whether a request that failed with this error may nevertheless have been executed. */
 export function isUncertain(error: unknown): boolean {
   return !(error instanceof ClientError && ['notLeader', 'busy', 'refused'].includes(error.code));
 }

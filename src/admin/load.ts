@@ -7,37 +7,47 @@ import { PagesDigest } from '../protocol/pages-digest.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
 
-/** An SQLite file whose pages have 4096 bytes. */
+/** An SQLite file with a page size of 4096 bytes. */
 export interface LoadedFile {
   readonly pageCount: number;
-  /** Returns the pages in order: some of them at a time. When it throws, also behind the last page, the database stays as it was. */
+  /**
+   * Yields the pages in order, in batches. If it throws, even after the last page, the database is
+   * left unchanged.
+   */
   readonly pages: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** Where a file goes, and what is told meanwhile. */
+/** The destination of a load, and its progress callback. */
 export interface LoadTarget {
   readonly leader: LeaderAccess;
   readonly database: string;
-  /** The server refuses a database that exists. Older releases replace it. */
+  /**
+   * Asks the server to fail if the database already exists. Older releases ignore this and replace
+   * the database.
+   */
   readonly onlyNew?: boolean;
-  /** Called with the number of pages that the leader has. */
+  /** Called with the number of pages that the leader has acknowledged. */
   readonly onProgress: (pageCount: number) => void;
 }
 
-/** A file is the content of a database now. */
+/** The result of a successful load. */
 export interface Loaded {
   /** See `PagesDigest.content`. */
   readonly content: bigint;
-  /** The digest of the server's pages is that of the file. False: the server is of an older release, and has only counted them. */
+  /**
+   * Whether the server's digest of the pages was verified against the file's. Older releases only
+   * count the pages.
+   */
   readonly isCompared: boolean;
 }
 
-/** How many requests are on the way before the client waits for an answer. */
-const AHEAD = 8;
+/** The number of requests that may be in flight before the client waits for a response. */
+const MAX_IN_FLIGHT = 8;
 
 /**
- * Replaces the content of a database by a file, in one transaction. Creates the database if there is none. When this fails, the
- * database stays as it was, unless the message says that nobody knows. So the caller may repeat it: see `LeaderAccess.repeating`.
+ * Replaces a database's contents with a file in a single transaction, creating the database if
+ * necessary. On failure the database is unchanged, unless the error says that the outcome is
+ * unknown. It is therefore safe to retry with `LeaderAccess.withRetries`.
  */
 export async function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
   const { leader } = to;
@@ -47,25 +57,31 @@ export async function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded
   try {
     return await leader.withConnection(async (connection) => {
       const database = await DatabaseConnection.open(connection, to.database, leader.signal);
-      cookie = await schemaCookieOf(database, leader.signal).catch(unlessDamaged);
+      cookie = await schemaCookieOf(database, leader.signal).catch(ignoreCorruption);
       upload = new Upload(connection, file.pageCount, digest, to);
       await upload.sendAll(file.pages());
       return { content: digest.content, isCompared: upload.isCompared };
     });
   } catch (error) {
     if (upload?.isComplete !== true || !isUncertain(error)) throw error;
-    if (!(await hasArrived(to, cookie, digest.content, error as Error))) throw error;
+    if (!(await didLoadCommit(to, cookie, digest.content, error as Error))) throw error;
     return { content: digest.content, isCompared: true };
   }
 }
 
-/** A damaged database can be replaced, too. */
-function unlessDamaged(error: unknown): undefined {
+/**
+ * Ignores the error from reading a corrupt database, because a load must still be able to replace
+ * such a database.
+ */
+function ignoreCorruption(error: unknown): undefined {
   if (!(error instanceof ClientError && error.code === 'refused')) throw error;
 }
 
-/** The answer to the last page is lost: looks into the database. @throws Failure when that does not tell */
-async function hasArrived(
+/**
+ * Inspects the database to determine whether a load committed, after the final response was lost.
+ * @throws Failure if the outcome cannot be determined
+ */
+async function didLoadCommit(
   { database, leader }: LoadTarget,
   cookieBefore: bigint | undefined,
   content: bigint,
@@ -73,11 +89,12 @@ async function hasArrived(
 ): Promise<boolean> {
   const look = async (locked: LockedDatabase): Promise<boolean | undefined> => {
     if ((await locked.schemaCookie()) === cookieBefore) return false;
-    // Others may have written since the load, or instead of it.
+    // A matching digest shows that the load committed. A mismatch is inconclusive: the load may not
+    // have committed, or other clients may have written after it.
     return (await locked.content()) === content ? true : undefined;
   };
   const found = await leader
-    .repeating(() => LockedDatabase.with(leader, database, look))
+    .withRetries(() => LockedDatabase.with(leader, database, look))
     .catch(() => undefined);
   if (found !== undefined) return found;
   throw new Failure(
@@ -85,17 +102,17 @@ async function hasArrived(
   );
 }
 
-/** Sends the pages of a file, and compares the digests in the answers. */
+/** Uploads a file's pages, and verifies the digest in each response. */
 class Upload {
-  /** The last page was sent. */
+  /** Whether the last page has been sent. */
   isComplete = false;
   isCompared = true;
   readonly #connection: Connection;
   readonly #pageCount: number;
   readonly #digest: PagesDigest;
   readonly #to: LoadTarget;
-  /** What the server must have after each request that it has not answered yet. */
-  readonly #unanswered: { readonly pageCount: number; readonly digest: bigint }[] = [];
+  /** The page count and digest expected in the response to each request in flight. */
+  readonly #inFlight: { readonly pageCount: number; readonly digest: bigint }[] = [];
 
   constructor(connection: Connection, pageCount: number, digest: PagesDigest, to: LoadTarget) {
     this.#connection = connection;
@@ -105,7 +122,8 @@ class Upload {
   }
 
   async sendAll(parts: ReturnType<LoadedFile['pages']>): Promise<void> {
-    // The server commits with the last part. That part waits until the source has ended without an error.
+    // The last batch makes the server commit, so hold it back until the source has finished without
+    // an error.
     let last: { readonly first: number; readonly pages: Uint8Array } | undefined;
     for await (const pages of parts) {
       const first = this.#digest.pageCount + 1;
@@ -114,8 +132,9 @@ class Upload {
       if (this.#digest.pageCount === this.#pageCount) last = { first, pages };
       else {
         await this.#send(first, pages);
-        // Most refusals come at the first part, and the server closes the connection at the part after a refusal.
-        await this.#receiveUntil(first === 1 ? 0 : AHEAD);
+        // Wait for the first response before pipelining. Most rejections apply to the first batch,
+        // and the server closes the connection if another batch follows a rejected one.
+        await this.#receiveUntil(first === 1 ? 0 : MAX_IN_FLIGHT);
       }
     }
     if (last === undefined) throw this.#miscount();
@@ -126,7 +145,7 @@ class Upload {
   }
 
   async #send(first: number, pages: Uint8Array): Promise<void> {
-    // A refusal may have arrived before the connection was closed.
+    // Report any rejection that arrived before the connection closed.
     if (this.#connection.closed) await this.#receiveUntil(0);
     const { pageCount, value: digest } = this.#digest;
     const check = { digest, onlyNew: this.#to.onlyNew === true ? 1 : 0 };
@@ -138,12 +157,12 @@ class Upload {
       pages,
       check,
     });
-    this.#unanswered.push({ pageCount, digest });
+    this.#inFlight.push({ pageCount, digest });
   }
 
-  /** Reads answers until only `count` requests have none. */
+  /** Reads responses until only `count` requests remain in flight. */
   async #receiveUntil(count: number): Promise<void> {
-    for (const sent of this.#unanswered.splice(0, this.#unanswered.length - count)) {
+    for (const sent of this.#inFlight.splice(0, this.#inFlight.length - count)) {
       const answer = await this.#connection.receive(this.#to.leader.signal);
       if (answer.kind === 'empty') this.isCompared = false;
       else {

@@ -2,19 +2,28 @@ import { DatabaseConnection } from '../../packages/client/src/database-connectio
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
-/** A server rolls back a transaction without requests: see --idle-transaction-timeout. */
+/**
+ * The interval between the keep-alive requests that are sent while the write lock is held. Without
+ * them, the server would roll back the transaction as idle (see --idle-transaction-timeout), which
+ * would release the lock.
+ */
 const KEEP_ALIVE_MS = 200;
 
-/** A database whose write lock this command holds. All earlier writes to it are committed, so a dump has them. */
+/**
+ * A database whose write lock this command holds. All earlier writes are committed, so a dump
+ * includes them.
+ */
 export class LockedDatabase {
   readonly #leader: LeaderAccess;
   readonly #name: string;
   readonly #database: DatabaseConnection;
   #timer: NodeJS.Timeout | undefined;
-  /** The last request. The connection runs one at a time. */
+  /**
+   * The most recent request. Requests are chained because the connection runs only one at a time.
+   */
   #previous: Promise<unknown> = Promise.resolve();
 
-  /** Calls `work` with the lock. The database need not exist. */
+  /** Calls `work` while holding the write lock. The database need not exist. */
   static with<T>(
     leader: LeaderAccess,
     name: string,
@@ -24,7 +33,8 @@ export class LockedDatabase {
       const database = await DatabaseConnection.open(connection, name, leader.signal);
       const locked = new LockedDatabase(leader, name, database);
       await database.exec('BEGIN EXCLUSIVE', [], leader.signal);
-      // The server answers BEGIN before the writes ahead of it are committed, and a row only afterwards.
+      // Read a row to wait until earlier writes have committed. BEGIN is not enough, because the
+      // server acknowledges it without waiting for them.
       await locked.schemaCookie();
       locked.#keepAlive();
       try {
@@ -42,10 +52,10 @@ export class LockedDatabase {
   }
 
   schemaCookie(): Promise<bigint | undefined> {
-    return this.#inTurn(() => schemaCookieOf(this.#database, this.#leader.signal));
+    return this.#enqueue(() => schemaCookieOf(this.#database, this.#leader.signal));
   }
 
-  /** Reads the whole database. Returns `PagesDigest.content`. */
+  /** Reads the whole database and returns its `PagesDigest.content`. */
   async content(): Promise<bigint> {
     const dumps = await this.#leader.openDumps();
     try {
@@ -57,13 +67,13 @@ export class LockedDatabase {
     }
   }
 
-  /** Makes the next `commit` create a database that does not exist: that takes a write. */
+  /** Issues a dummy write, so that the next `commit` creates the database if it does not exist. */
   async markCreated(): Promise<void> {
     this.#stopKeepingAlive();
     await this.#exec('PRAGMA user_version = 0');
   }
 
-  /** Makes the next `commit` delete the database. Fails when the lock was lost meanwhile. */
+  /** Marks the database for deletion by the next `commit`. Fails if the lock has been lost. */
   async markDeleted(): Promise<void> {
     this.#stopKeepingAlive();
     await this.#exec('PRAGMA delete_database');
@@ -74,11 +84,14 @@ export class LockedDatabase {
   }
 
   #exec(sql: string): Promise<unknown> {
-    return this.#inTurn(() => this.#database.exec(sql, [], this.#leader.signal));
+    return this.#enqueue(() => this.#database.exec(sql, [], this.#leader.signal));
   }
 
-  /** After one request has failed, all later ones fail with its error: the transaction is over. */
-  #inTurn<T>(request: () => Promise<T>): Promise<T> {
+  /**
+   * Runs requests sequentially. A failure ends the transaction, so all later requests fail with the
+   * same error.
+   */
+  #enqueue<T>(request: () => Promise<T>): Promise<T> {
     const answer = this.#previous.then(request);
     this.#previous = answer;
     return answer;
@@ -93,7 +106,7 @@ export class LockedDatabase {
   }
 }
 
-/** SQLite's schema cookie. Every load makes it larger. */
+/** Returns SQLite's schema cookie, which increases whenever a file is loaded into the database. */
 export async function schemaCookieOf(
   database: DatabaseConnection,
   signal: AbortSignal | undefined,
@@ -101,7 +114,7 @@ export async function schemaCookieOf(
   return integerOf(database, 'PRAGMA schema_version', signal);
 }
 
-/** The result of a query that returns one integer. */
+/** Runs a query that returns a single integer. */
 export async function integerOf(
   database: DatabaseConnection,
   sql: string,

@@ -4,17 +4,21 @@ import type { Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
 import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.ts';
 
-/** How long the other servers may take to answer. */
+/** How long to wait for the other servers to respond. */
 const TIMEOUT_MS = 2000;
 
-/** What the members have answered. `OverviewDependencies` explains the fields. */
+/**
+ * The outcome of asking the other members for their reports, by member id. Each field is documented
+ * under the same name in `OverviewDependencies`.
+ */
 export interface MemberAnswers {
   readonly reports: ReadonlyMap<bigint, Report | null>;
   readonly empty: ReadonlySet<bigint>;
   readonly expired: ReadonlySet<bigint>;
+  readonly foreign: ReadonlySet<bigint>;
 }
 
-/** Asks all members, except the one that is `self`, for a report. */
+/** Requests a report from every member except `self`. */
 export async function reportsOfMembers(
   servers: readonly Pick<Server, 'id' | 'address'>[],
   self: Report,
@@ -24,11 +28,17 @@ export async function reportsOfMembers(
   const reports = new Map<bigint, Report | null>([[self.id, self]]);
   const empty = new Set<bigint>();
   const expired = new Set<bigint>();
+  const foreign = new Set<bigint>();
   const ask = async ({ id, address }: Pick<Server, 'id' | 'address'>): Promise<void> => {
     try {
       const report = await reportOf(address, undefined, signal, dial);
-      // Another server may have the address now: then the member itself does not answer.
-      if (report.id === id) reports.set(id, report);
+      // Compare cluster names, because a matching id and address do not prove that a server still
+      // belongs to this cluster. After `dqlited recover`, a server keeps its id and address but
+      // belongs to a cluster with a new name.
+      if (report.cluster && self.cluster && report.cluster !== self.cluster) foreign.add(id);
+      // Accept the report only if the id matches. Otherwise a different server has taken over the
+      // member's address, and the member is treated as unreachable.
+      else if (report.id === id) reports.set(id, report);
       else if (report.state === 'empty') empty.add(id);
     } catch (error) {
       if (hasExpiredCertificate(error)) expired.add(id);
@@ -38,7 +48,24 @@ export async function reportsOfMembers(
     }
   };
   await Promise.all(servers.filter(({ id }) => id !== self.id).map(ask));
-  return { reports, empty, expired };
+  return { reports, empty, expired, foreign };
+}
+
+/** Fetches the leader's list of members. Returns undefined if the leader does not respond. */
+export async function membersFromLeader(
+  address: string,
+  dial: Dial,
+): Promise<readonly Server[] | undefined> {
+  return new Cluster([address], dial).members(AbortSignal.timeout(TIMEOUT_MS)).then(
+    ({ members }) => members as readonly Server[],
+    () => undefined,
+  );
+}
+
+/** Returns whether the TLS handshake with a server fails because its certificate has expired. */
+export function presentsExpiredCertificate(address: string, dial: Dial): Promise<boolean> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  return reportOf(address, undefined, signal, dial).then(() => false, hasExpiredCertificate);
 }
 
 function hasExpiredCertificate(error: unknown): boolean {
@@ -46,7 +73,10 @@ function hasExpiredCertificate(error: unknown): boolean {
   return (cause as NodeJS.ErrnoException | undefined)?.code === 'CERT_HAS_EXPIRED';
 }
 
-/** What the leader knows of the logs of all members. Empty when it does not answer. */
+/**
+ * Fetches each member's replication progress from the leader. Returns an empty list if the leader
+ * does not respond.
+ */
 export async function logsFromLeader(address: string, dial: Dial): Promise<readonly MemberLog[]> {
   return new Cluster([address], dial).logs(AbortSignal.timeout(TIMEOUT_MS)).catch(() => []);
 }

@@ -4,10 +4,10 @@ import { Failure, UsageError } from '../base/errors.ts';
 import { loadAmazon } from './load-amazon.ts';
 import type { S3Transport } from './s3-transport.ts';
 
-/** Variables of the process. */
+/** The environment variables of the process. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The keys that sign requests to S3. */
+/** The credentials that sign S3 requests. */
 export interface AwsCredentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
@@ -15,19 +15,20 @@ export interface AwsCredentials {
   readonly expiration?: Date;
 }
 
-/** The settings of a profile in the files of AWS. */
+/** The settings of a profile in the AWS configuration files. */
 export type Profile = Readonly<Record<string, string | undefined>>;
 
-/** A profile with one of these settings says where its credentials come from. */
+/** A profile that has any of these settings defines a credential source. */
 const credentialSettings =
   /^(aws_access_key_id|role_arn|credential_(process|source)|web_identity_token_file|sso_|login_session)/;
 
 /**
- * Finds credentials where the tools of AWS look for them, in the same order: variables, the profile, a token of Kubernetes, the service
- * for containers, the service for machines. Only the first source that is configured is asked: if it fails, the archive must not be
- * written in the name of somebody else.
+ * Looks up credentials in the same order as the AWS tools: environment variables, the profile, a
+ * Kubernetes web identity token, the container credentials endpoint, and the instance metadata
+ * service. Only the first configured source is tried, because falling back after a failure could
+ * write the archive under the wrong identity.
  *
- * @throws UsageError when there are none, Failure when their source fails
+ * @throws UsageError if there are no credentials, or Failure if their source fails
  */
 export async function findCredentials(
   environment: Environment,
@@ -49,7 +50,9 @@ export async function findCredentials(
   const files = filesOf(environment);
   const profile = await readProfile(environment);
   if (profile === undefined && files.profile !== 'default') {
-    throw new UsageError(`the files of AWS have no profile ${files.profile}: check AWS_PROFILE`);
+    throw new UsageError(
+      `the AWS configuration files have no profile ${files.profile}: check AWS_PROFILE`,
+    );
   }
   const clientConfig = { requestHandler: transport };
   const caller = { callerClientConfig: { region: async () => region } };
@@ -81,14 +84,20 @@ export async function findCredentials(
   );
 }
 
-/** The profile that AWS_PROFILE names, or the default one. Undefined: there is no such profile. */
+/**
+ * Reads the profile named by AWS_PROFILE, or the default profile. Returns undefined if it does not
+ * exist.
+ */
 export async function readProfile(environment: Environment): Promise<Profile | undefined> {
   const { parseKnownFiles } = await loadAmazon();
   const files = filesOf(environment);
   return (await parseKnownFiles(files))[files.profile];
 }
 
-/** The file `aws` among the credentials of systemd takes the place of ~/.aws/credentials. */
+/**
+ * Locates the AWS configuration files. A systemd credential named `aws` replaces
+ * ~/.aws/credentials.
+ */
 function filesOf(environment: Environment) {
   const { AWS_CONFIG_FILE, AWS_PROFILE, AWS_SHARED_CREDENTIALS_FILE, CREDENTIALS_DIRECTORY } =
     environment;
@@ -96,7 +105,7 @@ function filesOf(environment: Environment) {
   const filepath = ofSystemd && existsSync(ofSystemd) ? ofSystemd : AWS_SHARED_CREDENTIALS_FILE;
   return {
     profile: AWS_PROFILE || 'default',
-    // New keys are found without a restart.
+    // Pick up rotated keys without a restart.
     ignoreCache: true,
     ...(filepath && { filepath }),
     ...(AWS_CONFIG_FILE && { configFilepath: AWS_CONFIG_FILE }),

@@ -10,7 +10,8 @@ import {
 } from '../storage/snapshot/lz4-frame.ts';
 
 /**
- * Objects are compressed as one LZ4 frame, which `lz4 -d` also reads. With a key the frame is encrypted by AES-256-GCM:
+ * Each object is compressed as a single LZ4 frame, which `lz4 -d` can read. If there is a key, the
+ * frame is then encrypted with AES-256-GCM:
  *
  *   8 bytes   "dqlited1"
  *   12 bytes  nonce
@@ -22,20 +23,23 @@ const nonceBytes = 12;
 const tagBytes = 16;
 const cipher = 'aes-256-gcm';
 
-/** The key of an archive: 32 bytes. Undefined: it is not encrypted. */
+/** The 32-byte encryption key, or undefined for an unencrypted archive. */
 export type ArchiveKey = Buffer | undefined;
 
-/** An object is not what was stored. */
+/** Thrown when an archived object is corrupt. */
 export class Damage extends Failure {
   constructor(name: string, why: string) {
     super(`${name} in the archive is damaged: ${why}`);
   }
 }
 
-/** All writes of the cluster pass through here. So only the compressed bytes have checksums: they are far fewer. */
+/**
+ * All data written to the cluster passes through this compression, so its CPU cost matters.
+ * Checksum only the compressed blocks, which are much smaller than the input.
+ */
 const style: FrameStyle = { blockBytes: 262_144, checksums: 'blocks' };
 
-/** Compresses and encrypts the content of an object. @param parts the content */
+/** Compresses the concatenation of `parts`, and encrypts it if there is a key. */
 export async function pack(parts: readonly Uint8Array[], key: ArchiveKey): Promise<Buffer> {
   const encoder = new FrameEncoder(await loadHashing(), style);
   const blocks: Buffer[] = [];
@@ -49,8 +53,8 @@ export async function pack(parts: readonly Uint8Array[], key: ArchiveKey): Promi
   return Buffer.concat([encryptedMark, nonce, ...encrypted, encryption.getAuthTag()]);
 }
 
-/** Parts that follow each other in memory become one: entries of the log arrive so. */
-function* neighbours(parts: readonly Uint8Array[]): Generator<Uint8Array> {
+/** Merges parts that are contiguous in memory, as log entries typically are. */
+function* contiguousRuns(parts: readonly Uint8Array[]): Generator<Uint8Array> {
   for (let at = 0; at < parts.length; ) {
     const { buffer, byteOffset } = parts[at] as Uint8Array;
     let end = byteOffset;
@@ -61,11 +65,13 @@ function* neighbours(parts: readonly Uint8Array[]): Generator<Uint8Array> {
   }
 }
 
-/** Joins parts to blocks. A block is valid until the next one. */
+/**
+ * Regroups the parts into compression blocks. Each block is valid only until the next is requested.
+ */
 function* blocksOf(parts: readonly Uint8Array[]): Generator<Buffer> {
   const block = Buffer.allocUnsafe(style.blockBytes);
   let filled = 0;
-  for (const part of neighbours(parts)) {
+  for (const part of contiguousRuns(parts)) {
     for (let from = 0; from < part.length; ) {
       if (filled === 0 && part.length - from >= block.length) {
         yield Buffer.from(part.buffer, part.byteOffset + from, block.length);
@@ -85,13 +91,13 @@ function* blocksOf(parts: readonly Uint8Array[]): Generator<Buffer> {
 }
 
 /**
- * The content of an object.
- * @throws Failure when the object is damaged, or the key is missing or wrong
+ * Decrypts and decompresses an object.
+ * @throws Failure if the object is corrupt, or the key is missing or wrong
  */
 export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Promise<Buffer> {
   const isEncrypted = bytes.subarray(0, encryptedMark.length).equals(encryptedMark);
   if (isEncrypted && key === undefined) {
-    throw new Failure(`the archive is encrypted: name the key with --backup-key-file`);
+    throw new Failure(`the archive is encrypted: specify the key with --backup-key-file`);
   }
   const frame = isEncrypted && key !== undefined ? decrypt(name, bytes, key) : bytes;
   try {

@@ -6,28 +6,28 @@ import type { Environment } from './aws-credentials.ts';
 import { DirectoryStore } from './directory-store.ts';
 import type { ObjectStore } from './object-store.ts';
 import type { ArchiveKey } from './packing.ts';
-import type { Patience } from './s3-requests.ts';
+import type { BusyRetry } from './s3-requests.ts';
 
-/** Where an archive lies, and how to get there. */
+/** The location of an archive and the settings needed to access it. */
 export interface ArchivePlace {
   /** A directory, or s3://BUCKET/PATH. */
   readonly to: string;
-  /** Undefined: the archive is not encrypted. */
+  /** The file with the encryption key, or undefined for an unencrypted archive. */
   readonly keyFile: string | undefined;
-  /** The URL of the S3 server. Undefined: that of Amazon. */
+  /** The URL of the S3 endpoint, or undefined for Amazon S3. */
   readonly endpoint: string | undefined;
   readonly region: string | undefined;
-  /** Variables of the process, which may name the credentials for S3. */
+  /** The environment variables, which may supply the S3 credentials. */
   readonly environment: Environment;
-  /** Undefined: a request to a busy store fails after a moment. */
-  readonly patience?: Patience | undefined;
+  /** How to retry requests when the store is busy. If undefined, they are retried only briefly. */
+  readonly patience?: BusyRetry | undefined;
 }
 
-/** Opens the place of archives. */
+/** Opens the object store at a location. */
 export async function openPlace(place: ArchivePlace): Promise<ObjectStore> {
   const [, name, path = ''] = /^s3:\/\/([^/]+)\/?(.*?)[/]*$/.exec(place.to) ?? [];
   if (name === undefined) return new DirectoryStore(resolve(place.to));
-  // Loaded only when it is needed, because it takes time and memory.
+  // Load the S3 code lazily, because it costs startup time and memory.
   const { findCredentials, readProfile } = await import('./aws-credentials.ts');
   const { S3Requests } = await import('./s3-requests.ts');
   const { S3Store } = await import('./s3-store.ts');
@@ -39,7 +39,7 @@ export async function openPlace(place: ArchivePlace): Promise<ObjectStore> {
   const endpoint =
     place.endpoint || AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || profile?.endpoint_url || undefined;
   if (endpoint !== undefined && !(/^https?:\/\//i.test(endpoint) && URL.canParse(endpoint))) {
-    throw new UsageError(`the endpoint of S3 must be like https://s3.example.org, not ${endpoint}`);
+    throw new UsageError(`the S3 endpoint must look like https://s3.example.org, not ${endpoint}`);
   }
   const region = place.region || AWS_REGION || AWS_DEFAULT_REGION || profile?.region || 'us-east-1';
   const transport = new S3Transport(AWS_CA_BUNDLE || profile?.ca_bundle);
@@ -52,17 +52,17 @@ export async function openPlace(place: ArchivePlace): Promise<ObjectStore> {
   return new S3Store(requests, path);
 }
 
-/** @throws UsageError when the file is missing, or holds no key */
+/** @throws UsageError if the file is missing or does not contain a valid key */
 export function readKey(file: string | undefined): ArchiveKey {
   if (file === undefined) return undefined;
   let text: string;
   try {
     text = textOfFile(readFileSync(file)).trim();
   } catch (error) {
-    throw new UsageError(`the key of the archive cannot be read: ${(error as Error).message}`);
+    throw new UsageError(`cannot read the archive's encryption key: ${(error as Error).message}`);
   }
   if (/^[0-9a-fA-F]{64}$/.test(text)) return Buffer.from(text, 'hex');
   throw new UsageError(
-    `${file} must hold 64 hexadecimal digits: \`openssl rand -hex 32\` makes a key`,
+    `${file} must hold 64 hexadecimal digits: \`openssl rand -hex 32\` generates a key`,
   );
 }

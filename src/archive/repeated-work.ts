@@ -1,9 +1,9 @@
 import type { Clock, Timer } from '../base/clock.ts';
 
-/** The pause after a failure, if the usual pause is not longer. */
+/** The minimum delay after a failure. */
 const retryMs = 1000;
 
-/** Does something again and again, until `stop`. It never runs twice at the same time. */
+/** Runs a task periodically until `stop` is called. Runs never overlap. */
 export class RepeatedWork {
   readonly #clock: Clock;
   readonly #pauseMs: number;
@@ -14,7 +14,10 @@ export class RepeatedWork {
   #isStopped = false;
   #isUrgent = false;
 
-  /** Begins at once. @param pauseMs the time between the end of a run and the beginning of the next one */
+  /**
+   * Starts the first run immediately.
+   * @param pauseMs the delay between the end of one run and the start of the next
+   */
   constructor(clock: Clock, pauseMs: number, work: () => Promise<void>) {
     this.#clock = clock;
     this.#pauseMs = pauseMs;
@@ -22,20 +25,20 @@ export class RepeatedWork {
     this.#running = this.#run();
   }
 
-  /** Why the last run has failed. Undefined: it has not. */
+  /** The error message of the last run, or undefined if it succeeded. */
   get problem(): string | undefined {
     return this.#problem;
   }
 
-  /** Runs without a pause: now, or after the run that is under way. */
-  hurry(): void {
+  /** Skips the delay, so that the task runs now or as soon as the current run completes. */
+  runSoon(): void {
     this.#isUrgent = true;
     if (this.#timer === undefined || this.#isStopped) return;
     this.#timer.cancel();
     this.#begin();
   }
 
-  /** Resolves when the last run has ended. */
+  /** Cancels future runs, and resolves once the current one has completed. */
   stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();

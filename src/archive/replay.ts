@@ -9,38 +9,41 @@ import type { Run } from './log-run.ts';
 import type { DatabaseDigest } from './page-digests.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
-/** A database that is restored. `DatabaseFile` says what the functions do. */
+/** A database that is being restored. The methods are documented in `DatabaseFile`. */
 export interface ReplayedDatabase extends RestoredDatabase {
   applyPart(pages: readonly Page[]): void;
   applyParts(): void;
   dropParts(): void;
 }
 
-/** Where the databases are restored to. */
+/** The destination of a restore. */
 export interface Databases {
-  /** The database with this name. Creates it if it does not exist. Names have one character for each byte. */
+  /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
-  /** Reads all databases back. */
+  /** Reads all databases back and returns their digests. */
   digests(): Promise<DatabaseDigest[]>;
 }
 
-/** Applies the log of one timeline to the databases, up to a moment. */
+/** Replays the log of one timeline into the databases, up to a point in time. */
 export class Replay {
-  /** The last entry that was applied. */
+  /** The index of the last applied entry. */
   index: Index;
-  /** The time of the newest transaction. */
+  /** The timestamp of the last applied transaction. */
   timeMs: number | undefined;
-  /** The next entry is too late. */
+  /** Whether the replay has stopped because the next entry is past the target time. */
   isAtMoment = false;
   readonly #databases: Databases;
   readonly #plan: RestorePlan;
-  /** The chain up to `index`. Undefined: at the beginning of the log, and in format 1. */
+  /**
+   * The running hash of the entries up to `index` (see chain.ts). Undefined at the start of the log
+   * and in archive format 1.
+   */
   #chain: Chain | undefined;
   #term = 0 as Term;
-  /** Databases of which a transaction is not complete. */
+  /** The databases that have an incomplete multi-part transaction. */
   readonly #unfinished = new Set<ReplayedDatabase>();
 
-  /** @param start the snapshot that the databases have */
+  /** @param start the snapshot that has already been restored into the databases */
   constructor(
     databases: Databases,
     plan: RestorePlan,
@@ -54,8 +57,9 @@ export class Replay {
   }
 
   /**
-   * Applies the entries of a piece up to `last`. The piece must have the next entry, and may have earlier ones.
-   * @throws Failure when the piece belongs to another history
+   * Applies a piece's entries up to index `last`. The piece must contain the next entry, and may
+   * contain earlier ones.
+   * @throws Failure if the piece belongs to a different history
    */
   async apply({ chain, entries }: Run, last: Index): Promise<void> {
     const first = entries[0]?.index ?? 0;
@@ -89,7 +93,8 @@ export class Replay {
       case 'part': {
         const { beforeMs = Number.POSITIVE_INFINITY, stretch } = this.#plan;
         const timeMs = Number(command.time);
-        // The time of a later part is later, too.
+        // It is safe to stop in the middle of a multi-part transaction, because its remaining parts
+        // are also past the target time.
         if (timeMs >= beforeMs && entry.index >= stretch.first) this.isAtMoment = true;
         else {
           this.#applyPages(command);
@@ -115,7 +120,7 @@ export class Replay {
     }
   }
 
-  /** A leader does not complete the transactions of the one before. */
+  /** Discards incomplete transactions, which a new leader never completes. */
   #dropParts(): void {
     for (const database of this.#unfinished) database.dropParts();
     this.#unfinished.clear();
@@ -124,6 +129,6 @@ export class Replay {
 
 function mixture(index: number): Failure {
   return new Failure(
-    `the archive mixes two histories from entry ${index} on: choose an earlier moment`,
+    `the archive mixes two histories from entry ${index} on: choose an earlier time`,
   );
 }

@@ -7,64 +7,93 @@ import { type Holder, holderOf } from './holder.ts';
 import { type ClockJump, firstTimeline, numberOf, textOf } from './names.ts';
 import type { Timeline } from './timeline.ts';
 
-/** How long a restore waits for a moment that has only just passed. */
-export const patienceMs = 10_000;
+/** How long a restore waits for the archive to catch up with a very recent target time. */
+export const catchUpTimeoutMs = 10_000;
 const retryMs = 500;
-/** A merged piece has transactions of some minutes before the time in its name. */
+/**
+ * The longest time span of one archived log object (piece). A piece is named after the time of its
+ * last transaction, but one that was merged from smaller pieces may also hold transactions from
+ * several minutes earlier.
+ */
 const longestPieceMs = 600_000;
 
-/** Which state of the databases is wanted. */
-export interface Wish {
-  /** Everything that was acknowledged before this time is restored, and nothing that began later. Undefined: the newest state. */
+/** The target of a restore. */
+export interface RestoreTarget {
+  /**
+   * Restores every write acknowledged before this time, and none that began later. If undefined,
+   * restores the latest state.
+   */
   readonly beforeMs?: number | undefined;
-  /** The number of a timeline. Undefined: the newest one, or the one that was current at `beforeMs`. */
+  /**
+   * The timeline number. Defaults to the newest timeline, or to the one that was current at
+   * `beforeMs`.
+   */
   readonly timeline?: number | undefined;
-  /** Takes the later one of two moments with the same time, and keeps databases that differ from the digests of a server. */
+  /**
+   * Overrides two safety checks. If the target time occurred twice because the clock was set back,
+   * the restore picks the later occurrence. It also accepts restored databases that do not match
+   * the digests computed by the servers.
+   */
   readonly force?: boolean | undefined;
-  /** The time of day. A writer that calls the archive complete up to a later time has a wrong clock. */
+  /**
+   * The current wall-clock time. If a writer claims that the archive is complete up to a later
+   * time, the writer's clock must be wrong.
+   */
   readonly nowMs?: number | undefined;
 }
 
-/** What the writers have proved of a timeline. */
+/** How far a timeline is known to reach, according to the servers that wrote it. */
 export interface Extent {
-  /** The timeline had this entry. */
+  /** An index that the timeline is known to have contained. */
   readonly index: Index;
-  /** It had everything that was acknowledged before this time. */
+  /** The timeline contained every write acknowledged before this time. */
   readonly completeMs: number;
 }
 
-/** Where a restore ends. */
+/** The timeline to restore and the point at which to stop. */
 export interface RestorePlan {
   readonly timeline: Timeline;
   readonly extent: Extent;
-  /** Entries before the stretch are restored whatever their times, and those behind it never. */
+  /**
+   * The range of entries, between two clock jumps, that contains the target time. Earlier entries
+   * are restored regardless of their timestamps, and later ones are never restored.
+   */
   readonly stretch: Pick<Stretch, 'first' | 'last'>;
-  /** In the stretch, the restore ends before the first entry of this time or a later one. */
+  /**
+   * Within `stretch`, the restore stops before the first entry whose timestamp is at or after this
+   * time.
+   */
   readonly beforeMs: number | undefined;
   readonly force: boolean;
-  /** The restore does not begin with a snapshot of this entry: `backup verify` compares the snapshot with the log that leads to it. */
+  /**
+   * The log index of a snapshot that the restore must not start from. `backup verify` sets this to
+   * rebuild the snapshot's state by replaying the log, so that it can compare the result with the
+   * snapshot.
+   */
   readonly withoutSnapshot?: Index;
 }
 
 const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
 
-/** Finds the timeline, and the part of its log, that has a wanted state. */
+/** Finds the timeline, and the part of its log, that contains the requested state. */
 export async function planRestore(
   archive: Archive,
-  wish: Wish,
+  wish: RestoreTarget,
   clock: Clock,
 ): Promise<RestorePlan> {
   const { beforeMs, force = false, nowMs = Number.POSITIVE_INFINITY } = wish;
   for (let waitedMs = 0; ; waitedMs += retryMs) {
-    // What was said to be complete before the timeline is read is certainly read.
+    // Read the lease object before the timeline, so that everything it reports as archived is
+    // visible when the timeline is read.
     const holder = await holderOf(archive);
     const timelines = await archive.timelines();
     const timeline = await chooseTimeline(timelines, holder, wish);
     const found = await extentOf(timeline, timelines, holder);
-    const extent = found.completeMs > nowMs + patienceMs ? { ...found, completeMs: 0 } : found;
+    const extent =
+      found.completeMs > nowMs + catchUpTimeoutMs ? { ...found, completeMs: 0 } : found;
     const plan = { timeline, extent, stretch: wholeLog, beforeMs, force };
     if (beforeMs === undefined) return plan;
-    const mayGrow = timeline === timelines.at(-1) && waitedMs < patienceMs;
+    const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
     if (beforeMs <= extent.completeMs || !mayGrow) {
       return { ...plan, stretch: await chooseStretch(plan, beforeMs) };
     }
@@ -72,7 +101,10 @@ export async function planRestore(
   }
 }
 
-/** The lease says how far the newest timeline is, and each timeline says how far the one before it was. */
+/**
+ * Returns how far a timeline is known to reach. For the newest timeline, this is recorded in the
+ * lease object. For an older one, it is recorded by the timeline that succeeded it.
+ */
 export async function extentOf(
   timeline: Timeline,
   timelines: readonly Timeline[],
@@ -91,7 +123,7 @@ export async function extentOf(
 async function chooseTimeline(
   timelines: readonly Timeline[],
   holder: Holder | undefined,
-  { beforeMs, timeline: wanted }: Wish,
+  { beforeMs, force = false, timeline: wanted }: RestoreTarget,
 ): Promise<Timeline> {
   const chosen = timelines.findLast(({ name }) => (wanted ?? numberOf(name)) === numberOf(name));
   if (chosen === undefined) {
@@ -104,24 +136,39 @@ async function chooseTimeline(
     throw new Failure(`timeline ${numberOf(holder.end.timeline)} is missing: ${choose}`);
   }
   if (holder !== undefined && holder.run === undefined && chosen.name !== firstTimeline) {
-    throw new Failure(`an older dqlited, which knows only timeline 1, has written last: ${choose}`);
+    throw new Failure(
+      `the archive was last written by an older dqlited that supports only timeline 1: ${choose}`,
+    );
   }
-  return beforeMs === undefined ? chosen : currentAt(beforeMs, chosen, timelines);
+  return beforeMs === undefined ? chosen : currentAt(beforeMs, chosen, timelines, force);
 }
 
-/** This timeline, or the one among those before it that was current at a time. */
+/**
+ * Returns the timeline that was current at `timeMs`, which is either `timeline` or one of its
+ * ancestors.
+ */
 async function currentAt(
   timeMs: number,
   timeline: Timeline,
   all: readonly Timeline[],
+  force: boolean,
 ): Promise<Timeline> {
   const start = await timeline.start();
-  if (start === undefined || timeMs > start.currentFromMs) return timeline;
+  if (start === undefined) return timeline;
   const previous = all.find(({ name }) => name === start.previous.timeline && name < timeline.name);
-  return previous === undefined ? timeline : currentAt(timeMs, previous, all);
+  if (previous === undefined) return timeline;
+  if (timeMs <= start.currentFromMs) return currentAt(timeMs, previous, all, force);
+  if (force || timeMs > start.previous.completeMs) return timeline;
+  const [older, newer] = [numberOf(previous.name), numberOf(timeline.name)];
+  throw new Failure(
+    `two clusters were running at ${textOf(timeMs)}, with different data: pass --timeline ${newer} for the one that wrote the archive last, or --timeline ${older} for the other`,
+  );
 }
 
-/** The stretch in which the clock of the cluster showed a time. */
+/**
+ * Clock jumps divide the log into ranges. Returns the range during which the leader's clock showed
+ * `timeMs`.
+ */
 async function chooseStretch(
   { extent, force, timeline }: RestorePlan,
   timeMs: number,
@@ -140,7 +187,7 @@ async function chooseStretch(
     const before = Math.max(...all.map(({ untilMs }) => untilMs).filter((one) => one < timeMs));
     const after = Math.min(...all.map(({ fromMs }) => fromMs).filter((one) => one >= timeMs));
     throw new Failure(
-      `the clock of the leader has jumped over ${textOf(timeMs)}: choose a moment up to ${textOf(before)}, or after ${textOf(after)}`,
+      `the leader's clock jumped over ${textOf(timeMs)}: choose a time up to ${textOf(before)}, or after ${textOf(after)}`,
     );
   }
   if (force) return chosen;
@@ -149,22 +196,26 @@ async function chooseStretch(
     return chosen;
   }
   throw new Failure(
-    `the clock of the leader was put back, and has shown ${textOf(timeMs)} twice: choose a moment up to ${textOf(chosen.fromMs)}, or give --force for the later one`,
+    `the leader's clock was set back, so it showed ${textOf(timeMs)} twice: choose a time up to ${textOf(chosen.fromMs)}, or pass --force for the later occurrence`,
   );
 }
 
-/** While the clock of the leader is still behind, transactions that began after a moment have times before it. */
+/**
+ * Throws if the leader's clock was set back and has not reached the target time yet. In that case,
+ * transactions that began after the target time would carry earlier timestamps, and would wrongly
+ * be restored.
+ */
 async function refuseIfClockIsBehind(
   timeline: Timeline,
   jumps: readonly ClockJump[],
   timeMs: number,
 ): Promise<void> {
   const behindMs = jumps.reduce((sum, { fromMs, toMs }) => sum + fromMs - toMs, 0);
-  if (behindMs < patienceMs) return;
+  if (behindMs < catchUpTimeoutMs) return;
   const { timeMs: newestMs } = await timeline.end();
   const hasCaughtUp = jumps.every(({ fromMs }) => fromMs <= newestMs);
-  if (hasCaughtUp || timeMs <= newestMs || timeMs > newestMs + behindMs + patienceMs) return;
+  if (hasCaughtUp || timeMs <= newestMs || timeMs > newestMs + behindMs + catchUpTimeoutMs) return;
   throw new Failure(
-    `the clock of the leader was put back, and its last transaction is of ${textOf(newestMs)}: choose an earlier moment, or leave out --at for the newest state`,
+    `the leader's clock was set back, and its last transaction is dated ${textOf(newestMs)}: choose an earlier time, or omit --at for the newest state`,
   );
 }

@@ -8,16 +8,22 @@ import type { Archive } from './archive.ts';
 import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
 import { firstDifference } from './page-digests.ts';
 import { type Databases, Replay } from './replay.ts';
-import { planRestore, type RestorePlan, type Wish } from './restore-plan.ts';
+import { planRestore, type RestorePlan, type RestoreTarget } from './restore-plan.ts';
 
-/** How many pieces of the log are read at the same time. */
+/** The number of log pieces to download concurrently. */
 const readsAtOnce = 8;
-/** A list may miss pieces that are being merged. So a piece counts as missing only after so many lists that led no further. */
-const listsInVain = 3;
+/**
+ * A listing of the archive can miss log objects (pieces) while they are being merged, so the
+ * restore reports a piece as missing only after this many listings have failed to find it.
+ */
+const maxListingsWithoutProgress = 3;
 
-/** Part of the log is not in the archive. */
+/** Thrown when part of the log is missing from the archive. */
 export class GapError extends Failure {
-  /** The restore has found no beginning. */
+  /**
+   * Whether the gap is at the very beginning, so that the restore found neither a snapshot nor the
+   * first log entry to start from.
+   */
   readonly isAtStart: boolean;
 
   constructor(message: string, isAtStart = false) {
@@ -28,36 +34,74 @@ export class GapError extends Failure {
 
 /** The result of a restore. */
 export interface Restored {
-  /** The number of the timeline. */
+  /** The number of the restored timeline. */
   readonly timeline: number;
-  /** The last entry of the log that the databases include. */
+  /** The index of the last log entry that the databases include. */
   readonly index: Index;
-  /** The time of the newest transaction in them. Undefined: there is none. */
+  /** The timestamp of the last restored transaction, or undefined if there is none. */
   readonly timeMs: number | undefined;
-  /** When a server took the digests with which the databases agreed on their way. Undefined: there were none. */
+  /**
+   * When a server computed the digests that were used to verify the restore. Undefined if no
+   * digests were available.
+   */
   readonly comparedMs: number | undefined;
 }
 
 /**
- * Restores all databases as they were at a moment. Without a moment they have everything that is in the newest timeline.
+ * Restores all databases to a point in time or, if none is given, to the end of the newest
+ * timeline.
  *
- * This holds because the leader writes the time of each transaction into the log: after the request has arrived, and before it is
- * acknowledged. A transaction that was acknowledged before the moment has an earlier time, and so has every entry before it. So the
- * entries up to the first one of a later time are the right ones, between two jumps of the clock.
+ * The leader timestamps each transaction after receiving the request and before acknowledging it. A
+ * transaction acknowledged before the target time therefore has an earlier timestamp, as do all
+ * entries before it. Between two clock jumps, it thus suffices to replay up to the first entry with
+ * a later timestamp.
  *
- * @throws Failure when the archive does not have this moment, or is damaged
+ * @throws Failure if the archive does not cover the target time or is corrupt
  */
 export async function restore(
   archive: Archive,
-  wish: Wish,
+  wish: RestoreTarget,
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
   return restorePlanned(await planRestore(archive, wish, clock), databases, clock);
 }
 
-/** The same, when it is known where the restore ends. */
+/** Like `restore`, but with an existing plan. */
 export async function restorePlanned(
+  plan: RestorePlan,
+  databases: Databases,
+  clock: Clock,
+): Promise<Restored> {
+  try {
+    return await replayPlanned(plan, databases, clock);
+  } catch (error) {
+    if (!(error instanceof GapError && error.isAtStart)) throw error;
+    throw (await gapBeforeTimeline(plan)) ?? error;
+  }
+}
+
+/**
+ * Returns an error if the target time lies between the end of the previous timeline and the first
+ * snapshot of this one. Earlier times can still be restored in that case, so it would be misleading
+ * to say that the archive begins later.
+ */
+async function gapBeforeTimeline({
+  beforeMs,
+  timeline,
+}: RestorePlan): Promise<GapError | undefined> {
+  const fromMs = (await timeline.start())?.previous.completeMs;
+  const [first] = await timeline.snapshots();
+  if (!fromMs || first === undefined || beforeMs === undefined) return undefined;
+  if (beforeMs <= fromMs || beforeMs > first.timeMs) return undefined;
+  return new GapError(missingBetween(fromMs, first.timeMs), true);
+}
+
+function missingBetween(fromMs: number, untilMs: number): string {
+  return `the archive is missing the writes between ${textOf(fromMs)} and ${textOf(untilMs)}: choose a time outside this gap`;
+}
+
+async function replayPlanned(
   plan: RestorePlan,
   databases: Databases,
   clock: Clock,
@@ -91,8 +135,9 @@ export async function restorePlanned(
 }
 
 /**
- * Returns false when the log of the timeline ends before the entry `last`, and before the moment.
- * @throws GapError when entries are missing, and later ones are there
+ * Replays the log up to entry `last` or the target time. Returns false if the log ends before
+ * either.
+ * @throws GapError if entries are missing from the middle of the log
  */
 async function replayUpTo(
   last: Index,
@@ -104,7 +149,11 @@ async function replayUpTo(
   for (let inVain = 0; !hasEnded(); ) {
     const before = replay.index;
     const pieces = timeline.log((before + 1) as Index);
-    /** The first entry of a piece that does not follow the one before, or that a larger one has replaced. */
+    /**
+     * If the replay stops at a log object (piece) that it cannot apply, this is the piece's first
+     * index. That happens if entries are missing before the piece, or if the piece was merged into
+     * another one after it was listed.
+     */
     let unreached: Index | undefined;
     for await (const [piece, run] of readAhead(pieces, readsAtOnce, (one) =>
       timeline.readLog(one),
@@ -118,15 +167,22 @@ async function replayUpTo(
       if (hasEnded()) return true;
     }
     inVain = replay.index === before ? inVain + 1 : 0;
-    if (unreached === undefined && (replay.index >= extent.index || inVain >= listsInVain)) {
+    if (
+      unreached === undefined &&
+      (replay.index >= extent.index || inVain >= maxListingsWithoutProgress)
+    ) {
       return false;
     }
-    if (unreached !== undefined && inVain >= listsInVain) throw gapOf(replay, unreached, snapshots);
+    if (unreached !== undefined && inVain >= maxListingsWithoutProgress)
+      throw gapOf(replay, unreached, snapshots);
   }
   return true;
 }
 
-/** The log has ended. That is right only if nothing says that the timeline has, or had, more. */
+/**
+ * Called when the replay reaches the end of the archived log. Throws if there is any evidence that
+ * later entries exist or once existed, since the restore would then be incomplete.
+ */
 function refuseIfShort(
   { beforeMs, extent, stretch, timeline }: RestorePlan,
   replay: Replay,
@@ -141,26 +197,31 @@ function refuseIfShort(
   if (beforeMs === undefined || (isLastStretch && beforeMs <= extent.completeMs)) return;
   const endMs = extent.completeMs || (replay.timeMs ?? 0);
   throw new Failure(
-    `the archive ends at ${textOf(endMs)} in timeline ${numberOf(timeline.name)}: choose an earlier moment, or leave out --at for the newest state`,
+    `the archive ends at ${textOf(endMs)} in timeline ${numberOf(timeline.name)}: choose an earlier time, or omit --at for the newest state`,
   );
 }
 
-/** @param resumes the first entry behind the gap */
+/** @param resumes the first index after the gap */
 function gapOf(replay: Replay, resumes: Index, snapshots: readonly SnapshotName[]): GapError {
   if (replay.index === 0) {
-    return new GapError('the archive begins later: `dqlited backup list` shows its moments', true);
+    return new GapError(
+      'the archive begins later: `dqlited backup list` shows the times that it covers',
+      true,
+    );
   }
-  const from = textOf(replay.timeMs ?? 0);
-  // The log behind a gap is of use only from a snapshot on.
+  const fromMs = replay.timeMs ?? 0;
+  // Entries after a gap can be restored only from the next snapshot onward.
   const next = snapshots.find(({ index }) => index > replay.index && index >= resumes - 1);
   return new GapError(
     next === undefined
-      ? `the archive lacks what was written after ${from}: choose a moment before`
-      : `the archive lacks what was written between ${from} and ${textOf(next.timeMs)}: choose a moment before or after`,
+      ? `the archive is missing the writes after ${textOf(fromMs)}: choose an earlier time`
+      : missingBetween(fromMs, next.timeMs),
   );
 }
 
-/** Compares the databases with those that a server had after the same entry. */
+/**
+ * Verifies the restored databases against the digests that a server computed at the same log index.
+ */
 async function compare(
   { timeline }: RestorePlan,
   mark: MarkName,
@@ -170,6 +231,6 @@ async function compare(
   const name = firstDifference(expected.databases, await databases.digests());
   if (name === undefined) return;
   throw new Failure(
-    `the database "${textOfName(name)}" in the archive is not the one that a server had at ${textOf(mark.timeMs)}: restore an earlier moment, or give --force to take it as it is`,
+    `the database "${textOfName(name)}" in the archive does not match the digests that a server recorded at ${textOf(mark.timeMs)}: restore to an earlier time, or pass --force to restore it anyway`,
   );
 }

@@ -6,28 +6,34 @@ import type { AwsCredentials } from './aws-credentials.ts';
 import { type Amazon, loadAmazon } from './load-amazon.ts';
 import { S3Transport } from './s3-transport.ts';
 
-/** Amazon's client looks up credentials again five minutes before they expire. So new keys are found after five minutes. */
+/**
+ * The maximum credential lifetime (ten minutes) that is reported to the AWS SDK. The SDK refreshes
+ * credentials five minutes before they expire, so it reloads them, and picks up any rotated keys,
+ * at least every five minutes.
+ */
 const credentialsLastMs = 600_000;
-/** Amazon's client repeats a request for a moment. A download that breaks off is begun again this often. */
+/**
+ * The number of attempts for an interrupted download, on top of the AWS SDK's own brief retries.
+ */
 const downloadAttempts = 3;
 const firstPauseMs = 500;
 const longestPauseMs = 10_000;
-/** With these a store says that it is busy, and that a later request may succeed. */
+/** The HTTP statuses that indicate a busy store, where a retry may succeed. */
 const busyStatuses = [429, 500, 502, 503, 504];
 const staleCredentials = ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired'];
 
-/** Where a bucket is. */
+/** The location of a bucket. */
 export interface Bucket {
   readonly name: string;
-  /** Undefined: it is at Amazon. */
+  /** Undefined for Amazon S3. */
   readonly endpoint: string | undefined;
   readonly region: string;
 }
 
-/** How long a request waits for a busy store. */
-export interface Patience {
+/** How long to keep retrying while the store is busy. */
+export interface BusyRetry {
   readonly forMs: number;
-  /** Called before each pause, with the answer of the store. */
+  /** Called with the store's error before each backoff. */
   readonly onWait: (problem: string) => void;
 }
 
@@ -39,29 +45,32 @@ export interface S3Request {
   readonly condition?: { readonly IfMatch: string } | { readonly IfNoneMatch: '*' };
 }
 
-/** The ETag of an object, and its content if it was read. */
+/** A response from the store: the object's ETag and, for a GET, its contents. */
 export interface S3Answer {
   readonly tag: string | undefined;
   readonly body: Buffer;
 }
 
-/** Where a list goes on. `Marker` is for servers that know only the first version of lists. */
+/**
+ * The position at which a listing resumes. `Marker` is for stores that support only version 1 of
+ * ListObjects.
+ */
 export type ListPlace =
   | { readonly StartAfter?: string; readonly ContinuationToken?: string }
   | { readonly Marker: string };
 
-/** A page of a list. */
+/** One page of a listing. */
 export interface ListPage {
-  /** Whole keys, in their order. Those of folders end with a slash. */
+  /** The full object keys, in order. Keys that stand for directories end with a slash. */
   readonly keys: readonly string[];
   readonly isTruncated: boolean;
   readonly token: string | undefined;
 }
 
-/** The store has answered with an error. */
+/** An error response from the store. */
 export class Refusal extends Failure {
   readonly status: number;
-  /** S3's name of the error. */
+  /** The S3 error code. */
   readonly reason: string;
 
   constructor(message: string, status: number, reason: string) {
@@ -71,7 +80,7 @@ export class Refusal extends Failure {
   }
 }
 
-/** The fields of an error of Amazon's client. */
+/** The fields of an AWS SDK error. */
 interface ClientError extends Error {
   readonly code?: string;
   readonly Code?: string;
@@ -79,25 +88,31 @@ interface ClientError extends Error {
   readonly $response?: { readonly statusCode: number; readonly headers: Record<string, string> };
 }
 
-/** The body of an answer has ended early, or has stalled. */
+/** Thrown when a response body is truncated or stalls. */
 class BrokenDownload extends Error {}
 
-/** Sends requests to a bucket with Amazon's client, and says in plain words why one fails. */
+/**
+ * Sends requests to a bucket through the AWS SDK, and translates failures into readable messages.
+ */
 export class S3Requests {
   readonly #bucket: Bucket;
   readonly #findCredentials: () => Promise<AwsCredentials>;
   readonly #transport: S3Transport;
-  readonly #patience: Patience | undefined;
-  /** The store may name another one than the user has. */
+  readonly #patience: BusyRetry | undefined;
+  /**
+   * The region in use. It differs from the configured one if the store has redirected a request.
+   */
   #region: string;
-  /** Undefined: the next request makes a new one, which looks for credentials. */
+  /**
+   * Reset to undefined to make the next request create a new client and look up credentials again.
+   */
   #client: S3Client | undefined;
 
   constructor(
     bucket: Bucket,
     findCredentials: () => Promise<AwsCredentials>,
     transport = new S3Transport(),
-    patience?: Patience,
+    patience?: BusyRetry,
   ) {
     this.#bucket = bucket;
     this.#region = bucket.region;
@@ -106,10 +121,10 @@ export class S3Requests {
     this.#patience = patience;
   }
 
-  /** @throws Refusal when the store answers with an error, Failure when it does not answer */
+  /** @throws Refusal if the store responds with an error, or Failure if it does not respond */
   send({ body = Buffer.alloc(0), condition, key, method }: S3Request): Promise<S3Answer> {
     const object = { Bucket: this.#bucket.name, Key: key };
-    return this.#repeated(async (client, amazon) => {
+    return this.#withRetries(async (client, amazon) => {
       if (method === 'GET') {
         const { Body, ETag } = await client.send(new amazon.GetObjectCommand(object));
         const bytes = await Body?.transformToByteArray().catch(() => undefined);
@@ -120,17 +135,19 @@ export class S3Requests {
         await client.send(new amazon.DeleteObjectCommand(object));
         return { tag: undefined, body };
       }
-      // Object Lock needs a checksum, and this is the only one that all stores know.
+      // Object Lock requires a checksum, and MD5 is the only one that all stores support.
       const ContentMD5 = createHash('md5').update(body).digest('base64');
       const put = new amazon.PutObjectCommand({ ...object, ...condition, Body: body, ContentMD5 });
       return { tag: (await client.send(put)).ETag, body };
     });
   }
 
-  /** A page of the names in a folder. Throws like `send`. */
+  /**
+   * Fetches one page of the listing of the directory `prefix`. Throws the same errors as `send`.
+   */
   list(prefix: string, place: ListPlace): Promise<ListPage> {
     const input = { Bucket: this.#bucket.name, Prefix: prefix, Delimiter: '/', ...place };
-    return this.#repeated(async (client, amazon) => {
+    return this.#withRetries(async (client, amazon) => {
       const page =
         'Marker' in place
           ? await client.send(new amazon.ListObjectsCommand(input))
@@ -148,14 +165,14 @@ export class S3Requests {
     });
   }
 
-  /** The error for an answer that says "200 OK", and is not one of S3. */
+  /** Returns the error for a "200 OK" response that did not come from an S3 server. */
   notABucket(): Failure {
     return new Failure(
-      `${this.#where()} answers like a web server, not like a bucket: check --backup-endpoint`,
+      `${this.#where()} responds like a web server, not like an S3 service: check --backup-endpoint`,
     );
   }
 
-  async #repeated<T>(request: (client: S3Client, amazon: Amazon) => Promise<T>): Promise<T> {
+  async #withRetries<T>(request: (client: S3Client, amazon: Amazon) => Promise<T>): Promise<T> {
     const amazon = await loadAmazon();
     const done = { redirect: false, renewal: false, downloads: 0, waitedMs: 0 };
     for (;;) {
@@ -198,9 +215,10 @@ export class S3Requests {
         return { ...found, expiration: new Date(Math.min(lastMs, Date.now() + credentialsLastMs)) };
       },
       requestHandler: this.#transport,
-      // The mode `auto` of a profile would ask the service for machines.
+      // Set the mode explicitly, because a profile could select `auto`, which makes the SDK query
+      // the instance metadata service.
       defaultsMode: 'standard',
-      // Many stores know neither the newer checksums nor `Expect: 100-continue`.
+      // Many stores support neither the newer checksums nor `Expect: 100-continue`.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
       expectContinueHeader: false,

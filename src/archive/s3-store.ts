@@ -2,22 +2,25 @@ import { Failure } from '../base/errors.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
 import { type ListPlace, Refusal, type S3Request, type S3Requests } from './s3-requests.ts';
 
-/** How a store takes the ETag in `If-Match`. Ceph and DigitalOcean want it without quotes. Some stores know no conditions. */
+/**
+ * How a store expects the ETag in `If-Match`. Ceph and DigitalOcean require it unquoted, and some
+ * stores do not support conditional writes at all.
+ */
 const dialects = ['quoted', 'unquoted', 'none'] as const;
 type Dialect = (typeof dialects)[number];
 
-/** The answers to a condition that does not hold, or that the store does not understand. */
+/** The HTTP statuses for a failed or unsupported precondition. */
 const conditionStatuses = [404, 409, 412, 501];
 
-/** Keeps the objects in a bucket of S3. */
+/** Stores objects in an S3 bucket. */
 export class S3Store implements ObjectStore {
   readonly #requests: S3Requests;
   readonly #prefix: string;
-  /** The dialect that has worked last. */
+  /** The `If-Match` style that the store last accepted. */
   #dialect: Dialect = 'quoted';
   #listsHaveTokens = true;
 
-  /** @param path the beginning of all names in the bucket, without a slash at the end. It may be empty */
+  /** @param path the key prefix within the bucket, without a trailing slash. May be empty */
   constructor(requests: S3Requests, path: string) {
     this.#requests = requests;
     this.#prefix = path === '' ? '' : `${path}/`;
@@ -43,7 +46,9 @@ export class S3Store implements ObjectStore {
       if (token === undefined) this.#listsHaveTokens = false;
       const next: ListPlace = token === undefined ? { Marker: last } : { ContinuationToken: token };
       if (JSON.stringify(next) === JSON.stringify(place)) {
-        throw new Failure(`the bucket cuts off the list of ${prefix}, and does not tell the rest`);
+        throw new Failure(
+          `the bucket truncated the listing of ${prefix}, without a continuation token`,
+        );
       }
       place = next;
     }
@@ -66,7 +71,8 @@ export class S3Store implements ObjectStore {
   ): Promise<string | undefined> {
     const object = { key: this.#prefix + name, body: bytes };
     const isUnchanged = async (): Promise<boolean> => (await this.get(name))?.tag === expected;
-    // A refusal although the object is unchanged means that the store has not understood the condition.
+    // If the write is rejected even though the object is unchanged, the store did not understand
+    // the condition. Retry with the next `If-Match` style.
     const others = dialects.filter((one) => one !== this.#dialect && one !== 'none');
     for (const dialect of this.#dialect === 'none' ? [] : [this.#dialect, ...others]) {
       const put = this.#put({ ...object, condition: conditionOf(expected, dialect) });
@@ -77,7 +83,8 @@ export class S3Store implements ObjectStore {
       }
       if (!(await isUnchanged())) return undefined;
     }
-    // Two servers may succeed now, which does no harm: see writer-lease.ts.
+    // Fall back to an unconditional write. Two servers may now both succeed, which is harmless (see
+    // writer-lease.ts).
     if (this.#dialect === 'none' && !(await isUnchanged())) return undefined;
     this.#dialect = 'none';
     return this.#put(object);
@@ -102,7 +109,10 @@ function conditionOf(
   return { IfMatch: dialect === 'quoted' ? expected : expected.replaceAll(/^W\/|"/g, '') };
 }
 
-/** Undefined: the store has answered with one of these statuses, or does not know a header of the request. */
+/**
+ * Awaits a request, and returns undefined if the store responds with one of `statuses`. A
+ * `NotImplemented` error (an unsupported header) is treated as status 501.
+ */
 async function unlessRefused<T>(
   statuses: readonly number[],
   request: Promise<T>,

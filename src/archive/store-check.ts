@@ -1,19 +1,23 @@
 import { randomBytes } from 'node:crypto';
 import type { ObjectStore } from './object-store.ts';
 
-/** One thing that an archive needs of its store. */
+/** The result of testing one operation that the archive needs from its store. */
 export interface StoreFinding {
   readonly step: 'write' | 'list' | 'read' | 'conditional write' | 'delete';
-  /** `lacking`: the archive works without it. */
+  /** `lacking` means that the operation is unsupported, but the archive works without it. */
   readonly result: 'ok' | 'lacking' | 'failed';
   readonly detail: string | undefined;
 }
 
 const probeBytes = 4096;
 
-/** Writes, lists, reads and deletes one object, and says what the store lacks. Ends after the first step if nothing can be written. */
+/**
+ * Tests a store by writing, listing, reading and deleting one object. Stops early if the write
+ * fails.
+ */
 export async function checkStore(store: ObjectStore): Promise<StoreFinding[]> {
-  // An object beside the folders of clusters is no part of any archive.
+  // Give the test object a top-level name. It then lies outside every cluster's directory, so the
+  // test cannot affect an archive.
   const name = `check-${randomBytes(8).toString('hex')}`;
   const bytes = randomBytes(probeBytes);
   const isListed = async (): Promise<boolean> => {
@@ -25,12 +29,14 @@ export async function checkStore(store: ObjectStore): Promise<StoreFinding[]> {
   return [
     written,
     await attempt('list', async () => {
-      if (!(await isListed())) throw new Error('the list lacks the object that was just written');
+      if (!(await isListed()))
+        throw new Error('the object that was just written is missing from the listing');
     }),
     await attempt('read', async () => {
       const found = await store.get(name);
       if (found === undefined) throw new Error('the object that was just written is missing');
-      if (!found.bytes.equals(bytes)) throw new Error('the object comes back with other bytes');
+      if (!found.bytes.equals(bytes))
+        throw new Error('the object was read back with different contents');
     }),
     await attempt('conditional write', async () => {
       const tag = (await store.get(name))?.tag;
@@ -39,7 +45,7 @@ export async function checkStore(store: ObjectStore): Promise<StoreFinding[]> {
       }
       const isIgnored = (await store.replace(name, bytes, tag)) !== undefined;
       return isIgnored || store.lacksConditions
-        ? 'two servers may write at the same time for some seconds, which loses nothing'
+        ? 'two servers may both write for a few seconds, which is harmless'
         : undefined;
     }),
     await attempt('delete', async () => {
@@ -49,7 +55,10 @@ export async function checkStore(store: ObjectStore): Promise<StoreFinding[]> {
   ];
 }
 
-/** @param work rejects when the step fails, and resolves to a text when the store lacks something harmless */
+/**
+ * @param work rejects if the step fails, or resolves to a message if the store has a harmless
+ * limitation
+ */
 async function attempt(
   step: StoreFinding['step'],
   work: () => Promise<unknown>,

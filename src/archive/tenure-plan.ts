@@ -13,40 +13,49 @@ import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from './time
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 
-/** Where a server writes. */
+/** The timeline and position at which a server starts writing. */
 export interface TenurePlan {
   readonly timeline: Timeline;
-  /** The last entry that the timeline has. */
+  /** The last entry already in the timeline. */
   readonly after: { readonly index: Index; readonly timeMs: number };
-  /** The chain up to that entry. Undefined: the timeline has format 1. */
+  /**
+   * The running hash of the timeline's entries up to `after` (see chain.ts). Undefined if the
+   * timeline uses format 1.
+   */
   readonly chain: Chain | undefined;
   readonly lastJump: ClockJump | undefined;
-  /** Why the timeline begins. Undefined: it exists. */
+  /** Why a new timeline is being started. Undefined if an existing one is continued. */
   readonly start: TimelineStart | undefined;
 }
 
-/** What the writers before have left in the lease. */
+/** The progress that previous archive writers have recorded in the lease object. */
 export interface Inheritance {
   readonly proof: Proof | undefined;
-  /** The newest timeline that a writer has begun. */
+  /** The newest timeline that any writer has started. */
   readonly begun: TimelineName | undefined;
 }
 
-/** The leader may take this long to apply an entry that another server has archived. */
+/**
+ * How long to wait before concluding that the cluster's log ends before the archived log does. The
+ * wait allows for a leader that has yet to apply an entry that another server has already archived.
+ */
 const applyMs = 2000;
 const nothing = { index: 0 as Index, timeMs: 0 };
 
-/** Decides whether a server continues the newest timeline, or begins another one. */
+/** Decides whether a server continues the newest timeline or starts a new one. */
 export class TenurePlanner {
   readonly #deps: ArchiveWriterDependencies;
-  /** Since when the log of the whole cluster is seen to end before the archive does. */
+  /** When this server first noticed that the cluster's log ends before the archived log does. */
   #shorterSince: Instant | undefined;
 
   constructor(deps: ArchiveWriterDependencies) {
     this.#deps = deps;
   }
 
-  /** Undefined: this server has to catch up first. */
+  /**
+   * Decides where this server starts writing the archive. Returns undefined if it must catch up
+   * with the cluster first.
+   */
   async plan({ begun, proof }: Inheritance): Promise<TenurePlan | undefined> {
     const { archive, startedAt, clock, wallClockMs } = this.#deps;
     const timeline = await archive.newestTimeline();
@@ -54,7 +63,8 @@ export class TenurePlanner {
     const proven = proof?.timeline === timeline.name ? proof : undefined;
     const outcome = await this.#compare(timeline, end, proven?.index ?? 0).catch(ifDamaged);
     if (outcome === undefined) return undefined;
-    // A timeline that another server has begun may still be published, and this server must then be on a newer one.
+    // Another server may have started a timeline that it has yet to publish. In that case, this
+    // server must start an even newer one.
     const isOvertaken = begun !== undefined && begun > timeline.name;
     if (typeof outcome === 'object' && !isOvertaken) {
       const lastJump = (await timeline.jumps()).findLast(({ index }) => index <= end.index);
@@ -65,24 +75,32 @@ export class TenurePlanner {
     const number = isFirst ? 1 : numberOf(isOvertaken ? begun : timeline.name) + 1;
     const beganMs = wallClockMs();
     const completeMs = proven?.completeMs ?? 0;
-    // Another history is there since this server has started, or longer.
+    // Estimate when the cluster's history departed from the previous timeline. If the two have
+    // diverged, that happened no later than when this server started. Otherwise, use the time at
+    // which the previous timeline ends.
     const changedMs =
       cause === 'diverged' ? Math.floor(beganMs - (clock.now() - startedAt)) : end.timeMs;
+    const departedMs = Math.min(beganMs, changedMs);
     const start: TimelineStart = {
       cause,
       beganMs,
-      currentFromMs: Math.max(completeMs, Math.min(beganMs, changedMs)),
+      // Diverged histories can overlap in time, if another cluster kept writing the previous one.
+      // Preserve that overlap, so that a restore can tell that its target time is ambiguous.
+      currentFromMs: cause === 'diverged' ? departedMs : Math.max(completeMs, departedMs),
       previous: { timeline: timeline.name, index: proven?.index ?? end.index, completeMs },
     };
     const name = newTimelineName(number);
-    // No two timelines have the same chain, so none takes a piece of another one for its own.
+    // Seed the running hash of the entries with the timeline's name, so that a log object from
+    // another timeline always fails verification.
     const chain = BigInt(`0x${name.replace('-', '')}`);
     return { timeline: archive.timeline(name), after: nothing, chain, lastJump: undefined, start };
   }
 
   /**
-   * The chain with which this server continues the timeline, or why it cannot. Undefined: not known yet.
-   * @param provenIndex the timeline had all entries up to this one
+   * Checks whether this server's log continues the timeline. If it does, returns the running hash
+   * of the archived entries, from which writing resumes. If not, returns the reason for starting a
+   * new timeline. Returns undefined if it is too early to tell.
+   * @param provenIndex an index up to which the timeline is known to have been complete
    */
   async #compare(
     timeline: Timeline,
@@ -107,7 +125,7 @@ export class TenurePlanner {
     return continuity === 'continues' && isWhole && hasNext ? { chain } : 'gap';
   }
 
-  /** Whether the cluster has never committed the last entry of the archive. */
+  /** Returns true if the cluster has never committed the archive's last entry. */
   async #isShorter(end: TimelineEnd): Promise<boolean> {
     const { clock, newestEntry, source } = this.#deps;
     const askedAt = clock.now();
@@ -125,7 +143,7 @@ export class TenurePlanner {
   }
 }
 
-/** A timeline whose end cannot be read is not continued. */
+/** Treats corruption at the end of a timeline as a gap, so that a new timeline is started. */
 function ifDamaged(error: unknown): TimelineCause {
   if (error instanceof Damage) return 'gap';
   throw error;

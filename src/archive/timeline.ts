@@ -10,43 +10,48 @@ import type { ObjectStore } from './object-store.ts';
 import { type ArchiveKey, Damage, pack, unpack } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
 
-/** An object of the log has no more entries. So a reader knows where the objects begin that may hold a certain entry. */
+/**
+ * The maximum number of entries in one archived log object (a piece). Pieces are listed by their
+ * first index, so this bounds how far before a given entry a listing must start in order to find
+ * the piece that holds the entry.
+ */
 export const maxEntriesOfPiece = 65_536;
 
-/** The size of the parts of a snapshot, before they are compressed. */
+/** The uncompressed size of a snapshot part. */
 const partBytes = 16 * 1024 ** 2;
-/** How many parts are read at the same time. Each is in memory then. */
+/** The number of parts to download concurrently. Each is held in memory. */
 const partsAtOnce = 3;
 
-/** What the object of a snapshot holds, as JSON. The last three fields are in format 2. */
-interface SnapshotList {
+/** The JSON manifest of a snapshot. The last three fields exist only in format 2. */
+interface SnapshotManifest {
   readonly format: 1 | 2;
   readonly parts: number;
   readonly sizeBytes: number;
   readonly index?: Index;
-  /** The chain up to that entry, in hexadecimal. */
+  /** The running hash of the entries up to `index` (see chain.ts), in hexadecimal. */
   readonly chain?: string;
   /** XXH64 of each part, in hexadecimal. */
   readonly digests?: readonly string[];
 }
 
-/** Why a timeline began. */
+/** The reasons for starting a timeline. */
 export const timelineCauses = {
   first: 'the archive was empty',
-  upgrade: 'all members know the format with digests',
-  gap: 'the timeline before lacks entries that no server could add to it',
-  diverged: 'the cluster has another history, as when its directories come back from a copy',
+  upgrade: 'all members support the format with digests',
+  gap: 'the previous timeline is missing entries that no server could supply',
+  diverged:
+    "the cluster's history has diverged, for example because it was recovered, or its directories were restored from a copy",
 } as const;
 
 export type TimelineCause = keyof typeof timelineCauses;
 
-/** What the object `timeline` holds, as JSON. */
+/** The JSON contents of the `timeline` object. */
 export interface TimelineStart {
   readonly cause: TimelineCause;
   readonly beganMs: number;
-  /** Moments up to this time belong to the timeline before. */
+  /** A restore to this time or earlier uses the previous timeline. */
   readonly currentFromMs: number;
-  /** The timeline before, and how far it was proved to be. */
+  /** The previous timeline, and how far it is known to reach. */
   readonly previous: {
     readonly timeline: names.TimelineName;
     readonly index: Index;
@@ -54,17 +59,22 @@ export interface TimelineStart {
   };
 }
 
-/** The last entry that can be restored. */
+/** The last restorable entry of a timeline. */
 export interface TimelineEnd {
-  /** 0: the timeline is empty. */
+  /** 0 if the timeline is empty. */
   readonly index: Index;
-  /** The time of the newest transaction up to it. 0: no piece tells. */
+  /**
+   * The timestamp of the latest transaction at or before `index`, or 0 if no log piece records it.
+   */
   readonly timeMs: number;
-  /** The next entry is missing, and later ones are there. */
+  /** Whether there are more entries after a gap. */
   readonly hasMore: boolean;
 }
 
-/** One history of a cluster in its archive: the log in pieces, and snapshots. names.ts lists its objects. */
+/**
+ * One history of a cluster in its archive, consisting of log pieces and snapshots. See names.ts for
+ * the object layout.
+ */
 export class Timeline {
   readonly name: names.TimelineName;
   readonly #store: ObjectStore;
@@ -80,18 +90,22 @@ export class Timeline {
     this.#key = key;
   }
 
-  /** Whether restores may take a timeline that is not the first one. */
+  /** Returns true if restores may use this timeline. Does not apply to the first timeline. */
   async isPublished(): Promise<boolean> {
     return (await this.#store.get(`${this.#folder}/timeline`)) !== undefined;
   }
 
-  /** Undefined: it is the first timeline. */
+  /** Reads the record of how this timeline started. Returns undefined for the first timeline. */
   async start(): Promise<TimelineStart | undefined> {
     if (this.name === names.firstTimeline) return undefined;
     return this.#readJson<TimelineStart>(`${this.#folder}/timeline`);
   }
 
-  /** From now on restores take this timeline. Versions that know only the first one refuse the archive. */
+  /**
+   * Makes this timeline visible to restores. Also writes a dummy log object in an unknown format to
+   * the first timeline. Older releases read only the first timeline, and the dummy object makes
+   * them reject the archive rather than restore outdated data.
+   */
   async publish(start: TimelineStart): Promise<void> {
     const fence = { first: names.fenceIndex, last: names.fenceIndex, timeMs: 0 };
     const unknownFormat = await pack([Buffer.alloc(24, 0xff)], this.#key);
@@ -99,7 +113,7 @@ export class Timeline {
     await this.#writeJson(`${this.#folder}/timeline`, { format: 2, ...start });
   }
 
-  /** The pieces of the log that hold entries from `from` on, in their order. */
+  /** Lists, in order, the log pieces that hold entries at or after `from`. */
   async *log(from: Index): AsyncGenerator<names.LogName> {
     const after = names.logNamesFrom(Math.max(0, from - maxEntriesOfPiece) as Index);
     for await (const name of this.#store.list(`${this.#folder}/log`, after)) {
@@ -108,7 +122,7 @@ export class Timeline {
     }
   }
 
-  /** The time of the first piece or snapshot. Undefined: there is none. */
+  /** Returns the time of the first piece or snapshot, or undefined if there is none. */
   async beginsMs(): Promise<number | undefined> {
     const [snapshot] = await this.snapshots();
     for await (const piece of this.log(0 as Index)) {
@@ -117,7 +131,10 @@ export class Timeline {
     return snapshot?.timeMs;
   }
 
-  /** How far a restore can get: from the newest snapshot along the log, up to its end or to the first missing entry. */
+  /**
+   * Finds how far a restore can get, by following the log from the latest snapshot to its end or
+   * its first gap.
+   */
   async end(): Promise<TimelineEnd> {
     let index = (await this.snapshots()).at(-1)?.index ?? (0 as Index);
     let timeMs = 0;
@@ -128,21 +145,24 @@ export class Timeline {
     return { index, timeMs, hasMore: false };
   }
 
-  /** Prepares a piece of the log for `writeLog`. */
+  /** Encodes and compresses a log piece for `writeLog`. */
   packLog(run: Run): Promise<Buffer> {
     return pack(encodeRun(run), this.#key);
   }
 
-  /** The opposite of `packLog`. @throws Damage when the entries are not those of the name and of the chain */
+  /**
+   * The inverse of `packLog`.
+   * @throws Damage if the entries do not match the piece's name or its recorded hash
+   */
   async unpackLog(piece: names.LogName, bytes: Buffer): Promise<Run> {
     const name = names.logName(this.#folder, piece);
     const run = decodeRun(name, await unpack(name, bytes, this.#key));
     const { chain, entries } = run;
     if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
-      throw new Damage(name, 'it has other entries than its name says');
+      throw new Damage(name, 'its entries do not match its name');
     }
     if (chain !== undefined && (await chainAfter(chain.before, entries)) !== chain.after) {
-      throw new Damage(name, 'its entries do not have their digest');
+      throw new Damage(name, 'its entries do not match their digest');
     }
     return run;
   }
@@ -151,7 +171,7 @@ export class Timeline {
     return this.#store.put(names.logName(this.#folder, piece), bytes);
   }
 
-  /** Undefined: a larger piece has replaced this one meanwhile. */
+  /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
   async readLog(piece: names.LogName): Promise<Run | undefined> {
     const object = await this.#store.get(names.logName(this.#folder, piece));
     return object && this.unpackLog(piece, object.bytes);
@@ -161,7 +181,7 @@ export class Timeline {
     return this.#store.remove(names.logName(this.#folder, piece));
   }
 
-  /** The content of a piece that has this entry. Undefined: none has. */
+  /** Returns the contents of a piece that holds entry `index`, or undefined if there is none. */
   async runWith(index: Index): Promise<Run | undefined> {
     for await (const piece of this.log(index)) {
       if (piece.first > index) break;
@@ -171,7 +191,10 @@ export class Timeline {
     return undefined;
   }
 
-  /** The chain up to an entry. Undefined: the timeline has format 1, or lacks the entry. */
+  /**
+   * Returns the running hash of the entries up to `index` (see chain.ts). Returns undefined if the
+   * timeline uses format 1 or does not contain that entry.
+   */
   async chainAt(index: Index): Promise<Chain | undefined> {
     const run = await this.runWith(index);
     if (run !== undefined) {
@@ -182,16 +205,17 @@ export class Timeline {
     return snapshot && (await this.describeSnapshot(snapshot)).chain;
   }
 
-  /** The snapshots that are whole, oldest first. */
+  /** Lists the complete snapshots, oldest first. */
   snapshots(): Promise<names.SnapshotName[]> {
     return this.#named('snapshots', names.parseSnapshotName);
   }
 
   /**
-   * Stores a snapshot. It can be read only when this has resolved.
-   * @param at has the chain up to the entry of the snapshot, unless the timeline has format 1
-   * @param persist runs the upload of a part, and again if it fails
-   * @returns its size in the archive
+   * Uploads a snapshot, which becomes visible only once the upload is complete.
+   * @param at the snapshot's index and time, plus the running hash of the entries up to it
+   * (undefined in format 1)
+   * @param persist runs one upload, with retries
+   * @returns the snapshot's size in the archive
    */
   async writeSnapshot(
     at: names.MarkName & { readonly chain: Chain | undefined },
@@ -200,7 +224,7 @@ export class Timeline {
     persist: (upload: () => Promise<void>) => Promise<void>,
   ): Promise<number> {
     const { h64Raw } = await loadHashing();
-    // The time tells how old parts are whose snapshot was never finished.
+    // Include a timestamp in the id, so that the age of orphaned parts can be determined later.
     const id = `${nowMs}_${randomBytes(4).toString('hex')}`;
     const digests: string[] = [];
     let sizeBytes = 0;
@@ -214,7 +238,7 @@ export class Timeline {
     }
     const { chain, index } = at;
     const sizes = { parts: digests.length, sizeBytes };
-    const list: SnapshotList =
+    const list: SnapshotManifest =
       chain === undefined
         ? { format: 1, ...sizes }
         : { format: 2, ...sizes, index, chain: chain.toString(16), digests };
@@ -222,19 +246,19 @@ export class Timeline {
     return storedBytes;
   }
 
-  /** The list of a snapshot's parts. */
+  /** Reads a snapshot's manifest. */
   async describeSnapshot(
     snapshot: names.SnapshotName,
-  ): Promise<Omit<SnapshotList, 'chain'> & { readonly chain: Chain | undefined }> {
+  ): Promise<Omit<SnapshotManifest, 'chain'> & { readonly chain: Chain | undefined }> {
     const name = names.snapshotName(this.#folder, snapshot);
-    const list = await this.#readJson<SnapshotList>(name);
+    const list = await this.#readJson<SnapshotManifest>(name);
     if ((list.index ?? snapshot.index) !== snapshot.index) {
-      throw new Damage(name, 'it belongs to another entry than its name says');
+      throw new Damage(name, 'its log index does not match its name');
     }
     return { ...list, chain: list.chain === undefined ? undefined : BigInt(`0x${list.chain}`) };
   }
 
-  /** The content of a snapshot, in the format of src/replica/snapshot-writer.ts. */
+  /** Yields the contents of a snapshot, in the format of src/replica/snapshot-writer.ts. */
   async *readSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
     const { h64Raw } = await loadHashing();
     const { digests, parts } = await this.describeSnapshot(snapshot);
@@ -248,13 +272,16 @@ export class Timeline {
     for await (const [, part] of readAhead(numbers, partsAtOnce, read)) yield part;
   }
 
-  /** Removes a snapshot. First its list: a snapshot that can be found is always whole. */
+  /**
+   * Removes a snapshot. The manifest is deleted first, so that a visible snapshot is always
+   * complete.
+   */
   async removeSnapshot(snapshot: names.SnapshotName): Promise<void> {
     await this.#store.remove(names.snapshotName(this.#folder, snapshot));
     await this.removeParts(snapshot.id);
   }
 
-  /** The ids of all snapshots that have parts, also of unfinished ones. */
+  /** Lists the ids of all snapshots that have parts, including unfinished ones. */
   idsOfParts(): Promise<string[]> {
     return this.#named('parts', (folder) => /^(\w+)\/$/.exec(folder)?.[1]);
   }
@@ -263,10 +290,10 @@ export class Timeline {
     return this.#removeBelow(`parts/${id}`);
   }
 
-  /** The jumps of the clock, in the order of the log. */
+  /** Lists the clock jumps in log order. */
   async jumps(): Promise<names.ClockJump[]> {
     const all = await this.#named('jumps', names.parseJumpName);
-    // Two writers may have seen the same jump.
+    // Two writers may have recorded the same jump.
     return all.filter(({ index }, at) => index !== all[at - 1]?.index);
   }
 
@@ -274,7 +301,7 @@ export class Timeline {
     return this.#store.put(names.jumpName(this.#folder, jump), Buffer.alloc(0));
   }
 
-  /** The entries after which a server has taken digests, the oldest first. */
+  /** Lists the log indexes for which database digests have been archived, oldest first. */
   digestMarks(): Promise<names.MarkName[]> {
     return this.#named('digests', names.parseDigestsName);
   }
@@ -288,14 +315,17 @@ export class Timeline {
     return this.#readJson(names.digestsName(this.#folder, mark));
   }
 
-  /** Removes the digests and the jumps of entries before this one. */
+  /** Removes the database digests and clock jump records whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
     for (const folder of ['digests', 'jumps']) {
       await this.#removeBelow(folder, (name) => Number.parseInt(name, 10) < index);
     }
   }
 
-  /** Removes the timeline. What a crash leaves of it gives no wrong restore, and is removed later. */
+  /**
+   * Removes the timeline. If the server crashes partway through, the leftover objects cannot cause
+   * an incorrect restore, and are removed later.
+   */
   async removeAll(): Promise<void> {
     await this.#store.remove(`${this.#folder}/timeline`);
     await this.#removeBelow('snapshots');
@@ -336,7 +366,7 @@ export class Timeline {
   }
 }
 
-/** Joins the chunks of a snapshot to its parts. The last part may be shorter. */
+/** Regroups a snapshot's chunks into fixed-size parts. The last part may be shorter. */
 export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   let part = Buffer.allocUnsafe(partBytes);
   let filled = 0;

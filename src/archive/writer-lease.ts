@@ -5,98 +5,152 @@ import type { Archive } from './archive.ts';
 import { decodeHolder, encodeHolder, type Holder } from './holder.ts';
 import { firstTimeline, type TimelineName, writerName } from './names.ts';
 
-/** How often the writer renews its lease, and the others look at it. */
+/** The interval at which the writer renews the lease and the other servers poll it. */
 export const renewalMs = 3000;
-/** Another server takes the lease over when it was not renewed for this time. */
+/** Another server takes over if the lease has not been renewed for this long. */
 const expiryMs = 10_000;
+/**
+ * How long a server that is not a member of this cluster may keep renewing the writer lease before
+ * it is assumed to follow a different leader. A server that has merely been removed from the
+ * cluster may not know that yet, but it soon loses contact with the leader and then releases the
+ * lease.
+ */
+const outsiderGraceMs = 15_000;
 /** A renewal usually takes less than this. */
 const renewalSlackMs = 1000;
-/** The wall clock and the monotonic clock of a machine may part by this much without a jump. */
+/**
+ * The wall clock may drift from the monotonic clock by this much before it is considered to have
+ * jumped.
+ */
 const slewMs = 1000;
 
-/** The store has confirmed everything that was acknowledged before a moment. */
+/** Evidence that the store holds every write acknowledged before a point in time. */
 export interface Proof {
   readonly timeline: TimelineName;
-  /** The timeline has this entry. */
+  /** An index that the timeline is known to contain. */
   readonly index: Index;
   readonly completeMs: number;
-  /** The same moment on the monotonic clock of this server. */
+  /** `completeMs`, converted to this server's monotonic clock. */
   readonly completeAt: Instant;
 }
 
-/** What a server says about itself when it wants to write. */
+/** The state of a server that is competing for the lease. */
 export interface Applicant {
-  /** The server has the data, hears the leader, and takes its entries. */
+  /**
+   * Whether the server has the data, is in contact with the leader, and is accepting its entries.
+   */
   readonly canWrite: boolean;
   readonly leads: boolean;
-  /** No other member has the data. */
+  /** Whether the server is the only member that has the data. */
   readonly alone: boolean;
+  /** The ids of the cluster's members, in the form that the lease object uses. */
+  readonly members: readonly string[];
+}
+
+/** A holder of the lease that is not a member of this server's cluster. */
+export interface Outsider {
+  readonly address: string;
+  /** This cluster's own progress, from before the outsider took the lease. */
+  readonly ownProof: Proof | undefined;
 }
 
 export interface LeaseDependencies {
   readonly archive: Archive;
-  /** How the other servers name this one. */
+  /** The identity under which this server appears in the lease. */
   readonly self: { readonly server: string; readonly address: string };
   readonly clock: Clock;
-  /** The time of day, in milliseconds since 1970. */
+  /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
 }
 
 /**
- * Agrees with the other servers on the one that writes the archive, through an object in it. A follower is better than the leader,
- * which has more to do.
+ * Elects the server that writes the archive, using a lease object in the archive itself. Followers
+ * are preferred, because the leader is busier.
  *
- * Nothing is lost if two servers write for a while: see names.ts. So the lease needs no clock that all servers share, and it may
- * be held by two for a moment.
+ * Nothing is lost if two servers write concurrently (see names.ts). The lease therefore needs no
+ * synchronized clocks, and may briefly have two holders.
  */
 export class WriterLease {
-  /** How far the archive is. The server that writes sets it, and the next renewal tells the others. */
+  /**
+   * How far the archive is known to be complete. The server that writes the archive sets this, and
+   * its next lease renewal publishes the value to the other servers.
+   */
   proof: Proof | undefined;
-  /** The newest timeline that a writer has begun. The server that writes sets it, too. */
+  /**
+   * The newest timeline that any writer has started. Like `proof`, it is set by the writer and
+   * published with the next renewal.
+   */
   begun: TimelineName | undefined;
   readonly #deps: LeaseDependencies;
   readonly #run = randomBytes(8).toString('hex');
   #renewal = 0;
   #leaseNumber = 0;
-  /** The tag of the object that this server has written. Undefined: another server writes. */
+  /**
+   * The tag of the lease object that this server last wrote. Undefined if it does not hold the
+   * lease.
+   */
   #ownTag: string | undefined;
   #seen: { readonly tag: string | undefined; readonly at: Instant } | undefined;
-  /** When the store last took a renewal of this server. */
+  /** When the store last accepted a renewal from this server. */
   #confirmedAt = Number.NEGATIVE_INFINITY as Instant;
   #holder: Holder | undefined;
+  /** Set while a non-member holds the lease. `since` is when this server first saw that. */
+  #outsider: (Outsider & { readonly since: Instant }) | undefined;
 
   constructor(deps: LeaseDependencies) {
     this.#deps = deps;
   }
 
-  /** Whether this server writes. */
+  /** Whether this server holds the lease. */
   get held(): boolean {
     return this.#ownTag !== undefined;
   }
 
-  /** Stays the same as long as this server holds the lease, and nobody else has touched it. Undefined: it does not hold it. */
+  /**
+   * Identifies one uninterrupted period of holding the lease. Undefined if this server does not
+   * hold it.
+   */
   get leaseNumber(): number | undefined {
     return this.held ? this.#leaseNumber : undefined;
   }
 
-  /** Up to this instant the holder may count on the store without hearing from it. */
-  get vouchedUntil(): Instant {
+  /**
+   * The time until which the lease holder may assume that the store is reachable, based on its last
+   * successful renewal.
+   */
+  get assumedReachableUntil(): Instant {
     return (this.#confirmedAt + renewalMs + renewalSlackMs) as Instant;
   }
 
-  /** What the last writer has said. */
+  /** The last known contents of the lease object. */
   get holder(): Holder | undefined {
     return this.#holder;
   }
 
-  /** Another process with the id of this server has taken the lease from it: a copy of its directory runs elsewhere. */
+  /**
+   * Whether another process with this server's id has taken the lease, which means that a copy of
+   * its data directory is running elsewhere.
+   */
   get hasTwin(): boolean {
     const holder = this.#holder;
     const isOther = holder?.server === this.#deps.self.server && holder.run !== this.#run;
     return isOther && this.#leaseNumber > 0 && !holder.released;
   }
 
-  /** Renews the lease, or takes it if it is free. Call it every `renewalMs`. */
+  /**
+   * A server that is not a member of this cluster but keeps renewing the lease, if there is one.
+   * This happens when servers that were left out of a recovery come back and form a quorum of their
+   * own. They archive their own history, so the progress that they publish says nothing about this
+   * cluster's writes. The lease is not taken from them by force, because each takeover would start
+   * a new timeline.
+   */
+  get outsider(): Outsider | undefined {
+    const outsider = this.#outsider;
+    if (outsider === undefined || this.#seen === undefined) return undefined;
+    return this.#seen.at - outsider.since > outsiderGraceMs ? outsider : undefined;
+  }
+
+  /** Renews the lease, or acquires it if it is free. Call this every `renewalMs`. */
   async renew(applicant: Applicant): Promise<void> {
     const { archive, clock } = this.#deps;
     if (!applicant.canWrite) await this.release(applicant);
@@ -108,11 +162,13 @@ export class WriterLease {
       await this.#write(applicant, this.#ownTag, false);
       return;
     }
-    // Another server has written since, or the archive was replaced. What this server knows of it is worth nothing now.
+    // Another server has written the lease, or the archive was replaced, so this server's cached
+    // state is stale.
     this.#ownTag = undefined;
     this.#holder = holder;
     if (this.#seen === undefined || this.#seen.tag !== found?.tag) {
       this.#seen = { tag: found?.tag, at: clock.now() };
+      this.#noteOutsider(applicant, holder);
       this.proof = this.hasTwin ? undefined : this.#proofIn(holder);
       this.begun = holder?.begun;
     }
@@ -120,47 +176,67 @@ export class WriterLease {
     if (await this.#write(applicant, found?.tag, false)) this.#leaseNumber++;
   }
 
-  /** Lets another server write. */
+  /** Releases the lease, so that another server can take over. */
   async release(applicant: Applicant): Promise<void> {
     if (!this.held) return;
     await this.#write(applicant, this.#ownTag, true);
     this.#ownTag = undefined;
   }
 
-  /** A renewal of this server was carried out, and its answer was lost. */
+  #noteOutsider({ canWrite, members }: Applicant, holder: Holder | undefined): void {
+    // Treat the lease holder as a non-member only if this server is in contact with the leader
+    // (`canWrite`). Otherwise, this server's member list may be missing new members.
+    if (!canWrite || holder === undefined || holder.released || members.includes(holder.server)) {
+      this.#outsider = undefined;
+      return;
+    }
+    const first = this.#outsider ?? { since: this.#deps.clock.now(), ownProof: this.proof };
+    this.#outsider = { ...first, address: holder.address };
+  }
+
+  /**
+   * Returns true if the lease object was written by one of this server's own renewals, which
+   * succeeded even though the response was lost.
+   */
   #isOwnUnconfirmed(found: Holder | undefined): boolean {
     if (found?.run !== this.#run || found.released) return false;
     return found.renewal >= (this.#holder?.renewal ?? 0) && found.renewal <= this.#renewal;
   }
 
-  /** Only wall clocks tell when the writer has renewed the lease. If they differ, the archive seems older than it is. */
+  /**
+   * Converts the progress recorded by the lease holder to this server's monotonic clock. The
+   * conversion relies on both servers' wall clocks, and any skew makes the archive appear further
+   * behind than it is.
+   */
   #proofIn(holder: Holder | undefined): Proof | undefined {
     if (holder?.completeMs === undefined) return undefined;
     const { clock, wallClockMs } = this.#deps;
     const { ageMs, completeMs, end = { timeline: firstTimeline, index: 0 as Index } } = holder;
     const byWallClock = clock.now() - (wallClockMs() - completeMs);
     const latest = clock.now() - (ageMs ?? 0);
-    // A time that is too late by some amount is taken to be too early by as much.
+    // `latest` is the latest instant at which the archive can have been complete, given the age
+    // that the lease holder recorded. If clock skew puts the wall-clock estimate after `latest`,
+    // err on the safe side and use the instant that is the same distance before `latest`.
     const completeAt = latest - Math.abs(latest - byWallClock);
     return { ...end, completeMs, completeAt: completeAt as Instant };
   }
 
-  /** @param unchangedMs for how long nobody has renewed the lease */
+  /** @param unchangedMs the time since the lease was last renewed */
   #isFree({ alone, canWrite, leads }: Applicant, unchangedMs: number): boolean {
     if (!canWrite) return false;
     const holder = this.#holder;
     if (holder === undefined || holder.released) {
-      // Followers go first.
+      // The leader waits, to give followers the first chance.
       return !leads || alone || unchangedMs >= 2 * renewalMs;
     }
     if (this.hasTwin) return unchangedMs >= expiryMs;
     if (holder.leads && !leads) return true;
-    // The same server has started again.
+    // This server itself held the lease before it restarted.
     if (holder.server === this.#deps.self.server) return true;
     return unchangedMs >= (leads ? 2 * expiryMs : expiryMs);
   }
 
-  /** Returns false when the object is not the expected one. */
+  /** Conditionally writes the lease object. Returns false if its tag is not `expected`. */
   async #write(
     { alone, leads }: Applicant,
     expected: string | undefined,
@@ -172,7 +248,8 @@ export class WriterLease {
     const holder: Holder = {
       ...self,
       renewal: ++this.#renewal,
-      // A wall clock that was ahead must not make the archive look complete up to the future.
+      // A wall clock that was running ahead must not make the archive appear complete up to a
+      // future time.
       completeMs: proof && Math.min(proof.completeMs, wallClockMs() - (ageMs ?? 0) + slewMs),
       leads: leads && !alone,
       released,
@@ -186,6 +263,7 @@ export class WriterLease {
     this.#seen = undefined;
     if (tag === undefined) return false;
     this.#ownTag = tag;
+    this.#outsider = undefined;
     this.#confirmedAt = clock.now();
     this.#holder = holder;
     return true;

@@ -8,22 +8,32 @@ import type { TenurePlan } from './tenure-plan.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 
-/** Pieces that wait for the archive may take this much memory. Then the log is read no further. */
+/**
+ * The memory limit for packed log entries that are awaiting upload. Above this limit, reading from
+ * the log pauses.
+ */
 const maxWaitingBytes = 64 * 1024 ** 2;
-/** So many answers of the leader are kept while the archive is behind. */
+/**
+ * The archive writer periodically asks the leader for its latest log index, and queues each
+ * response until the archive has reached that index. This is the maximum length of that queue.
+ */
 const maxHeard = 600;
 
-/** Everything that was acknowledged before a moment has at most this index. */
-interface Heard {
+/**
+ * The leader's response to a request for its latest index. Every write acknowledged before
+ * `beforeMs` is at or before `index` in the log.
+ */
+interface LeaderIndex {
   readonly index: Index;
   readonly beforeMs: number;
-  /** The same moment on the monotonic clock. */
+  /** `beforeMs`, converted to the monotonic clock. */
   readonly before: Instant;
 }
 
 /**
- * What a server does for one timeline, from the moment at which it begins to write until another server does. It reads the committed
- * log as a follower does, packs it into pieces, and stores them in their order: when a piece is in the archive, all earlier ones are.
+ * Writes one timeline for as long as this server holds the lease without interruption. It tails the
+ * committed log, packs the entries into pieces, and uploads the pieces in order, so that a piece is
+ * in the archive only if all earlier ones are.
  */
 export class WritingTenure {
   readonly plan: TenurePlan;
@@ -35,16 +45,19 @@ export class WritingTenure {
   readonly #beganAt: Instant;
   readonly #waiting: PackedPiece[] = [];
   #waitingBytes = 0;
-  /** The newest entry in the archive. */
+  /** The index of the last archived entry. */
   #stored: Index;
-  /** The store has given back a piece that it took. */
+  /**
+   * Whether an uploaded log object has been read back successfully, which proves that the store
+   * keeps what it accepts.
+   */
   #isStoreProven = false;
-  /** The answers that the archive has not reached yet, the oldest first. */
-  readonly #heard: Heard[] = [];
-  /** The newest answer that it has reached. */
-  #reached: Heard | undefined;
+  /** The log indexes that the leader has reported and that are not archived yet, oldest first. */
+  readonly #pendingIndexes: LeaderIndex[] = [];
+  /** The most recent index that the leader has reported and that has since been archived. */
+  #reached: LeaderIndex | undefined;
   #isPublished: boolean;
-  /** The log of this server has lost entries that the timeline lacks. */
+  /** Whether this server's log has discarded entries before they were archived. */
   #hasGap = false;
   #isOver = false;
 
@@ -75,51 +88,60 @@ export class WritingTenure {
     this.#merger = new PieceMerger(plan.timeline);
   }
 
-  /** How far the timeline is complete. Undefined: not known yet. */
+  /** How far the timeline is known to be complete, or undefined if that is not yet known. */
   get proof(): Proof | undefined {
     if (this.#reached === undefined || !this.#isPublished) return undefined;
     const { before, beforeMs, index } = this.#reached;
     return { timeline: this.plan.timeline.name, index, completeMs: beforeMs, completeAt: before };
   }
 
-  /** Why a snapshot that is on its way makes no progress. */
+  /** The error that is stalling a snapshot upload, if any. */
   get problem(): string | undefined {
     return this.#snapshots.problem;
   }
 
-  /** A restore can find the timeline. */
+  /** Whether the timeline is visible to restores. */
   get isPublished(): boolean {
     return this.#isPublished;
   }
 
-  /** The timeline has all that this server can add to it, and another one must follow. */
+  /**
+   * Whether this server can add nothing more to the timeline, so that a new one must be started.
+   */
   get isExhausted(): boolean {
     if (!this.#hasGap || this.#waiting.length > 0 || this.#snapshots.isUploading) return false;
     return this.#isPublished || !this.#snapshots.complete;
   }
 
-  /** Finds out how far the log of the cluster is: this server may be behind, and nobody may write for a long time. */
+  /**
+   * Asks the leader how far the cluster's log extends. The local log is not enough, because a lack
+   * of new entries may mean either that this server is lagging or that the cluster is idle.
+   */
   async confirm(): Promise<void> {
     const { clock, latencyMs, newestEntry, wallClockMs } = this.#deps;
     const [before, beforeMs] = [clock.now(), wallClockMs()];
     const index = await newestEntry().catch(() => undefined);
     const { latest } = this.#collector;
     if (index !== undefined) {
-      this.#hear({ index, beforeMs, before });
+      this.#addLeaderIndex({ index, beforeMs, before });
     } else if (latest !== undefined) {
       const known = (latest.knownAt - (latest.leads ? 0 : latencyMs)) as Instant;
       const knownMs = Math.floor(beforeMs - (before - known));
-      this.#hear({ index: latest.commitIndex, beforeMs: knownMs, before: known });
+      this.#addLeaderIndex({ index: latest.commitIndex, beforeMs: knownMs, before: known });
     }
   }
 
-  /** Collects what the log has by now. @param last packs also what could wait for more */
+  /**
+   * Packs new log entries into pieces, and queues them for upload.
+   * @param last also queues a final, partial piece instead of waiting for more entries
+   */
   async collect(last: boolean): Promise<void> {
     do {
       if (this.#isOver || this.#hasGap || this.#waitingBytes >= maxWaitingBytes) return;
       const piece = await this.#collector.collect(last);
       if (piece === 'gap') {
-        // Without a chain, a timeline goes on behind a gap.
+        // In archive format 1, a timeline has no running hash that missing entries would break, so
+        // it can simply continue after the gap. In format 2, the gap ends the timeline.
         if (this.plan.chain === undefined) await this.#skipToSnapshot();
         else this.#hasGap = true;
       } else if (piece !== undefined) {
@@ -129,15 +151,16 @@ export class WritingTenure {
     } while (this.#collector.hasMore);
   }
 
-  /** Stores the pieces that wait, one after the other. */
+  /** Uploads the pending pieces one at a time. */
   async store(): Promise<void> {
     const { timeline } = this.plan;
     for (let piece = this.#waiting[0]; piece && !this.#isOver; piece = this.#waiting[0]) {
-      // A restore must never meet a jump of which it has not heard.
+      // Write the clock jumps before the piece, so that a restore never encounters an unrecorded
+      // jump.
       for (const jump of piece.jumps) await timeline.writeJump(jump);
       await timeline.writeLog(piece, piece.bytes);
       if (!this.#isStoreProven && (await timeline.readLog(piece)) === undefined) {
-        throw new Failure('the store takes objects, and does not give them back');
+        throw new Failure('the store accepts objects but does not return them');
       }
       this.#isStoreProven = true;
       this.#waiting.shift();
@@ -149,7 +172,10 @@ export class WritingTenure {
     }
   }
 
-  /** Lets restores find a new timeline, when it has caught up. Call it only when the lease names the timeline. */
+  /**
+   * Makes a new timeline visible to restores once it has caught up with the cluster. Must not be
+   * called until the timeline is recorded in the lease object.
+   */
   async publish(): Promise<void> {
     const { start, timeline } = this.plan;
     if (this.#isOver || this.#isPublished || start === undefined) return;
@@ -159,53 +185,55 @@ export class WritingTenure {
     this.#isPublished = true;
   }
 
-  /** Stores a snapshot if one is due. */
+  /** Uploads a snapshot if one is due. */
   async keepSnapshots(): Promise<void> {
     if (this.#isOver) return;
     await this.#snapshots.keep();
     this.#advance();
   }
 
-  /** Stores digests of the databases if they are due. */
+  /** Uploads database digests if they are due. */
   async keepDigests(): Promise<void> {
     if (!this.#isOver && this.plan.chain !== undefined) await this.#digests.keep(this.#stored);
   }
 
-  /** Joins small pieces that are in the archive. */
+  /** Merges small pieces that have been uploaded. */
   async merge(): Promise<void> {
     if (!this.#isOver) await this.#merger.merge();
   }
 
-  /** Gives up a snapshot that is on its way: the server stops. */
+  /** Aborts any snapshot upload, because the server is shutting down. */
   endSnapshots(): void {
     this.#snapshots.end();
   }
 
-  /** This server writes no more to the timeline. */
+  /** Stops all writing to the timeline. */
   end(): void {
     this.#isOver = true;
     this.#snapshots.end();
   }
 
-  /** Goes on behind the newest snapshot of this server, which has to come into the archive. */
+  /** Skips ahead to this server's latest snapshot, which must then be uploaded. */
   async #skipToSnapshot(): Promise<void> {
     const index = await this.#snapshots.closeGap();
     this.#collector.skipTo((index + 1) as Index);
     if (this.#waiting.length === 0) this.#stored = index;
   }
 
-  #hear(heard: Heard): void {
-    // The writer before may have proved more than an older answer does.
+  #addLeaderIndex(heard: LeaderIndex): void {
+    // Ignore the leader's response if the request was sent before this server acquired the lease,
+    // because the previous writer may already have confirmed that the archive is complete up to a
+    // later time.
     if (heard.before < this.#beganAt) return;
-    if (this.#heard.length >= maxHeard) this.#heard.pop();
-    this.#heard.push(heard);
+    if (this.#pendingIndexes.length >= maxHeard) this.#pendingIndexes.pop();
+    this.#pendingIndexes.push(heard);
     this.#advance();
   }
 
   #advance(): void {
     if (!this.#snapshots.complete) return;
-    while ((this.#heard[0]?.index ?? Number.POSITIVE_INFINITY) <= this.#stored) {
-      const heard = this.#heard.shift();
+    while ((this.#pendingIndexes[0]?.index ?? Number.POSITIVE_INFINITY) <= this.#stored) {
+      const heard = this.#pendingIndexes.shift();
       if (heard && heard.before >= (this.#reached?.before ?? heard.before)) this.#reached = heard;
     }
   }

@@ -1,31 +1,31 @@
 interface ErrorRow {
-  /** The code in the FAILURE response: one of SQLite's result codes, or one of dqlite's own. */
+  /** The code in the FAILURE response: an SQLite result code, or one that dqlite defines. */
   readonly wire: number;
-  /** The text in the FAILURE response. */
+  /** The message in the FAILURE response. */
   readonly message: string;
-  /** When a client gets this error, and what to do then. Printed into docs/errors.md. */
+  /** The cause of the error and what the client should do about it. Appears in docs/errors.md. */
   readonly doc: string;
 }
 
 /**
- * Errors that C dqlite has too. Do not change their codes and texts, not even the spelling mistake: programs may compare
- * them, and the tests in test/compat compare them with recordings of C servers.
+ * Errors shared with C dqlite. Do not change their codes or messages, not even to fix the grammar:
+ * programs may match on them, and test/compat compares them with recordings of C servers.
  */
 const errorsOfC = {
   notLeader: {
     wire: 10250,
     message: 'not leader',
-    doc: 'The request was certainly not executed: send it to the leader.',
+    doc: 'The request was not executed. Send it to the leader.',
   },
   leadershipLost: {
     wire: 10506,
     message: 'leadership lost',
-    doc: 'The transaction may or may not be committed: read before you write again. Also for a text of which some statements are committed, when the server cannot go on with the rest.',
+    doc: 'The transaction may or may not have been committed, so check before you retry. This error is also returned when some statements of a multi-statement request were committed and the server cannot run the rest.',
   },
   busy: {
     wire: 5,
     message: 'database is locked',
-    doc: 'Others held the write lock for longer than --busy-timeout. The statement was not executed: try again. Earlier statements of its text stay committed.',
+    doc: 'Other writers held the write lock for longer than --busy-timeout. The statement was not executed and can be retried. Earlier statements in the same request remain committed.',
   },
   noDatabase: {
     wire: 12,
@@ -35,77 +35,77 @@ const errorsOfC = {
   noStatement: {
     wire: 12,
     message: 'no statement with the given id',
-    doc: 'This connection has never prepared it, or has finalized it.',
+    doc: 'The statement was never prepared on this connection, or has been finalized.',
   },
   alreadyOpen: {
     wire: 5,
     message: 'a database for this connection is already open',
-    doc: 'Use another connection for another database.',
+    doc: 'A connection can open only one database. Use a separate connection for each.',
   },
   emptyStatement: {
     wire: 0,
     message: 'empty statement',
-    doc: 'The SQL text holds only blanks and comments.',
+    doc: 'The SQL contains only whitespace and comments.',
   },
   statementTail: {
     wire: 1,
     message: 'nonempty statement tail',
-    doc: 'The SQL text holds several statements, and this request takes only one.',
+    doc: 'The SQL contains several statements, but this type of request accepts only one.',
   },
   rowsYielded: {
     wire: 1,
     message: 'rows yielded when none expected for EXEC request',
-    doc: 'Use QUERY or QUERY_SQL.',
+    doc: 'The statement returns rows. Send it with QUERY or QUERY_SQL.',
   },
   executeFailed: {
     wire: 10,
     message: 'leader exec failed',
-    doc: 'DUMP of a database that is too large for one message.',
+    doc: 'The database requested by DUMP is too large to fit in one message.',
   },
   unrecognizedType: {
     wire: 1005,
     message: 'unrecognized request type',
-    doc: 'The protocol has no request of this type.',
+    doc: 'The protocol does not define this request type.',
   },
   unrecognizedSchema: {
     wire: 1005,
     message: 'unrecognized schema version',
-    doc: 'This type of request has no such schema version.',
+    doc: 'The request type does not support this schema version.',
   },
   unrecognizedSqlSchema: {
     wire: 1,
     message: 'unrecognized schema version',
-    doc: 'The same for PREPARE, EXEC, QUERY, EXEC_SQL and QUERY_SQL.',
+    doc: 'Like `unrecognizedSchema`, but for PREPARE, EXEC, QUERY, EXEC_SQL and QUERY_SQL.',
   },
   unrecognizedFormat: {
     wire: 1005,
     message: 'unrecognized cluster format',
-    doc: 'CLUSTER with a format other than 0 and 1.',
+    doc: 'A CLUSTER request asked for a format other than 0 or 1.',
   },
   badFormatVersion: {
     wire: 15,
     message: 'bad format version',
-    doc: 'DESCRIBE with a format other than 0.',
+    doc: 'A DESCRIBE request asked for a format other than 0.',
   },
   databaseNotFound: {
     wire: 1002,
     message: 'database does not exists',
-    doc: 'DUMP of a database that this server does not have.',
+    doc: 'A DUMP request named a database that this server does not have.',
   },
   changeInProgress: {
     wire: 5,
     message: 'a configuration change is already in progress',
-    doc: 'Try again when that change is done.',
+    doc: 'Retry when the current membership change has completed.',
   },
   serverNotLeader: {
     wire: 10250,
     message: 'server is not the leader',
-    doc: 'A membership request during a leadership transfer. Send it to the new leader.',
+    doc: 'A membership request arrived during a leadership transfer. Send it to the new leader.',
   },
   serverLeadershipLost: {
     wire: 10506,
     message: 'server has lost leadership',
-    doc: 'During a membership change. Look at the members before you try again.',
+    doc: 'The leader was deposed during a membership change. Check the list of members before you retry.',
   },
   badServerId: {
     wire: 1,
@@ -115,86 +115,89 @@ const errorsOfC = {
   duplicateServerId: {
     wire: 1,
     message: 'server ID already in use',
-    doc: 'ADD with the id of a member.',
+    doc: 'An ADD request used the id of an existing member.',
   },
   duplicateServerAddress: {
     wire: 1,
     message: 'server address already in use',
-    doc: 'ADD with the address of a member.',
+    doc: 'An ADD request used the address of an existing member.',
   },
   badServerRole: {
     wire: 1,
     message: 'server role is not valid',
-    doc: 'ASSIGN of a role that does not exist, or that the member already has. TRANSFER to a witness.',
+    doc: 'An ASSIGN request named an unknown role or the role that the member already has, or a TRANSFER request named a witness.',
   },
   serverNotFound: {
     wire: 1,
     message: 'Resource not found',
-    doc: 'ASSIGN for a server that is no member, or TRANSFER when no other voter can take over.',
+    doc: 'An ASSIGN request named a server that is not a member, or a TRANSFER request found no other voter that could take over.',
   },
   noConnection: {
     wire: 1,
     message: 'no connection to remote server available',
-    doc: 'A server was not promoted, because it did not catch up in time.',
+    doc: 'The server was not promoted, because it did not catch up in time.',
   },
   transferFailed: {
     wire: 1,
     message: 'leadership transfer failed',
-    doc: 'The chosen server did not take over within one election timeout.',
+    doc: 'The target server did not take over within one election timeout.',
   },
 } as const satisfies Record<string, ErrorRow>;
 
-/** Errors that only dqlited has. Their texts may be improved. */
+/**
+ * Errors specific to dqlited. Servers recognize each other's errors by their messages, so a message
+ * must not change once it has been released.
+ */
 const ownErrors = {
   diskFull: {
     wire: 13,
     message: 'no space left on the disks of the cluster',
-    doc: 'Too many voters are full to commit a write. Reads still work, unless a new leader needs a full voter to catch up. Nothing was executed: make space (`dqlited cluster list` shows where).',
+    doc: 'Too many voters have full disks to commit a write, so nothing was executed. Reads still work, unless a new leader needs one of those voters to catch up. Free some space; `dqlited cluster list` shows which servers are affected.',
   },
   databaseFull: {
     wire: 13,
     message: 'the database is full: see --max-database-size',
-    doc: 'Nothing of the transaction is stored. Reads, changes, deletions and VACUUM still work.',
+    doc: 'None of the transaction was stored. Reads, updates, deletes and VACUUM still work.',
   },
   memoryFull: {
     wire: 13,
     message: 'the memory for changed pages is full: see --memory',
-    doc: 'Too many pages have changed since the last checkpoint. Nothing of the transaction is stored. Try again after some seconds, divide it, or raise the limit.',
+    doc: 'Too many pages have changed since the last checkpoint. None of the transaction was stored. Retry after a few seconds, split the transaction, or raise the limit.',
   },
   notADatabase: {
     wire: 26,
     message: 'the file is not an SQLite database with pages of 4096 bytes and texts in UTF-8',
-    doc: 'LOAD of another file. `dqlited import` changes the size of the pages.',
+    doc: 'A LOAD request sent a file in an unsupported format. `dqlited import` converts other page sizes.',
   },
   contentTooLarge: {
     wire: 13,
     message: 'the file is too large for one transaction: see --max-transaction-pages',
-    doc: 'Load it as SQL.',
+    doc: 'Load the data as an SQL script instead.',
   },
   pagesDiffer: {
     wire: 11,
     message: 'the pages that have arrived are not those that were sent',
-    doc: 'LOAD with a wrong digest. The database stays as it was.',
+    doc: 'The digest in a LOAD request does not match the pages received. The database is unchanged.',
   },
   databaseExists: {
     wire: 19,
     message: 'the database exists already',
-    doc: 'LOAD with `onlyNew` into a database that somebody has written to.',
+    doc: 'A LOAD request with `onlyNew` named a database that has already been written to.',
   },
   openTransaction: {
     wire: 1,
     message: 'a transaction is open: commit it first',
-    doc: 'LOAD inside a transaction.',
+    doc: 'A LOAD request was sent inside a transaction.',
   },
   wrongParameters: {
     wire: 25,
     message: 'wrong parameters',
-    doc: 'Too many, too few, or one that cannot be decoded. The text says how many the statement expects. It was not executed.',
+    doc: 'There are too many or too few parameters, or one cannot be decoded. The message says how many the statement expects. The statement was not executed.',
   },
   textWithNul: {
     wire: 1,
     message: 'a text holds a NUL character, where the protocol would cut it',
-    doc: 'In the SQL text, a name or a parameter. Send such a parameter as a blob: `CAST(? AS TEXT)` stores it as a text. Nothing was executed.',
+    doc: 'The SQL, a name or a parameter contains a NUL character. Nothing was executed. To store such a string, bind it as a blob and write `CAST(? AS TEXT)`.',
   },
   badDatabaseName: {
     wire: 14,
@@ -204,256 +207,255 @@ const ownErrors = {
   reservedDatabaseName: {
     wire: 14,
     message: 'this name is reserved for the settings of databases',
-    doc: 'OPEN of `.dqlited-settings`.',
+    doc: 'An OPEN request named the internal database `.dqlited-settings`.',
   },
   badSetting: {
     wire: 1,
     message: 'no such setting or value',
-    doc: 'CHANGE_SETTING with one that this server does not know.',
+    doc: 'A CHANGE_SETTING request named a setting or value that this server does not know.',
   },
   databaseNameTooLong: {
     wire: 14,
     message: 'the name of a database has 504 bytes at most',
-    doc: 'OPEN with a longer name, which C servers could not hold.',
+    doc: 'An OPEN request used a longer name, which C servers would not be able to store.',
   },
   tlsNeeded: {
     wire: 23,
     message: 'this server takes only connections with TLS',
-    doc: 'The server has a certificate, and no `--tls optional`. Give the client one, too. The server closes the connection.',
+    doc: 'The server has a certificate and is not running with `--tls optional`. It closes the connection. Configure the client for TLS.',
   },
   certificateNeeded: {
     wire: 23,
     message: 'this server needs a certificate from its clients',
-    doc: 'The client has none of a CA in --tls-ca, or an expired one; the text says which. The server closes the connection.',
+    doc: 'The client presented no certificate signed by a CA in --tls-ca, or an expired one; the message says which. The server closes the connection.',
   },
   mayNotEnter: {
     wire: 23,
     message: 'NAME has no entry in the access file of this server',
-    doc: 'NAME is the common name of the certificate, or `nobody` without one. The server closes the connection.',
+    doc: 'NAME is the common name in the client certificate, or `nobody` if there is no certificate. The server closes the connection.',
   },
   passwordEnded: {
     wire: 23,
     message: 'the password of NAME was changed: log in again',
-    doc: 'The access file has another password for this user than the one with which the connection logged in. The server closes the connection.',
+    doc: 'The password in the access file has changed since this connection logged in. The server closes the connection.',
   },
   wrongLogin: {
     wire: 23,
     message: 'wrong name or password',
-    doc: 'The access file has no such login. The answer takes a second.',
+    doc: 'The access file has no user with this name and password. The response is delayed by one second.',
   },
   wrongToken: {
     wire: 23,
     message: 'the token is refused',
-    doc: 'The text also says why: no key of --jwt-key-file has signed the token, it has expired, or a claim has the wrong form.',
+    doc: 'The token was not signed by a key in --jwt-key-file, has expired, or has a malformed claim. The message says which.',
   },
   tokenEnded: {
     wire: 23,
     message: 'the token has expired, or its key was removed',
-    doc: 'Since the login. The server closes the connection, and rolls back its transaction.',
+    doc: 'The token was valid at login but no longer is. The server closes the connection and rolls back its transaction.',
   },
   tooManyLogins: {
     wire: 5,
     message: 'too many wrong passwords: try again in some seconds',
-    doc: 'Somebody tries passwords, and others have to wait. Users who have logged in lately do not.',
+    doc: 'Logins are being throttled after repeated wrong passwords. Users who have logged in recently are exempt.',
   },
   mayNotOpen: {
     wire: 23,
     message: 'NAME may not open "DATABASE"',
-    doc: 'OPEN or DUMP without a right in the access file. When the right to an open database is taken away, the server also closes the connection.',
+    doc: 'The access file does not permit this OPEN or DUMP. If access to a database is revoked while it is open, the server also closes the connection.',
   },
   mayOnlyRead: {
     wire: 8,
     message: 'NAME may only read "DATABASE"',
-    doc: 'SQLite does not call the statement read-only, or the database does not exist yet. Nothing was executed. A transaction that loses the right to write is rolled back.',
+    doc: 'The user has read-only access, and either SQLite does not classify the statement as read-only or the database does not exist yet. Nothing was executed. A transaction whose write permission is revoked is rolled back.',
   },
   mayNotChangeCluster: {
     wire: 23,
     message: 'NAME may not change the cluster',
-    doc: 'ADD, ASSIGN, REMOVE, TRANSFER or WEIGHT from a client that is neither `admin` nor `server` in the access file.',
+    doc: 'ADD, ASSIGN, REMOVE, TRANSFER and WEIGHT require `admin` or `server` rights in the access file.',
   },
   mayNotChangeSettings: {
     wire: 23,
     message: 'NAME may not change the settings of a database: only administrators may',
-    doc: 'CHANGE_SETTING from such a client.',
+    doc: 'CHANGE_SETTING requires `admin` or `server` rights in the access file.',
   },
   mayNotSpeakRaft: {
     wire: 23,
     message: 'NAME may not speak as a server',
-    doc: 'A request of servers, such as CONNECT, from a client that is not `server` in the access file. The server closes the connection.',
+    doc: 'Requests between servers, such as CONNECT, require `server` rights in the access file. The server closes the connection.',
   },
   tooManyConnections: {
     wire: 14,
     message: 'too many connections: see --max-connections',
-    doc: 'OPEN is refused. Close other connections, or raise the limit.',
+    doc: 'The OPEN request was rejected. Close other connections, or raise the limit.',
   },
   tooManyDatabases: {
     wire: 14,
     message: 'too many databases: see --max-databases',
-    doc: 'The first write to a new database was not executed. Drop others, or raise the limit.',
+    doc: 'The write would have created a new database, and was not executed. Drop other databases, or raise the limit.',
   },
   messageTooLarge: {
     wire: 18,
     message: 'the message is too large',
-    doc: 'Above --max-message-size, or 4096 bytes before a database is open. The text gives size and limit. Nothing was executed, and the server closes the connection.',
+    doc: 'The limit is --max-message-size, or 4096 bytes until a database is open. The error gives the size and the limit. Nothing was executed, and the server closes the connection.',
   },
   clientMemoryFull: {
     wire: 7,
     message:
       'the memory for clients is used up, and this connection holds the most of it: see --max-client-memory',
-    doc: 'The request was not executed. If it had not arrived completely, the server closes the connection.',
+    doc: 'The request was not executed. If it had not been received in full, the server closes the connection.',
   },
   tooManyStatements: {
     wire: 7,
     message: 'too many prepared statements on this connection: see --max-statements',
-    doc: 'Finalize some.',
+    doc: 'Finalize the statements that you no longer need.',
   },
   transactionExpired: {
     wire: 516,
     message:
       'transaction rolled back because it was idle for too long: see --idle-transaction-timeout',
-    doc: 'Nothing of the transaction is stored. Statements get this error until the client [ends it](transactions.md#when-a-transaction-fails).',
+    doc: 'None of the transaction was stored. Every statement fails with this error until the client [ends the transaction](transactions.md#when-a-transaction-fails).',
   },
   transactionKilled: {
     wire: 516,
     message: 'transaction rolled back by an operator',
-    doc: 'The same, after `dqlited kill` or the console has ended it.',
+    doc: 'Like `transactionExpired`, but the transaction was aborted with `dqlited kill` or from the console.',
   },
   notRepeated: {
     wire: 516,
     message: 'rolled back on the way to an SQL thread, run it again',
-    doc: 'The [repetition](compatibility.md#statements-that-run-again) has failed or given other results; the text says why. Nothing of the transaction is stored, and statements get this error until the client ends it. The next transaction of this connection begins on a thread.',
+    doc: 'The transaction had to be [replayed on an SQL thread](compatibility.md#statements-that-run-again), and the replay failed or produced different results; the message says why. None of the transaction was stored, and every statement fails with this error until the client ends it. The next transaction on this connection starts on a thread, so a retry needs no replay.',
   },
-  // Not 516: some drivers take that for the end of the transaction, and would skip the COMMIT or ROLLBACK.
+  // This error uses code 1 (SQLITE_ERROR) rather than 516 (SQLITE_ABORT_ROLLBACK), because some
+  // drivers assume that 516 ends the transaction and would then skip the COMMIT or ROLLBACK.
   transactionAborted: {
     wire: 1,
     message: 'the transaction was rolled back after an error, end it with ROLLBACK',
-    doc: 'An earlier statement ran into a limit or was interrupted, and took its transaction with it; the text repeats that error. The statement was not executed.',
+    doc: 'An earlier statement hit a limit or was interrupted, which rolled back the transaction. The message repeats that error. The current statement was not executed.',
   },
   queryStalled: {
     wire: 9,
     message:
       'query abandoned because its rows were not read for too long: see --query-stall-timeout',
-    doc: 'An open query keeps old pages in memory.',
+    doc: 'The server aborts a query whose client stops reading, because an open query pins old pages in memory.',
   },
   tooDeep: {
     wire: 1,
     message: 'the statement goes too deep',
-    doc: 'The text says what is nested. If SQLite notices it only while the statement runs, it may have rolled back the open transaction.',
+    doc: 'The message says what is nested too deeply. If SQLite detects this only at run time, it may have rolled back the open transaction.',
   },
   returningTooLarge: {
     wire: 18,
     message:
       'the rows of RETURNING are too large, and nothing was changed: see --max-returning-size',
-    doc: 'The server keeps them in memory until the write is committed.',
+    doc: 'The server has to buffer the returned rows until the write is committed. Return fewer rows, or raise the limit.',
   },
   statementTooLong: {
     wire: 18,
     message: 'the SQL statement is too long: see --max-statement-size',
-    doc: 'Send values as parameters, or make several statements.',
+    doc: 'Bind large values as parameters, or split the statement.',
   },
   valueTooLarge: {
     wire: 18,
     message: 'string or blob too big: see --max-value-size',
-    doc: 'Also for a row, or a value in the middle of the statement, which has changed nothing.',
+    doc: 'The limit also applies to whole rows and to intermediate values. The statement changed nothing.',
   },
   transactionTooLarge: {
     wire: 13,
     message: 'the transaction changes too many pages: see --max-transaction-pages',
-    doc: 'The transaction or its last statement was rolled back: write in several transactions.',
+    doc: 'The transaction, or its last statement, was rolled back. Split the work into several transactions.',
   },
   tooLargeForMembers: {
     wire: 13,
     message:
       'the transaction changes more than 480 MiB, and a member of the cluster cannot take that: see "large transactions" in docs/operations.md',
-    doc: 'A member is a C server or an older dqlited, or has not told its version yet. Nothing of the transaction is stored.',
+    doc: 'One of the members is a C server or an older dqlited, or has not reported its version yet. None of the transaction was stored.',
   },
   memoryLimit: {
     wire: 7,
     message: 'out of memory: the server is near its limit, see --memory-limit',
-    doc: 'The request waited five seconds for memory and was not executed, or its statement needed more than was left and has failed. SQLite may have rolled back the open transaction. Try again later, use smaller values, or raise the limit.',
+    doc: 'Either the request waited five seconds for memory and was not executed, or its statement needed more memory than was left and failed. SQLite may have rolled back the open transaction. Retry later, use smaller values, or raise the limit.',
   },
   temporaryMemoryFull: {
     wire: 7,
     message:
       'out of memory for sorting, temporary tables and long values: see --max-temporary-size',
-    doc: 'The limit is for all running statements together. Only this one has failed. SQLite may have rolled back the open transaction.',
+    doc: 'The limit is shared by all running statements, but only this one failed. SQLite may have rolled back the open transaction.',
   },
   temporaryDiskFull: {
     wire: 13,
     message:
       'the disk has no room for what this statement needs while it runs: make space in the data directory of the leader',
-    doc: 'What does not fit in memory goes into a file, which leaves a tenth of the free space. Only this statement has failed, and it has changed nothing.',
+    doc: 'Temporary data that does not fit in memory spills to a file, which may grow until a tenth of the free space is left. Only this statement failed, and it changed nothing.',
   },
   engineFull: {
     wire: 7,
     message: 'out of memory: SQLite can use 2 GiB',
-    doc: 'The databases do not count, and no setting raises it: use smaller values or transactions.',
+    doc: 'The databases themselves do not count toward this limit, and no setting raises it. Use smaller values or smaller transactions.',
   },
   engineRestarted: {
     wire: 10,
     message: 'the SQL engine was restarted: open the database again',
-    doc: 'SQLite failed inside. Open transactions were rolled back; committed data is not affected.',
+    doc: 'SQLite had an internal failure. Open transactions were rolled back; committed data is not affected.',
   },
   sessionFailed: {
     wire: 2,
     message: 'internal error in this session, which the server has closed: its log has the details',
-    doc: 'A bug of dqlited: please report it. The request has committed nothing, and an open transaction was rolled back. Other clients are not affected.',
+    doc: 'This is a bug in dqlited; please report it. The request committed nothing, and any open transaction was rolled back. Other clients are not affected.',
   },
   stateMachineStopped: {
     wire: 10,
     message: 'this server serves no databases any more: its log says why',
-    doc: 'It could not apply a committed entry, or its databases differ from the others. It leads, and no other server can yet.',
+    doc: 'The server failed to apply a committed entry, or its databases have diverged from those of the others. It is still the leader, because no other server can take over yet.',
   },
   statementTimeout: {
     wire: 9,
     message:
       'interrupted: the statement ran for longer than --statement-timeout: see "dqlited settings"',
-    doc: 'A write has changed nothing. SQLite may have rolled back the open transaction. Make the statement faster, or [raise the limit](operations.md#large-transactions) on the leader.',
+    doc: 'If the statement was a write, it changed nothing. SQLite may have rolled back the open transaction. Make the statement faster, or [raise the limit](operations.md#large-transactions) on the leader.',
   },
   threadsBusy: {
     wire: 5,
     message: 'too many long statements run at the same time: see --sql-threads',
-    doc: 'No thread was free for as long as --statement-timeout. Nothing was executed: try again. `dqlited top` shows what runs.',
+    doc: 'No SQL thread became free within --statement-timeout. Nothing was executed, so you can retry. `dqlited top` shows what is running.',
   },
   interrupted: {
     wire: 9,
     message: 'interrupted',
-    doc: 'The client or an operator has ended the statement, or the server lost leadership while it sent the rows.',
+    doc: 'The client or an operator canceled the statement, or the server lost leadership while it was sending rows.',
   },
   lastVoter: {
     wire: 1,
     message:
       'the only voter can be neither removed nor demoted: add or promote another voter first',
-    doc: 'Also when witnesses would be the only voters.',
+    doc: 'This error is also returned if the change would leave only witnesses as voters.',
   },
   noMajorityLeft: {
     wire: 1,
     message: 'no majority would be left',
-    doc: 'After this REMOVE or ASSIGN too few voters would be ready to commit; the text names the others. `--force` makes the change anyway.',
+    doc: 'After this REMOVE or ASSIGN, too few voters would be available to form a quorum. The message lists the unavailable ones. `--force` makes the change anyway.',
   },
 } as const satisfies Record<string, ErrorRow>;
 
 /**
- * Every error that a server itself gives to clients. Errors of SQLite are not in this table: their codes and texts go to
- * the client unchanged.
+ * Every error that the server itself returns to clients. SQLite's errors are not listed, because
+ * their codes and messages are passed through unchanged.
  */
 export const errorTable = { ...errorsOfC, ...ownErrors };
 
-/** SQLITE_ABORT_ROLLBACK: the server has rolled back a transaction by its own decision. */
+/** SQLITE_ABORT_ROLLBACK: the server rolled the transaction back on its own initiative. */
 export const abortCode = errorTable.transactionKilled.wire;
 
-/** SQLITE_BUSY_SNAPSHOT: a transaction has conflicted with another one, and has to run again. */
+/** SQLITE_BUSY_SNAPSHOT: the transaction conflicted with another one and must be retried. */
 export const conflictCode = 517;
 
-/** Names one row of the error table. Compare this name, never the text. */
+/** Identifies an entry of the error table. Compare errors by this name, not by their message. */
 export type ErrorName = keyof typeof errorTable;
 
-/** The table as Markdown, for docs/errors.md. */
+/** Renders the error table as Markdown for docs/errors.md. */
 export function describeErrors(): string {
   const lines = Object.entries<ErrorRow>(errorTable).map(
     ([name, { wire, message, doc }]) => `| \`${name}\` | ${wire} | ${message} | ${doc} |`,
   );
-  return ['| name | code | text | when, and what to do |', '|---|---|---|---|', ...lines].join(
-    '\n',
-  );
+  return ['| name | code | message | cause and remedy |', '|---|---|---|---|', ...lines].join('\n');
 }

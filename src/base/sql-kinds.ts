@@ -1,13 +1,22 @@
-/** What the tokens of a statement tell about it. Each function looks at the first statement of its text. */
+/**
+ * Classifies SQL statements by their tokens. Each function examines only the first statement in its
+ * input.
+ */
 import { SqlLexer, type SqlText } from './sql-lexer.ts';
 import { atFirstToken } from './sql-statements.ts';
 
-/** The first keyword in capitals. Empty when the statement begins with something else. */
+/**
+ * Returns the first keyword in upper case, or an empty string if the statement does not start with
+ * one.
+ */
 export function firstKeyword(sql: SqlText, offset = 0): string {
   return atFirstToken(sql, offset).keyword();
 }
 
-/** Like `firstKeyword`, but behind a WITH clause: SELECT, VALUES, INSERT, REPLACE, UPDATE or DELETE. */
+/**
+ * Like `firstKeyword`, but skips a WITH clause to return SELECT, VALUES, INSERT, REPLACE, UPDATE or
+ * DELETE.
+ */
 export function mainKeyword(sql: SqlText, offset = 0): string {
   const lexer = atFirstToken(sql, offset);
   if (!lexer.is('WITH')) return lexer.keyword();
@@ -21,27 +30,32 @@ export function mainKeyword(sql: SqlText, offset = 0): string {
   return '';
 }
 
-/** Whether the statement certainly changes nothing. */
+/** Returns true if the statement is definitely read-only. */
 export function onlyReads(sql: SqlText, offset = 0): boolean {
   const keyword = mainKeyword(sql, offset);
-  // SQLite applies many settings while it compiles them, also under EXPLAIN.
-  if (keyword === 'EXPLAIN') return !behindExplain(sql, offset).is('PRAGMA');
+  // EXPLAIN is read-only unless it explains a PRAGMA, because SQLite applies many PRAGMAs at
+  // prepare time, even under EXPLAIN.
+  if (keyword === 'EXPLAIN') return !skipExplain(sql, offset).is('PRAGMA');
   return keyword === 'SELECT' || keyword === 'VALUES';
 }
 
-/** A lexer on the first token of the statement, after any EXPLAIN or EXPLAIN QUERY PLAN. */
-export function behindExplain(sql: SqlText, offset = 0): SqlLexer {
+/**
+ * Returns a lexer positioned on the statement's first token after any EXPLAIN or EXPLAIN QUERY
+ * PLAN.
+ */
+export function skipExplain(sql: SqlText, offset = 0): SqlLexer {
   const lexer = atFirstToken(sql, offset);
   if (lexer.is('EXPLAIN') && lexer.next() && lexer.is('QUERY') && lexer.next()) lexer.next();
   return lexer;
 }
 
-/** The keywords that SQLite never accepts as an unquoted name, as far as we search for them. */
+/** The reserved words that we search for. SQLite never accepts them as unquoted identifiers. */
 type ReservedWord = 'AUTOINCREMENT' | 'RETURNING';
 
 /**
- * Whether this word occurs before the first semicolon, outside of strings, quoted names and
- * comments. Most keywords can also be names, so this search is only sound for reserved words.
+ * Returns true if the keyword occurs before the first semicolon, outside strings, quoted
+ * identifiers and comments. Most keywords can also be used as identifiers, so this check is
+ * reliable only for reserved words.
  */
 export function hasKeyword(sql: SqlText, keyword: ReservedWord, offset = 0): boolean {
   const lexer = atFirstToken(sql, offset);
@@ -50,7 +64,10 @@ export function hasKeyword(sql: SqlText, keyword: ReservedWord, offset = 0): boo
   return false;
 }
 
-/** The first tokens without quotes. ASCII letters are in capitals; SQLite folds no others. */
+/**
+ * Returns up to `count` leading tokens, unquoted and in upper case. As in SQLite, only ASCII
+ * letters are folded.
+ */
 export function leadingTokens(sql: SqlText, count: number, offset = 0): string[] {
   const lexer = atFirstToken(sql, offset);
   const tokens: string[] = [];
@@ -60,15 +77,15 @@ export function leadingTokens(sql: SqlText, count: number, offset = 0): string[]
   return tokens;
 }
 
-/** What the start of a CREATE statement says. */
+/** The properties of a CREATE statement that its first tokens reveal. */
 export interface Creation {
-  /** The object belongs to the temporary database. */
+  /** Whether the object belongs to the temp database. */
   readonly isTemporary: boolean;
-  /** CREATE TABLE … AS SELECT, which runs its query at once. */
+  /** Whether this is CREATE TABLE … AS SELECT, which runs its query immediately. */
   readonly runsQuery: boolean;
 }
 
-/** Undefined when the statement is not a CREATE. */
+/** Parses the start of a CREATE statement. Returns undefined for any other statement. */
 export function creationOf(sql: SqlText, offset = 0): Creation | undefined {
   const lexer = atFirstToken(sql, offset);
   const take = (word: string): boolean => lexer.is(word) && lexer.next();
@@ -88,8 +105,9 @@ export function creationOf(sql: SqlText, offset = 0): Creation | undefined {
 }
 
 /**
- * The functions that the statement calls without arguments, in lower case. A name before any other
- * parenthesis may be a table, a view or a type, as in `INSERT INTO changes (x)`.
+ * Returns the lower-case names of the functions that the statement calls without arguments. Calls
+ * with arguments are ignored, because a name followed by a non-empty list could also be a table,
+ * view or type, as in `INSERT INTO changes (x)`.
  */
 export function callsWithoutArguments(sql: SqlText, offset = 0): string[] {
   const names: string[] = [];
@@ -101,7 +119,9 @@ export function callsWithoutArguments(sql: SqlText, offset = 0): string[] {
     if (isName && !expectsTable && hasEmptyList(sql, lexer.end)) {
       names.push(lexer.unquoted().toLowerCase());
     }
-    // SQLite accepts `FROM t()` for any table. IS DISTINCT FROM is followed by an expression.
+    // Track whether a table name comes next, because SQLite accepts `FROM t()` for any table and
+    // that is not a function call. The FROM in IS DISTINCT FROM is followed by an expression
+    // instead.
     expectsTable =
       (lexer.is('FROM') && !followsDistinct) || lexer.is('JOIN') || lexer.is('IN') || lexer.is('.');
     followsDistinct = lexer.is('DISTINCT');
@@ -109,7 +129,7 @@ export function callsWithoutArguments(sql: SqlText, offset = 0): string[] {
   return names;
 }
 
-/** Whether `()` or one of its other spellings, such as `(*)`, comes next. */
+/** Returns true if an empty argument list comes next: `()` or an equivalent such as `(*)`. */
 function hasEmptyList(sql: SqlText, offset: number): boolean {
   const lexer = new SqlLexer(sql, offset);
   if (!lexer.next() || !lexer.is('(') || !lexer.next()) return false;
@@ -118,16 +138,19 @@ function hasEmptyList(sql: SqlText, offset: number): boolean {
 }
 
 export interface Pragma {
-  /** In small letters, without the schema. */
+  /** The pragma's name in lower case, without the schema prefix. */
   readonly name: string;
-  /** In capitals, without quotes. Undefined when the statement has no argument. */
+  /** The argument, unquoted and in upper case. Undefined if there is none. */
   readonly argument: string | undefined;
 }
 
-/** PRAGMA main . name = = - 1 */
+/**
+ * The number of tokens in the longest form of a PRAGMA, `PRAGMA main.name == -1`. The lexer treats
+ * `==` as two tokens, and the minus sign as one.
+ */
 const MAX_TOKENS_OF_PRAGMA = 8;
 
-/** Undefined when the statement is no PRAGMA. */
+/** Parses a PRAGMA. Returns undefined for any other statement. */
 export function pragmaOf(sql: SqlText, offset = 0): Pragma | undefined {
   if (!atFirstToken(sql, offset).is('PRAGMA')) return undefined;
   const tokens = leadingTokens(sql, MAX_TOKENS_OF_PRAGMA, offset);
@@ -138,12 +161,12 @@ export function pragmaOf(sql: SqlText, offset = 0): Pragma | undefined {
 
 export type TransactionControl =
   | { readonly action: 'begin' | 'commit' | 'rollback' }
-  /** `name` is in capitals. */
+  /** `name` is the savepoint's name, converted to upper case. */
   | { readonly action: 'savepoint' | 'release' | 'rollback-to'; readonly name: string };
 
 const beginModes = ['DEFERRED', 'IMMEDIATE', 'EXCLUSIVE', 'CONCURRENT'];
 
-/** The keywords that SQLite never accepts as an unquoted name. */
+/** The keywords that SQLite never accepts as unquoted identifiers. */
 const reservedWords: ReadonlySet<string> = new Set(
   `ADD ALL ALTER AND AS AUTOINCREMENT BETWEEN CASE CHECK COLLATE COMMIT CONSTRAINT CREATE DEFAULT
   DEFERRABLE DELETE DISTINCT DROP ELSE ESCAPE EXCEPT EXISTS FOREIGN FROM GROUP HAVING IN INDEX
@@ -153,14 +176,15 @@ const reservedWords: ReadonlySet<string> = new Set(
 );
 
 /**
- * Undefined when the statement neither begins nor ends a transaction or a savepoint. That includes
- * what only looks like it, such as COMMIT WORK: a syntax error must not end an aborted transaction.
+ * Parses a transaction or savepoint statement. Returns undefined for any other statement. That
+ * includes malformed ones such as COMMIT WORK: SQLite rejects them as syntax errors, so callers
+ * must not take them for the end of a transaction.
  */
 export function transactionControlOf(sql: SqlText, offset = 0): TransactionControl | undefined {
   const lexer = atFirstToken(sql, offset);
   let hasMore = true;
   const advance = (): true => {
-    // SQLite ends the text at a NUL, and allows a vertical tab after other white space.
+    // SQLite stops parsing at a NUL, and allows a vertical tab after other whitespace.
     do hasMore = nextInStatement(lexer) && !lexer.is('\0');
     while (hasMore && lexer.is('\v'));
     return true;
@@ -195,7 +219,7 @@ export function transactionControlOf(sql: SqlText, offset = 0): TransactionContr
   return take('RELEASE') ? named('release') : undefined;
 }
 
-/** SQLite folds only ASCII letters. */
+/** Converts only ASCII letters to upper case, as SQLite does. */
 function foldCase(name: string): string {
   return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
@@ -204,7 +228,10 @@ function nextInStatement(lexer: SqlLexer): boolean {
   return lexer.next() && lexer.kind !== 'semicolon';
 }
 
-/** The position behind `BEGIN CONCURRENT [TRANSACTION]` and its semicolon. Undefined: the statement is another one. */
+/**
+ * Returns the position after `BEGIN CONCURRENT [TRANSACTION]` and its semicolon, or undefined for
+ * any other statement.
+ */
 export function endOfBeginConcurrent(sql: SqlText, offset: number): number | undefined {
   const lexer = atFirstToken(sql, offset);
   if (!lexer.is('BEGIN') || !lexer.next() || !lexer.is('CONCURRENT')) return undefined;

@@ -1,28 +1,37 @@
 import { indexIn, SqlLexer, type SqlText } from './sql-lexer.ts';
 
-/** The place of a statement in a script. */
+/** The location of a statement in a script. */
 export interface StatementSpan {
   /** The position of the first token. */
   readonly start: number;
-  /** The position behind the semicolon, or behind the last token of a last statement that has no semicolon. */
+  /**
+   * The position just past the semicolon, or past the last token if the final statement has no
+   * semicolon.
+   */
   readonly end: number;
-  /** The line of the first token. The first line has the number 1. */
+  /** The line number of the first token, starting at 1. */
   readonly line: number;
 }
 
-/** The statements of a script, one at a time. Comments and semicolons alone are no statement. */
+/**
+ * Yields the spans of a script's statements. Comments and bare semicolons do not count as
+ * statements.
+ */
 export function* statementSpans(sql: SqlText): Generator<StatementSpan> {
   const splitter = new StatementSplitter();
   yield* splitter.push(sql);
   yield* splitter.end();
 }
 
-/** The statements of a script, each from its first token to its semicolon. */
+/** Splits a script into statements, each from its first token through its semicolon. */
 export function statementsOf(sql: string): string[] {
   return Array.from(statementSpans(sql), ({ start, end }) => sql.slice(start, end));
 }
 
-/** The position behind the semicolon of the first statement from `offset` on. Undefined when the text ends before it. */
+/**
+ * Returns the position just past the semicolon of the first statement at or after `offset`, or
+ * undefined if the input ends first.
+ */
 export function endOfStatement(sql: SqlText, offset = 0): number | undefined {
   const lexer = new SqlLexer(sql, offset);
   let state: State = 'between';
@@ -34,17 +43,17 @@ export function endOfStatement(sql: SqlText, offset = 0): number | undefined {
   return undefined;
 }
 
-/** Whether the text from `offset` on holds only blanks, comments and semicolons. */
+/** Returns true if only whitespace, comments and semicolons remain from `offset` onward. */
 export function isBlankFrom(sql: SqlText, offset: number): boolean {
   return offset >= sql.length || atFirstToken(sql, offset).kind === 'blank';
 }
 
-/** Whether the text has no more than one statement. */
+/** Returns true if the SQL contains at most one statement. */
 export function isSingle(sql: SqlText): boolean {
   return indexIn(sql, ';', 0) < 0 || isBlankFrom(sql, endOfStatement(sql) ?? sql.length);
 }
 
-/** A lexer that stands on the first token of the first statement from `offset` on. */
+/** Returns a lexer positioned on the first token of the first statement at or after `offset`. */
 export function atFirstToken(sql: SqlText, offset = 0): SqlLexer {
   const lexer = new SqlLexer(sql, offset);
   while (lexer.next() && lexer.kind === 'semicolon');
@@ -52,33 +61,37 @@ export function atFirstToken(sql: SqlText, offset = 0): SqlLexer {
 }
 
 /**
- * Finds the statements of a script that arrives in chunks, which may end anywhere. It keeps no text: positions count from the
- * start of the first chunk. The chunks of a script are all strings or all bytes.
+ * Splits a script into statements as it arrives in arbitrary chunks. It does not retain the text,
+ * and reports positions relative to the start of the first chunk. The chunks must be either all
+ * strings or all bytes.
  */
 export class StatementSplitter {
   #state: State = 'between';
   #start = 0;
   #startLine = 1;
   #endOfLastToken = 0;
-  /** The length of all chunks so far. */
+  /** The total length of the chunks so far. */
   #length = 0;
-  /** The line at the end of these chunks. */
+  /** The line number at the end of the input so far. */
   #line = 1;
-  /** The last token of the last chunk, which the next chunk may continue. */
+  /** The final token of the previous chunk, if the next chunk might continue it. */
   #held: HeldToken | undefined;
 
-  /** Whether the chunks so far end inside of a statement or a comment. */
+  /** Whether the input so far ends inside a statement or comment. */
   get isOpen(): boolean {
     return this.#state !== 'between' || this.#held !== undefined;
   }
 
-  /** The start and the line of the statement or comment that is open. The text before it is not needed again. */
+  /**
+   * The position and line at which the unfinished statement or comment starts. The caller may
+   * discard the text before it.
+   */
   get open(): Pick<StatementSpan, 'start' | 'line'> {
     if (this.#state !== 'between') return { start: this.#start, line: this.#startLine };
     return this.#held ?? { start: this.#length, line: this.#line };
   }
 
-  /** Yields the statements that end in this chunk. Read all of them before the next call. */
+  /** Yields the statements that end in this chunk. Consume all of them before the next call. */
   *push(chunk: SqlText): Generator<StatementSpan> {
     const held = this.#held;
     const sql = held === undefined ? chunk : joined(held.prefix, chunk);
@@ -88,7 +101,7 @@ export class StatementSplitter {
     const lexer = new SqlLexer(sql);
     this.#held = undefined;
     while (lexer.nextOfAnyKind()) {
-      const isHeld = lexer.end === sql.length && mayGoOn(lexer);
+      const isHeld = lexer.end === sql.length && mayContinue(lexer);
       if (!isHeld && (lexer.kind === 'blank' || lexer.kind === 'comment')) continue;
       const continued = lexer.start === 0 ? held : undefined;
       const start = continued?.start ?? base + lexer.start;
@@ -121,7 +134,7 @@ export class StatementSplitter {
     yield this.#span();
   }
 
-  /** Returns whether the token ends a statement. */
+  /** Processes a token, and returns true if it ends a statement. */
   #take(token: SqlLexer, start: number, end: number, line: number): boolean {
     const wasBetween = this.#state === 'between';
     if (wasBetween) {
@@ -145,8 +158,8 @@ interface HeldToken {
   readonly line: number;
 }
 
-/** Whether more text could make the token longer or another kind of token. */
-function mayGoOn({ kind, isUnclosed }: SqlLexer): boolean {
+/** Returns true if more input could extend the token or change its kind. */
+function mayContinue({ kind, isUnclosed }: SqlLexer): boolean {
   return kind === 'comment' ? isUnclosed : kind !== 'blank' && kind !== 'semicolon';
 }
 
@@ -158,7 +171,7 @@ function joined(prefix: readonly number[], chunk: SqlText): SqlText {
   return bytes;
 }
 
-/** Tells the lines of rising positions, and reads the text once for all of them. */
+/** Maps ascending positions to line numbers in a single pass over the text. */
 class LineCounter {
   readonly #sql: SqlText;
   #line: number;
@@ -184,7 +197,10 @@ type State =
 
 const wordsOfRule = ['EXPLAIN', 'TEMP', 'TEMPORARY', 'TRIGGER', 'END'];
 
-/** The rule of `sqlite3_complete`: a semicolon ends a statement, but a CREATE TRIGGER ends with `; END;`. */
+/**
+ * Implements the state machine of `sqlite3_complete`: a semicolon ends a statement, except that
+ * CREATE TRIGGER ends with `; END;`.
+ */
 function stateAfter(state: State, token: SqlLexer): State {
   if (token.kind === 'semicolon') {
     return state === 'trigger' || state === 'trigger-semicolon' ? 'trigger-semicolon' : 'between';

@@ -1,4 +1,4 @@
-import { affinityOf } from './default-value.ts';
+import { affinityOf } from './affinity.ts';
 import type { SchemaEntry } from './schema.ts';
 import {
   type ColumnText,
@@ -7,37 +7,47 @@ import {
   type Reference,
   TableText,
 } from './table-text.ts';
-import { behind, foldedName, type Token } from './tokens.ts';
+import { foldedName, type Token, tokensAfter } from './tokens.ts';
 
 /*
- * Pages do not say which statements have changed a table. This file looks for ALTER TABLE statements that turn the old CREATE TABLE into
- * exactly the new one, and that succeed on the old rows.
+ * The pages do not record which statements altered a table, so this file infers them. The inferred
+ * ALTER TABLE statements must turn the old CREATE TABLE text into exactly the new one, and must
+ * succeed on the old rows.
  */
 
-/** The renaming of a column. */
 export interface ColumnRename {
   readonly oldName: string;
   readonly name: string;
-  /** The new name as the statement writes it. SQLite copies this spelling into the schema. */
+  /** The new name as spelled in the statement. SQLite copies this spelling into the schema. */
   readonly spelling: string;
 }
 
-/** A name in a REFERENCES clause, with its spelling in the old and in the new version. */
+/** A name in a REFERENCES clause, with its old and new spellings. */
 export interface ReferenceChange extends Reference {
   readonly oldSpelling: string;
   readonly spelling: string;
 }
 
-/** How ALTER TABLE turns one version of a table into another. A table that stays as it is has no statements. */
+/**
+ * The difference between two versions of a table, expressed as the ALTER TABLE statements that turn
+ * the old version into the new one. `statements` is empty if the table is unchanged.
+ */
 export interface Alteration {
   readonly before: SchemaEntry;
   readonly after: SchemaEntry;
   readonly renamedColumns: readonly ColumnRename[];
   readonly droppedColumns: readonly string[];
-  /** SQLite checks an added column against the existing rows, so the statements are only known to succeed if no row has changed. */
+  /**
+   * Whether SQLite validates an added column against the existing rows. If so, the statements are
+   * guaranteed to succeed on a downstream copy only if the commit changed none of the table's rows.
+   */
   readonly checksRows: boolean;
   readonly statements: readonly string[];
-  /** The statements do not explain these: they change when the parent table is altered. */
+  /**
+   * The table and column names that this table's foreign keys refer to. `statements` does not cover
+   * changes to these names, because SQLite rewrites them automatically when the parent table is
+   * altered.
+   */
   readonly references: readonly ReferenceChange[];
 }
 
@@ -47,7 +57,10 @@ interface ColumnMatch {
   readonly added: readonly ColumnText[];
 }
 
-/** Returns undefined if no sequence of ALTER TABLE statements is known to lead from `before` to `after`. */
+/**
+ * Infers the ALTER TABLE statements that lead from `before` to `after`. Returns undefined if it
+ * finds none.
+ */
 export function alterationOf(before: SchemaEntry, after: SchemaEntry): Alteration | undefined {
   const [old, now] = [new TableText(before.sql), new TableText(after.sql)];
   const match = matchByName(old, now) ?? matchByPosition(old, now);
@@ -78,13 +91,21 @@ export function alterationOf(before: SchemaEntry, after: SchemaEntry): Alteratio
     ...(before.name === after.name ? [] : [`${alterOld} RENAME TO ${quoted(after.name)}`]),
     ...added.map(({ start, end }) => `${alterNew} ADD COLUMN ${now.sql.slice(start, end)}`),
   ];
-  const checksRows = added.some(({ tokens }) => has(tokens, 'CHECK') || has(tokens, 'AS'));
+  // SQLite checks the existing rows when the added column has a CHECK constraint or is generated
+  // (AS). It also does so for any column added to a STRICT table, to verify the types of all
+  // values, including defaults.
+  const checksRows = added.some(
+    ({ tokens }) => now.isStrict || has(tokens, 'CHECK') || has(tokens, 'AS'),
+  );
   return { ...names, droppedColumns, checksRows, statements, references };
 }
 
 type Names = Pick<Alteration, 'after' | 'before' | 'renamedColumns'>;
 
-/** How SQLite writes a token that names the table, or one of its columns, after the alteration. Undefined if it leaves the token alone. */
+/**
+ * Returns the new spelling that ALTER TABLE gives to a token that names the table or one of its
+ * columns. Returns undefined if the alteration leaves the token unchanged.
+ */
 export function newSpellingOf(token: Token, isColumn: boolean, names: Names): string | undefined {
   const { after, before, renamedColumns } = names;
   const isNamed = (name: string): boolean => foldedName(name) === foldedName(token.text);
@@ -95,7 +116,10 @@ export function newSpellingOf(token: Token, isColumn: boolean, names: Names): st
   return rename && (token.kind === 'word' ? rename.spelling : quoted(rename.name));
 }
 
-/** Columns were either dropped or added. With both, the pages cannot tell a new column from a renamed one. */
+/**
+ * Matches old and new columns by name. Columns may have been dropped or added, but not both,
+ * because a drop plus an addition is indistinguishable from a rename.
+ */
 function matchByName(old: TableText, now: TableText): ColumnMatch | undefined {
   const names = new Set(now.columns.map(({ name }) => name));
   const kept = old.columns.filter(({ name }) => names.has(name));
@@ -106,7 +130,10 @@ function matchByName(old: TableText, now: TableText): ColumnMatch | undefined {
   return { renamed: [], dropped, added };
 }
 
-/** Columns were renamed in place, and perhaps added. No column may take the name of another, so the order of the renamings does not matter. */
+/**
+ * Matches old and new columns by position, allowing renames and additions. No column may be renamed
+ * to the old name of another, which ensures that the renames can be applied in any order.
+ */
 function matchByPosition(old: TableText, now: TableText): ColumnMatch | undefined {
   const oldNames = old.columns.map(({ name }) => foldedName(name));
   const renamed: ColumnRename[] = [];
@@ -124,7 +151,10 @@ function matchByPosition(old: TableText, now: TableText): ColumnMatch | undefine
   return { renamed, dropped: [], added: now.columns.slice(old.columns.length) };
 }
 
-/** Returns the references of both statements if, apart from those, they differ only by the renamings. */
+/**
+ * Checks that the old and new CREATE TABLE statements differ only in the renamed identifiers and in
+ * their REFERENCES clauses. Returns the references if so, and undefined otherwise.
+ */
 function referencesIfRenamed(
   old: TableText,
   now: TableText,
@@ -141,7 +171,8 @@ function referencesIfRenamed(
     if (token.inner !== undefined && newToken.inner !== undefined) continue;
     const [oldSpelling, spelling] = [old.spellingOf(token), now.spellingOf(newToken)];
     const reference = references.get(token);
-    // The third token of CREATE TABLE is the name, which a renaming always quotes.
+    // In `CREATE TABLE name`, the table name is the token at index 2. SQLite always quotes it when
+    // it renames the table.
     const isTableName = at === 2;
     const spellings = isTableName
       ? [newSpellingOf(token, false, names) ?? oldSpelling]
@@ -157,13 +188,19 @@ function canBeDropped({ tokens }: ColumnText, dropped: readonly string[]): boole
   return !has(tokens, 'PRIMARY') && !has(tokens, 'UNIQUE') && !mentions(tokens.slice(1), others);
 }
 
-/** SQLite allows more for a table without rows, but a copy may still have rows that the same commit deletes. */
+/**
+ * Returns true if ADD COLUMN would accept this column on a non-empty table. SQLite is more lenient
+ * with empty tables, but we cannot rely on that. A downstream copy of the database applies the
+ * ALTER TABLE before the commit's deletes, so its table may still have rows even if the original
+ * was empty.
+ */
 function canBeAdded({ tokens }: ColumnText): boolean {
   const { constraints, type } = declaredColumn(tokens);
   if (['PRIMARY', 'UNIQUE', 'STORED'].some((word) => has(constraints, word))) return false;
-  // In a foreign key, SET DEFAULT is an action.
+  // Skip the word after SET, so that the foreign key actions SET DEFAULT and SET NULL are not
+  // mistaken for column constraints.
   const own = constraints.filter((_, at) => constraints[at - 1]?.word !== 'SET');
-  const value = behind(own, 'DEFAULT');
+  const value = tokensAfter(own, 'DEFAULT');
   const isRequired = own.some(({ word }, at) => word === 'NOT' && own[at + 1]?.word === 'NULL');
   if (value.length === 0) return !isRequired || has(own, 'AS');
   const literal = value[0]?.inner ?? value.slice(0, value[0]?.word === '-' ? 2 : 1);
@@ -171,7 +208,10 @@ function canBeAdded({ tokens }: ColumnText): boolean {
   return isPortableLiteral(literal, ['text', 'blob'].includes(affinityOf(type)));
 }
 
-/** Existing rows read an added column from its default. Releases of SQLite disagree on the value of all but the plain literals. */
+/**
+ * Returns true if all SQLite releases evaluate this default to the same value, which holds only for
+ * plain literals. It matters because existing rows take an added column's value from its default.
+ */
 function isPortableLiteral(tokens: readonly Token[], keepsSpelling: boolean): boolean {
   const [first, ...rest] =
     tokens[0]?.word === '-' && tokens[1]?.kind === 'number' ? tokens.slice(1) : tokens;

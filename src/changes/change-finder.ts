@@ -5,11 +5,11 @@ import type { Pages, Wait } from './pages.ts';
 import { type Comparison, rowChanges } from './row-changes.ts';
 import { readSchema, type SchemaEntry, schemaTable } from './schema.ts';
 import { planCreation, planSchemaChanges, type SchemaPlan } from './schema-changes.ts';
-import type { StoredKeyOf } from './table-definition.ts';
+import { noQueries, type SchemaQueries } from './table-definition.ts';
 import { type TablePair, unalteredPair } from './table-pair.ts';
 
-/** The state that `ChangeFinder` keeps for one version. */
-interface Known {
+/** The state that `ChangeFinder` caches for one version of a database. */
+interface CachedState {
   readonly version: number;
   readonly schema: Schema;
   readonly marks: PageParents;
@@ -17,26 +17,35 @@ interface Known {
 
 interface Schema {
   readonly entries: readonly SchemaEntry[];
-  /** For each root of a table with rows the index of its entry. -1 for the schema itself. */
+  /**
+   * Maps the root page of each table that stores rows to the table's position in the list of schema
+   * entries. The root page of `sqlite_schema` itself maps to -1.
+   */
   readonly roots: ReadonlyMap<number, number>;
 }
 
 /**
- * Finds the changes between versions of one database from their pages alone, whoever has written them. When each call goes on from the version at
- * which the last one has ended, its work depends only on the changed pages. Any other call first reads the interior pages of the tables.
+ * Computes the changes between two versions of a database from their pages alone, regardless of how
+ * the pages were written. If a call starts at the version where the previous call ended, its cost
+ * depends only on the number of changed pages. Otherwise it first has to read the interior pages of
+ * all tables.
  */
 export class ChangeFinder {
-  readonly #storedKeyOf: StoredKeyOf;
-  #known: Known | undefined;
+  readonly #schemaQueries: SchemaQueries;
+  #known: CachedState | undefined;
 
-  constructor(storedKeyOf: StoredKeyOf) {
-    this.#storedKeyOf = storedKeyOf;
+  constructor(schemaQueries: SchemaQueries) {
+    this.#schemaQueries = schemaQueries;
   }
 
   /**
-   * The net changes, in an order in which a copy can apply them: see `SchemaPlan`.
-   * @param changed at least the pages of `after` that are not the same in `before`
-   * @param maxFallbackBytes about how many bytes of rows the fallbacks may have together: see `Scope`. Without it there are no fallbacks
+   * Yields the net changes between two versions of a database, in an order in which a downstream
+   * copy of the database can apply them (see `SchemaPlan`).
+   * @param changed page numbers that include at least every page of `after` that differs from
+   * `before`
+   * @param maxFallbackBytes the approximate limit on the size of fallbacks. A fallback resends a
+   * whole table for the benefit of downstream copies that cannot apply a rename (see `Scope`). If
+   * this is omitted, no fallbacks are generated
    * @throws DamagedDatabaseError
    */
   *between(
@@ -46,23 +55,25 @@ export class ChangeFinder {
     maxFallbackBytes?: number,
   ): Generator<Change | Wait, void> {
     const last = this.#known;
-    // The parents fit neither version until the generator has ended.
+    // Invalidate the cache. The comparison updates the map of parent pages as it goes, so the map
+    // matches neither version until this generator completes.
     this.#known = undefined;
     const oldFile = yield* DatabaseFile.open(before);
     const newFile = yield* DatabaseFile.open(after);
     const known =
       last?.version === before.version
         ? last
-        : yield* learn(oldFile, before.version, this.#storedKeyOf);
+        : yield* buildCachedState(oldFile, before.version, this.#schemaQueries);
     const { marks } = known;
     let { schema } = known;
     const marked = yield* marks.mark(oldFile, newFile, changed, schema.roots);
     const versions = { before: oldFile, after: newFile, marks };
     const { root } = schemaTable;
     const haveRowsChanged = (pair: TablePair) => hasChanges(versions, pair);
-    // The schema cookie would miss what is written with `PRAGMA writable_schema`.
+    // Detect schema changes by comparing the rows of `sqlite_schema`. Checking SQLite's schema
+    // cookie (its schema version counter) would miss writes made with `PRAGMA writable_schema`.
     if (marks.isMarked(root) && (yield* haveRowsChanged(unalteredPair(schemaTable, root, root)))) {
-      schema = yield* schemaOf(newFile, this.#storedKeyOf, schema.entries);
+      schema = yield* schemaOf(newFile, this.#schemaQueries, schema.entries);
       const evidence = { writtenRoots: marks.writtenRoots, haveRowsChanged };
       const plan = yield* planSchemaChanges(known.schema.entries, schema.entries, evidence);
       yield* follow(plan, versions, maxFallbackBytes);
@@ -78,43 +89,46 @@ export class ChangeFinder {
 }
 
 /**
- * The changes that make this version out of an empty database.
- * @param isWanted says which tables are read
+ * Yields the changes that build this version from an empty database.
+ * @param isWanted selects the tables to read
  * @throws DamagedDatabaseError
  */
 export function* contentOf(
   pages: Pages,
-  storedKeyOf: StoredKeyOf,
+  schemaQueries: SchemaQueries,
   isWanted: (table: string) => boolean = () => true,
 ): Generator<Change | Wait, void> {
   const file = yield* DatabaseFile.open(pages);
-  const entries = (yield* readSchema(file, storedKeyOf)).filter(({ scope, table }) =>
+  const entries = (yield* readSchema(file, schemaQueries)).filter(({ scope, table }) =>
     (scope?.tables ?? [table]).some(isWanted),
   );
   yield* follow(yield* planCreation(entries), { before: file, after: file, marks: undefined });
 }
 
-/** The names of the tables and views. @throws DamagedDatabaseError */
+/**
+ * Returns the names of the tables and views.
+ * @throws DamagedDatabaseError
+ */
 export function* tableNamesOf(pages: Pages): Generator<Wait, string[]> {
-  const entries = yield* readSchema(yield* DatabaseFile.open(pages), () => undefined);
+  const entries = yield* readSchema(yield* DatabaseFile.open(pages), noQueries);
   return entries.map(({ table }) => table);
 }
 
-function* learn(
+function* buildCachedState(
   file: DatabaseFile,
   version: number,
-  storedKeyOf: StoredKeyOf,
-): Generator<Wait, Known> {
-  const schema = yield* schemaOf(file, storedKeyOf, []);
+  schemaQueries: SchemaQueries,
+): Generator<Wait, CachedState> {
+  const schema = yield* schemaOf(file, schemaQueries, []);
   return { version, schema, marks: yield* PageParents.of(file, schema.roots.keys()) };
 }
 
 function* schemaOf(
   file: DatabaseFile,
-  storedKeyOf: StoredKeyOf,
+  schemaQueries: SchemaQueries,
   earlier: readonly SchemaEntry[],
 ): Generator<Wait, Schema> {
-  const entries = yield* readSchema(file, storedKeyOf);
+  const entries = yield* readSchema(file, schemaQueries);
   const byName = new Map(earlier.map((entry) => [entry.name, entry]));
   for (const entry of entries) entry.reuseDefinition(byName.get(entry.name));
   const roots = new Map([[schemaTable.root, -1]]);
@@ -124,7 +138,8 @@ function* schemaOf(
 
 function* hasChanges(versions: Comparison, pair: TablePair): Generator<Wait, boolean> {
   let hasChanged = false;
-  // The comparison runs to its end, because it also notes the parents of the pages.
+  // Do not stop at the first change, because the comparison also has to finish updating the map of
+  // parent pages.
   for (const step of rowChanges(versions, pair)) {
     if (step === undefined || step instanceof Promise) yield step;
     else hasChanged = true;

@@ -3,20 +3,26 @@ import { BtreePage } from './btree-page.ts';
 import { type DatabaseFile, PageBuffer } from './database-file.ts';
 import { DamagedDatabaseError, type Wait } from './pages.ts';
 
-/** SQLite's own limit. A deeper tree leads in a circle. */
+/** SQLite's limit on b-tree depth. A deeper tree must contain a cycle. */
 const mostLevels = 20;
 
 interface Level {
   readonly page: BtreePage;
-  /** In a leaf the index of a cell. In an interior page even positions are children, and odd ones the cells between them. */
+  /**
+   * The cursor's position within the page. In a leaf, this is the cell index. In an interior page,
+   * child pointers and cells alternate: even positions are children and odd positions are cells.
+   */
   position: number;
 }
 
-/** Goes through a b-tree in the order of its keys. It stands before a subtree, which can be entered or skipped, or on a cell with a record. */
+/**
+ * Traverses a b-tree in key order. The cursor is positioned either at a subtree, which the caller
+ * can enter or skip, or on a cell that holds a record.
+ */
 export class Cursor {
-  /** The top page of the subtree before which the cursor stands, or 0. */
+  /** The root page of the current subtree, or 0 if the cursor is not at a subtree. */
   subtree: number;
-  /** The page on whose present cell the cursor stands. */
+  /** The page that holds the current cell, if the cursor is on one. */
   cell: BtreePage | undefined;
   readonly #file: DatabaseFile;
   readonly #parents: Uint32Array | undefined;
@@ -25,8 +31,9 @@ export class Cursor {
   #record: Buffer | undefined;
 
   /**
-   * @param root 0 stands for an empty tree
-   * @param parents gets the parent of each page that the cursor comes across. That of an overflow page is the page before it
+   * @param root the root page, or 0 for an empty tree
+   * @param parents receives the parent of each page that the cursor encounters. The parent of an
+   * overflow page is its predecessor in the chain
    */
   constructor(file: DatabaseFile, root: number, parents?: Uint32Array) {
     this.#file = file;
@@ -38,12 +45,12 @@ export class Cursor {
     return this.subtree === 0 && this.cell === undefined;
   }
 
-  /** How many pages lie above the subtree. */
+  /** The number of pages above the current subtree. */
   get depth(): number {
     return this.#levels.length;
   }
 
-  /** Goes to the first child or cell of the subtree. */
+  /** Descends to the first child or cell of the current subtree. */
   *enter(): Generator<Wait, BtreePage> {
     if (this.depth >= mostLevels) throw new DamagedDatabaseError('a b-tree leads in a circle');
     const buffer = PageBuffer.take();
@@ -55,13 +62,13 @@ export class Cursor {
     return page;
   }
 
-  /** Skips the subtree, or leaves the cell. */
+  /** Advances past the current subtree or cell. */
   next(): void {
     this.#record = undefined;
     for (let level = this.#level; level !== undefined; level = this.#level) {
       level.position += level.page.hasRowids && !level.page.isLeaf ? 2 : 1;
       if (this.#arrive(level)) return;
-      level.page.buffer.giveBack();
+      level.page.buffer.recycle();
       this.#levels.pop();
       this.#level = this.#levels.at(-1);
     }
@@ -69,7 +76,10 @@ export class Cursor {
     this.cell = undefined;
   }
 
-  /** The record of the cell, valid until the cursor moves. Undefined: it has overflow pages, so use `readRecord`. */
+  /**
+   * The current cell's record, valid until the cursor moves. Undefined if the record has overflow
+   * pages, in which case use `readRecord`.
+   */
   get record(): Buffer | undefined {
     const { cell } = this;
     if (this.#record === undefined && cell?.overflow === 0) {
@@ -95,12 +105,15 @@ export class Cursor {
       parent = page;
       page = buffer.view.getUint32(0);
     }
-    buffer.giveBack();
+    buffer.recycle();
     this.#record = record;
     return record;
   }
 
-  /** False: the position lies behind the end of the page. */
+  /**
+   * Loads the cell or child at the level's position. Returns false if the position is past the end
+   * of the page.
+   */
   #arrive({ page, position }: Level): boolean {
     if (position >= (page.isLeaf ? page.cellCount : 2 * page.cellCount + 1)) return false;
     if (page.isLeaf || (position & 1) === 1) {

@@ -6,9 +6,15 @@ const reservedBytesAt = 20;
 const firstTrunkAt = 32;
 const largestRootAt = 52;
 
-/** Room for the copy of a page. Pages are copied because the store may reuse their memory whenever another page is read. */
+/**
+ * A buffer for a copy of one page. Pages must be copied because the page store may reuse their
+ * memory on any other read.
+ */
 export class PageBuffer {
-  /** Allocating the buffers would cost more than all else in a small commit. */
+  /**
+   * A pool of free buffers. Without it, allocating buffers would dominate the cost of finding the
+   * changes of a small commit.
+   */
   static readonly #spares: PageBuffer[] = [];
   readonly bytes = Buffer.alloc(pageBytes);
   readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, pageBytes);
@@ -17,16 +23,19 @@ export class PageBuffer {
     return PageBuffer.#spares.pop() ?? new PageBuffer();
   }
 
-  /** Optional. Never call it while a read into the buffer may be under way. */
-  giveBack(): void {
+  /**
+   * Returns the buffer to the pool. This is optional, and must not be done while a read into it may
+   * be in flight.
+   */
+  recycle(): void {
     if (PageBuffer.#spares.length < 32) PageBuffer.#spares.push(this);
   }
 }
 
-/** One version of a database, with what its header says. */
+/** One version of a database, together with its parsed header. */
 export class DatabaseFile {
   readonly pageCount: number;
-  /** A page without the bytes that are reserved at its end. */
+  /** The page size minus the reserved bytes at the end of each page. */
   readonly usableBytes: number;
   readonly #pages: Pages;
   readonly #firstTrunk: number;
@@ -45,26 +54,33 @@ export class DatabaseFile {
     const wait = pages.copyPages([1], buffer.bytes, 0);
     if (wait !== undefined) yield wait;
     const file = new DatabaseFile(pages, buffer.view);
-    buffer.giveBack();
+    buffer.recycle();
     return file;
   }
 
-  /** Yield the result before you look at the buffer. @throws DamagedDatabaseError */
+  /**
+   * Reads a page into a buffer. The read may be asynchronous, so the calling generator must yield
+   * the returned value before it uses the buffer.
+   * @throws DamagedDatabaseError
+   */
   read(page: number, into: PageBuffer): Wait {
     if (page < 1 || page > this.pageCount) throw new DamagedDatabaseError(`it has no page ${page}`);
     return this.#pages.copyPages([page], into.bytes, 0);
   }
 
-  /** With auto_vacuum, pages at fixed places have five bytes for each page up to the next such place. */
+  /**
+   * Returns true for a pointer map page. In an auto_vacuum database these pages occur at fixed
+   * intervals, and each holds a five-byte entry for every page up to the next pointer map page.
+   */
   isPointerMap(page: number): boolean {
     return this.#hasPointerMap && (page - 2) % (Math.floor(this.usableBytes / 5) + 1) === 0;
   }
 
-  /** Removes the free pages from a set. */
+  /** Removes the pages on the freelist from `pages`. */
   *removeFreePages(pages: Set<number>): Generator<Wait, void> {
     const buffer = PageBuffer.take();
     let trunk = this.#firstTrunk;
-    // A damaged list could lead in a circle.
+    // Bound the loop, because a corrupt freelist could contain a cycle.
     for (let left = this.pageCount; trunk !== 0 && pages.size > 0 && left > 0; left--) {
       yield this.read(trunk, buffer);
       pages.delete(trunk);
@@ -72,6 +88,6 @@ export class DatabaseFile {
       for (let at = 0; at < count; at++) pages.delete(buffer.view.getUint32(8 + 4 * at));
       trunk = buffer.view.getUint32(0);
     }
-    buffer.giveBack();
+    buffer.recycle();
   }
 }

@@ -4,27 +4,46 @@ import type { SchemaEntry } from './schema.ts';
 import { alteredPair, type TablePair, unalteredPair } from './table-pair.ts';
 import { foldedName } from './tokens.ts';
 
-/** The information about a commit's tables that is read from its pages. */
+/**
+ * Facts gathered from a commit's pages that help to tell an altered table from one that was dropped
+ * and recreated.
+ */
 export interface Evidence {
-  /** The roots of the old version that the commit has written. A new table that gets the root of a dropped one always writes it. */
+  /**
+   * The root pages of the old version that the commit wrote to. If a new table reuses the root page
+   * of a dropped table, that page is always in this set.
+   */
   readonly writtenRoots: ReadonlySet<number>;
   readonly haveRowsChanged: (pair: TablePair) => Generator<Wait, boolean>;
 }
 
-/** An ordinary table that a copy can keep from one version to the next. */
+/**
+ * An ordinary table that a downstream copy of the database can keep, instead of dropping and
+ * recreating it.
+ */
 export interface KeptTable {
   readonly before: SchemaEntry;
   readonly after: SchemaEntry;
   readonly pair: TablePair;
-  /** Undefined if the table is the same, and no renaming can affect it. */
+  /**
+   * The ALTER TABLE statements and renames that lead from `before` to `after`. Undefined if the
+   * table is unchanged and no rename can affect it.
+   */
   readonly alteration: Alteration | undefined;
-  /** The names, old and new, of the tables that a copy must have for the alteration to work. Empty if the table itself is enough. */
+  /**
+   * The tables that a downstream copy must subscribe to in order to apply the alteration, listed
+   * under both their old and new names. Empty if the alteration involves only this table and does
+   * not rename it.
+   */
   readonly needs: readonly string[];
 }
 
 type Candidate = Omit<KeptTable, 'needs'>;
 
-/** Finds the tables that have stayed the same, or were certainly altered. A copy has to drop and create all others. */
+/**
+ * Finds the tables that are unchanged or were provably altered in place. A downstream copy of the
+ * database must drop and recreate all other tables.
+ */
 export function* keptTables(
   before: readonly SchemaEntry[],
   after: readonly SchemaEntry[],
@@ -42,7 +61,8 @@ export function* keptTables(
   const candidates: Candidate[] = [];
   for (const table of after) {
     const old = byRoot.get(table.root) ?? byName.get(table.name);
-    // A renaming must not take the name that another one gives up, because their order is unknown.
+    // Skip a table whose new name is the old name of another renamed table, because we cannot tell
+    // in which order the renames must be applied.
     if (old === undefined || renamed.has(foldedName(table.name))) continue;
     const candidate = yield* candidateOf(old, table, evidence);
     if (candidate !== undefined) candidates.push(candidate);
@@ -58,7 +78,7 @@ export function* keptTables(
     tables.set(foldedName(old.name), { ...candidate, alteration });
     yield;
   }
-  while (removeMisfits(tables)) yield;
+  while (removeForeignKeyMismatches(tables)) yield;
   return Array.from(tables.values(), (table) => ({ ...table, needs: needsOf(table, tables) }));
 }
 
@@ -75,7 +95,9 @@ function* candidateOf(
   const alteration = before.root === after.root ? alterationOf(before, after) : undefined;
   const pair = alteration && alteredPair(before, after, alteration.renamedColumns);
   if (alteration === undefined || pair === undefined) return undefined;
-  // To drop the last column and add another looks like a renaming in the schema, but it rewrites the rows.
+  // Judging by the schema alone, dropping the last column and adding another looks like a column
+  // rename. Check the rows to tell them apart: DROP COLUMN rewrites them, whereas a rename does
+  // not.
   const needsSameRows = alteration.checksRows || alteration.renamedColumns.length > 0;
   if (needsSameRows && (writtenRoots.has(before.root) || (yield* haveRowsChanged(pair)))) {
     return undefined;
@@ -84,11 +106,14 @@ function* candidateOf(
 }
 
 /**
- * A renaming rewrites the foreign keys of other tables, in a copy as well. Removes each table whose foreign keys have changed in another way,
- * and each renamed table whose children have not followed it. Returns whether any was removed.
- * @param tables by their old folded names
+ * Removes two kinds of table from `tables`: those whose foreign keys changed in a way that no
+ * rename of a parent explains, and renamed parents whose child tables were not updated to match.
+ * Applying a rename to a downstream copy also rewrites the foreign keys of its other tables, so in
+ * either case the copy's schema would end up different from the original's. Returns true if any
+ * table was removed.
+ * @param tables keyed by their old, case-folded names
  */
-function removeMisfits(tables: Map<string, Candidate>): boolean {
+function removeForeignKeyMismatches(tables: Map<string, Candidate>): boolean {
   const { size } = tables;
   for (const [name, { alteration }] of tables) {
     for (const { isColumn, oldSpelling, parent, spelling, token } of alteration?.references ?? []) {
@@ -101,7 +126,8 @@ function removeMisfits(tables: Map<string, Candidate>): boolean {
 }
 
 function needsOf(table: Candidate, tables: ReadonlyMap<string, Candidate>): string[] {
-  // The loop also visits the tables that it adds, so it finds the parents of parents.
+  // Collect the altered tables that this table's foreign keys refer to, directly or indirectly.
+  // Iterating over a Set also visits the elements added during the loop.
   const needed = new Set([table]);
   for (const { alteration } of needed) {
     for (const { oldSpelling, parent, spelling } of alteration?.references ?? []) {

@@ -2,32 +2,44 @@ import { Cursor } from './cursor.ts';
 import { type DatabaseFile, PageBuffer } from './database-file.ts';
 import type { Wait } from './pages.ts';
 
-/** Changed pages that are handled between two moments at which the caller may give way. */
+/** The number of changed pages to process between yield points. */
 const pagesPerStep = 1024;
 
 /**
- * Finds the pages under which something has changed. A page of SQLite does not say whose it is, so this class keeps the parent of each page of a table.
+ * Finds the subtrees that contain a changed page. SQLite pages do not record which table they
+ * belong to, so this class maintains a map from each table page to its parent.
  *
- * The parent of a page in use is right, or 0 for unknown. That of a free page or of an index's page may be anything, which only marks too much. The
- * interior pages of a table name all its other pages but those of overflow chains. So leaves are read only when an overflow page of an unknown
- * row changes: SQLite overwrites a record of the same size in place, and does not write a leaf whose part of the record stays.
+ * For a table page in use, the recorded parent is either correct or 0 (unknown). For a free page or
+ * an index page it may be stale, which at worst marks too many pages.
+ *
+ * A table's interior pages reference all its other pages except overflow pages. Leaves therefore
+ * have to be read only when an overflow page with an unknown owner changes. That can happen because
+ * SQLite overwrites a record of the same size in place, and does not write the leaf if the local
+ * part of the record is unchanged.
  */
 export class PageParents {
-  /** A cursor that reads a new version keeps this current. It must enter all that is marked or new, and read each record that has changed. */
+  /**
+   * The parent of each page, indexed by page number. The cursor that traverses the new version of
+   * the database updates this array. For the array to stay correct, that cursor must enter every
+   * marked or new subtree and read every changed record.
+   */
   parents = new Uint32Array(0);
-  /** The roots among the changed pages of the last call of `mark`. */
+  /** The root pages that were among the changed pages in the last call to `mark`. */
   readonly writtenRoots = new Set<number>();
-  /** A page is marked if it has the present stamp. */
+  /**
+   * One stamp per page. A page is marked if its stamp equals the current `#stamp`, so changing
+   * `#stamp` clears all marks at once.
+   */
   #stamps = new Uint16Array(0);
   #stamp = 0;
   #knowsAllChains = false;
 
-  /** Reads the interior pages of these trees. */
+  /** Builds the parent map by reading the interior pages of these trees. */
   static *of(file: DatabaseFile, roots: Iterable<number>): Generator<Wait, PageParents> {
     const known = new PageParents();
     known.#grow(file.pageCount);
     for (const root of roots) {
-      // All leaves of a tree are equally deep.
+      // All leaves of a b-tree have the same depth, so only the first needs to be read.
       let leafDepth = Number.POSITIVE_INFINITY;
       for (const cursor = new Cursor(file, root, known.parents); !cursor.isAtEnd; ) {
         const { depth } = cursor;
@@ -38,12 +50,15 @@ export class PageParents {
     return known;
   }
 
-  /** Whether the page has changed, or a page below it in the old version. */
+  /** Returns true if the page, or any of its descendants in the old version, has changed. */
   isMarked(page: number): boolean {
     return this.#stamps[page] === this.#stamp;
   }
 
-  /** Marks the changed pages and all above them, and no others. Returns the marked ones of `roots`, which are those of the old version. */
+  /**
+   * Marks the changed pages and their ancestors, and clears all other marks. The keys of `roots`
+   * are the root pages of the old version. Returns the root pages that end up marked.
+   */
   *mark(
     before: DatabaseFile,
     after: DatabaseFile,
@@ -60,7 +75,8 @@ export class PageParents {
     const marked = yield* this.#climb(pages, roots);
     const orphans = this.#knowsAllChains ? [] : yield* this.#orphans(before, after, pages);
     if (orphans.length === 0) return marked;
-    // Most often the row's leaf has changed, too.
+    // Find the owners of the changed overflow pages. The leaf that owns such a page has usually
+    // changed too, so search the marked subtrees before falling back to all tables.
     yield* this.#learnChains(before, marked, (page) => this.isMarked(page));
     const unknown = new Set(orphans.filter((page) => this.parents[page] === 0));
     yield* before.removeFreePages(unknown);
@@ -92,8 +108,12 @@ export class PageParents {
   }
 
   /**
-   * The pages without a parent that may be overflow pages in both versions. Only such a page can change a row under an unchanged leaf. An overflow page
-   * begins with the number of a page, where a page of a b-tree has a number that only a database of 128 GiB reaches.
+   * Returns the pages that have no known parent and may be overflow pages in both versions. They
+   * matter because only an overflow page can change a row while the row's leaf page stays the same.
+   *
+   * A page may be an overflow page if its first four bytes are a valid page number, since that is
+   * where an overflow page stores the number of the next one. A b-tree page passes this test only
+   * in a database of 128 GiB or more.
    */
   *#orphans(
     before: DatabaseFile,
@@ -111,7 +131,7 @@ export class PageParents {
       yield before.read(page, buffer);
       if (buffer.view.getUint32(0) <= before.pageCount) orphans.push(page);
     }
-    buffer.giveBack();
+    buffer.recycle();
     return orphans;
   }
 

@@ -4,12 +4,17 @@ import type { DatabaseFile } from './database-file.ts';
 import type { Wait } from './pages.ts';
 import { valuesOf } from './record.ts';
 import { shadowOwners } from './shadow-tables.ts';
-import { type StoredKeyOf, type TableDefinition, tableDefinitionOf } from './table-definition.ts';
+import {
+  noQueries,
+  type SchemaQueries,
+  type TableDefinition,
+  tableDefinitionOf,
+} from './table-definition.ts';
 import { foldedName } from './tokens.ts';
 
 const types = ['table', 'index', 'view', 'trigger'] as const;
 
-/** SQLite keeps the counters of AUTOINCREMENT here. */
+/** The table in which SQLite stores the AUTOINCREMENT counters. */
 const sequenceTable = 'sqlite_sequence';
 
 /** A row of `sqlite_schema`. */
@@ -17,17 +22,20 @@ export class SchemaEntry {
   readonly type: SchemaChange['type'];
   readonly name: string;
   readonly table: string;
-  /** 0 for what has no b-tree: views, triggers and virtual tables. */
+  /** The root page, or 0 for views, triggers and virtual tables, which have no b-tree. */
   readonly root: number;
-  /** Empty for the index of a key. */
+  /**
+   * The CREATE statement. Empty for an index that SQLite creates automatically for a PRIMARY KEY or
+   * UNIQUE constraint.
+   */
   readonly sql: string;
-  /** The virtual table whose data this table holds. */
+  /** For a shadow table, the virtual table whose data it stores. */
   shadowOf: string | undefined;
-  readonly #storedKeyOf: StoredKeyOf;
+  readonly #schemaQueries: SchemaQueries;
   #definition: TableDefinition | undefined;
 
-  constructor([type, name, table, root, sql]: readonly SqlValue[], storedKeyOf: StoredKeyOf) {
-    this.#storedKeyOf = storedKeyOf;
+  constructor([type, name, table, root, sql]: readonly SqlValue[], schemaQueries: SchemaQueries) {
+    this.#schemaQueries = schemaQueries;
     this.type = types.find((known) => known === type) ?? 'view';
     this.name = String(name);
     this.table = String(table);
@@ -35,7 +43,7 @@ export class SchemaEntry {
     this.sql = String(sql ?? '');
   }
 
-  /** SQLite makes such tables and indexes by itself. */
+  /** Whether this is a table or index that SQLite creates automatically. */
   get isInternal(): boolean {
     return this.name.startsWith('sqlite_');
   }
@@ -44,32 +52,42 @@ export class SchemaEntry {
     return this.type === 'table' && this.root === 0;
   }
 
-  /** A copy that follows a virtual table needs its shadow tables, too. */
+  /**
+   * The scope of this table's changes. A shadow table's scope includes its virtual table, because a
+   * downstream copy of the virtual table needs the shadow tables too.
+   */
   get scope(): Scope | undefined {
     return this.shadowOf === undefined ? undefined : { tables: [this.name, this.shadowOf] };
   }
 
-  /** Whether the rows are part of the content. Statistics are not: ANALYZE makes them again. */
+  /**
+   * Whether the table's rows count as database content. Statistics do not, since ANALYZE can
+   * regenerate them.
+   */
   get hasRows(): boolean {
     if (this.type !== 'table' || this.root === 0) return false;
     return !this.isInternal || this.name === sequenceTable;
   }
 
-  /** Only for tables. */
+  /** The parsed CREATE TABLE statement. Valid only for tables. */
   get definition(): TableDefinition {
-    // The rowids of the counters differ between copies of a database, so their names are the key.
+    // Treat the `name` column as the primary key of `sqlite_sequence`, which declares none. Its
+    // rowids cannot serve as the key, because they differ between copies of a database.
     const sql = this.name === sequenceTable ? '(name PRIMARY KEY, seq)' : this.sql;
-    this.#definition ??= tableDefinitionOf(this.name, sql, this.#storedKeyOf);
+    this.#definition ??= tableDefinitionOf(this.name, sql, this.#schemaQueries);
     return this.#definition;
   }
 
-  /** Takes over the definition from the entry of an earlier version if it is the same, so that SQLite is not asked again. */
+  /**
+   * Reuses the parsed definition from an earlier version if the SQL is unchanged, to avoid querying
+   * SQLite again.
+   */
   reuseDefinition(earlier: SchemaEntry | undefined): void {
     if (earlier?.sql === this.sql) this.#definition = earlier.#definition;
   }
 }
 
-/** The schema is a table, too. */
+/** The entry for `sqlite_schema` itself. */
 export const schemaTable = new SchemaEntry(
   [
     'table',
@@ -78,13 +96,17 @@ export const schemaTable = new SchemaEntry(
     1n,
     'CREATE TABLE sqlite_schema (type, name, tbl_name, rootpage, sql)',
   ],
-  () => undefined,
+  noQueries,
 );
 
-/** The entries in their order, but the counters last: a copy that inserts rows changes its own counters. */
+/**
+ * Reads the schema entries in order, except that `sqlite_sequence` comes last. Inserting rows into
+ * a downstream copy advances that copy's AUTOINCREMENT counters, so the counters have to be set
+ * afterwards.
+ */
 export function* readSchema(
   file: DatabaseFile,
-  storedKeyOf: StoredKeyOf,
+  schemaQueries: SchemaQueries,
 ): Generator<Wait, SchemaEntry[]> {
   const entries: SchemaEntry[] = [];
   for (const cursor = new Cursor(file, schemaTable.root); !cursor.isAtEnd; ) {
@@ -93,7 +115,7 @@ export function* readSchema(
       continue;
     }
     entries.push(
-      new SchemaEntry(valuesOf(cursor.record ?? (yield* cursor.readRecord())), storedKeyOf),
+      new SchemaEntry(valuesOf(cursor.record ?? (yield* cursor.readRecord())), schemaQueries),
     );
     cursor.next();
   }

@@ -1,10 +1,13 @@
 import { mentions } from './table-text.ts';
-import { behind, foldedName, tokensOf } from './tokens.ts';
+import { foldedName, tokensAfter, tokensOf } from './tokens.ts';
 
 const ftsSuffixes = ['content', 'docsize', 'segdir', 'segments', 'stat'];
 const rtreeSuffixes = ['node', 'parent', 'rowid'];
 
-/** The modules that keep their data in ordinary tables, and the endings of those tables' names. */
+/**
+ * The virtual table modules that store their data in shadow tables, with the name suffixes of those
+ * tables.
+ */
 const suffixesByModule = new Map([
   ['fts3', ftsSuffixes],
   ['fts4', ftsSuffixes],
@@ -14,17 +17,18 @@ const suffixesByModule = new Map([
   ['rtree_i32', rtreeSuffixes],
 ]);
 
-/** The name of the virtual table that owns each shadow table, by the folded name of the shadow table. */
+/** Maps the case-folded name of each shadow table to the virtual table that owns it. */
 export function shadowOwners(
   entries: readonly { isVirtual: boolean; name: string; sql: string }[],
 ): Map<string, string> {
   const owners = new Map<string, string>();
   for (const { isVirtual, name, sql } of entries) {
     if (!isVirtual) continue;
-    const [module, options] = behind(tokensOf(sql), 'USING');
+    const [module, options] = tokensAfter(tokensOf(sql), 'USING');
     for (const suffix of suffixesByModule.get(foldedName(module?.text ?? '')) ?? []) {
       const shadow = `${name}_${suffix}`;
-      // With content=notes_content, that table belongs to the application.
+      // An FTS table can read its text from an existing table, as in `content=notes_content`. That
+      // table belongs to the application, even if it is named like a shadow table.
       const isExternal = suffix === 'content' && mentions(options?.inner ?? [], [shadow]);
       if (!isExternal) owners.set(foldedName(shadow), name);
     }

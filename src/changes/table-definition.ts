@@ -1,51 +1,75 @@
-import type { SqlValue } from './change.ts';
-import { type Affinity, affinityOf, defaultValue } from './default-value.ts';
+import { type Affinity, affinityOf } from './affinity.ts';
+import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
 import { type FieldOrder, valuesOf } from './record.ts';
 import { type DeclaredColumn, declaredColumn, isTableConstraint } from './table-text.ts';
-import { behind, foldedName, itemsOf, type Token, tokensOf } from './tokens.ts';
+import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from './tokens.ts';
 
-/** A column that is stored: any but a virtual generated one. */
+/** A stored column, which is any column except a virtual generated one. */
 export interface Column {
   readonly name: string;
   readonly affinity: Affinity;
+  /**
+   * The column's value in rows that were written before ADD COLUMN, whose records lack its field.
+   * The first access may query SQLite, and may throw DamagedDatabaseError.
+   */
   readonly defaultValue: SqlValue;
-  /** The place of the column in a record. */
+  /** The position of the column in a record. */
   readonly field: number;
 }
 
-/** What a CREATE TABLE says about the records of its table. */
+/** The record layout of a table, derived from its CREATE TABLE statement. */
 export interface TableDefinition {
   readonly columns: readonly Column[];
   readonly columnNames: readonly string[];
-  /** The declared primary key, as indexes of `columns`. */
+  /** The declared primary key, as indexes into `columns`. */
   readonly key: readonly number[];
   readonly keyNames: readonly string[];
-  /** The column that is another name for the rowid. */
+  /** The column, if any, that is an alias for the rowid. */
   readonly rowidColumn: Column | undefined;
-  /** A name of the rowid that no column hides, in an array for use as a key. */
+  /**
+   * A name by which SQL can refer to the rowid, chosen so that no declared column has the same
+   * name. It is wrapped in an array so that it can stand in for `keyNames`.
+   */
   readonly rowidNames: readonly string[];
-  /** The first fields of a record, by which a table WITHOUT ROWID is sorted. Undefined: the table has rowids. */
+  /**
+   * The sort order of the leading record fields in a WITHOUT ROWID table. Undefined for a rowid
+   * table.
+   */
   readonly order: readonly FieldOrder[] | undefined;
 }
 
-/**
- * Asks SQLite by which fields it sorts a table WITHOUT ROWID. `column` counts all declared columns. Returns undefined if SQLite cannot read the
- * definition.
- */
-export type StoredKeyOf = (
-  table: string,
-  sql: string,
-) => readonly (FieldOrder & { readonly column: number })[] | undefined;
+/** The questions about a table's definition that only SQLite itself can answer reliably. */
+export interface SchemaQueries {
+  /**
+   * Returns the fields by which SQLite sorts a WITHOUT ROWID table, or undefined if it cannot parse
+   * the definition. `column` is an index into all declared columns.
+   */
+  storedKeyOf(
+    table: string,
+    sql: string,
+  ): readonly (FieldOrder & { readonly column: number })[] | undefined;
+  /** See `Engine.defaultsOf`. */
+  defaultsOf(
+    columns: readonly string[],
+  ): readonly (null | bigint | number | Uint8Array | { readonly text: Uint8Array })[] | undefined;
+}
+
+/** For callers that parse no definitions, or only ones without keys and defaults. */
+export const noQueries: SchemaQueries = {
+  storedKeyOf: () => undefined,
+  defaultsOf: () => undefined,
+};
 
 /**
- * Reads a statement that SQLite has accepted. Other text gives some definition, unless it says WITHOUT ROWID.
+ * Parses a CREATE TABLE statement that SQLite has accepted. For invalid SQL the result is
+ * unspecified, except that an invalid WITHOUT ROWID table throws.
  * @throws DamagedDatabaseError
  */
 export function tableDefinitionOf(
   table: string,
   sql: string,
-  storedKeyOf: StoredKeyOf,
+  queries: SchemaQueries,
 ): TableDefinition {
   const tokens = tokensOf(sql);
   const body = tokens.findIndex(({ inner }) => inner !== undefined);
@@ -53,26 +77,40 @@ export function tableDefinitionOf(
   const items = itemsOf(tokens[body]?.inner ?? []);
   const declared = items.filter((item) => !isTableConstraint(item)).map(declaredColumn);
   const stored = declared.filter(({ constraints }) => {
-    const generation = behind(constraints, 'AS');
+    const generation = tokensAfter(constraints, 'AS');
     return generation.length === 0 || generation[1]?.word === 'STORED';
   });
   const terms = declaredKey(stored, items.filter(isTableConstraint).flat());
   const key = [...new Set(terms)];
   const only = terms.length === 1 ? stored[key[0] ?? -1] : undefined;
   const hasRowids = !options.includes('WITHOUT');
-  const order = hasRowids ? undefined : storedKeyOf(table, sql);
+  const order = hasRowids ? undefined : queries.storedKeyOf(table, sql);
   if (!hasRowids && order === undefined)
     throw new DamagedDatabaseError(`SQLite cannot read the definition of ${table}`);
   const leading =
     order?.map(({ column }) => stored.indexOf(declared[column] as DeclaredColumn)) ?? [];
   const fields = [...leading, ...[...stored.keys()].filter((index) => !leading.includes(index))];
+  /** The declarations of the columns that have a default, and their values once they are needed. */
+  const withDefaults: string[] = [];
+  let defaults: readonly SqlValue[] | undefined;
   const columns = stored.map(({ name, type, constraints }, index): Column => {
     const isAny = options.includes('STRICT') && isType(type, 'any');
     const affinity = isAny ? 'blob' : affinityOf(type);
-    // In a foreign key, SET DEFAULT is an action.
-    const own = constraints.filter((_, at) => constraints[at - 1]?.word !== 'SET');
-    const value = defaultValue(behind(own, 'DEFAULT'), affinity);
-    return { name, affinity, defaultValue: value, field: fields.indexOf(index) };
+    const field = fields.indexOf(index);
+    const expression = defaultExpression(sql, constraints);
+    // The first field never needs a default, because every record has at least one field.
+    if (expression === undefined || field === 0)
+      return { name, affinity, defaultValue: null, field };
+    const at = withDefaults.push(`${affinity} DEFAULT ${expression}`) - 1;
+    return {
+      name,
+      affinity,
+      field,
+      get defaultValue(): SqlValue {
+        defaults ??= evaluateDefaults(table, withDefaults, queries);
+        return defaults[at] ?? null;
+      },
+    };
   });
   const taken = declared.map(({ name }) => foldedName(name));
   return {
@@ -86,26 +124,55 @@ export function tableDefinitionOf(
   };
 }
 
-/** The values that a SELECT gives for a record. */
+/** Returns the SQL text of a column's default, or undefined if it has none. */
+function defaultExpression(sql: string, constraints: readonly Token[]): string | undefined {
+  // Skip the word after SET, so that the foreign key action SET DEFAULT is not mistaken for the
+  // column's DEFAULT clause.
+  const own = constraints.filter((_, at) => constraints[at - 1]?.word !== 'SET');
+  const [first, second] = tokensAfter(own, 'DEFAULT');
+  const last = first?.word === '-' || first?.word === '+' ? second : first;
+  return first && last && sql.slice(first.start, last.end);
+}
+
+function evaluateDefaults(
+  table: string,
+  columns: readonly string[],
+  queries: SchemaQueries,
+): SqlValue[] {
+  const values = queries.defaultsOf(columns);
+  if (values === undefined)
+    throw new DamagedDatabaseError(`SQLite cannot read the defaults of ${table}`);
+  return values.map((value) => {
+    if (typeof value !== 'object' || value === null) return value;
+    return 'text' in value ? textValue(Buffer.from(value.text)) : Buffer.from(value);
+  });
+}
+
+/** Decodes a record into the values that a SELECT would return. */
 export function rowOf(table: TableDefinition, record: Buffer, rowid: bigint): SqlValue[] {
   const fields = valuesOf(record);
   return table.columns.map((column) => {
     if (column === table.rowidColumn) return rowid;
     const value = fields[column.field];
     if (value === undefined) return column.defaultValue;
-    // SQLite stores whole REAL numbers as integers, which are shorter.
+    // SQLite stores integral REAL values as integers to save space.
     return column.affinity === 'real' && typeof value === 'bigint' ? Number(value) : value;
   });
 }
 
-/** The columns of the primary key as it is written, as indexes of `columns`. A key may name a column twice. */
+/**
+ * Returns the positions in `columns` of the primary key's columns, in the order in which the
+ * PRIMARY KEY clause lists them. A column appears twice if the clause lists it twice.
+ */
 function declaredKey(
   columns: readonly DeclaredColumn[],
   tableConstraints: readonly Token[],
 ): number[] {
-  const own = columns.findIndex(({ constraints }) => behind(constraints, 'PRIMARY').length > 0);
+  const own = columns.findIndex(
+    ({ constraints }) => tokensAfter(constraints, 'PRIMARY').length > 0,
+  );
   if (own >= 0) return [own];
-  const terms = itemsOf(behind(tableConstraints, 'PRIMARY')[1]?.inner ?? []);
+  const terms = itemsOf(tokensAfter(tableConstraints, 'PRIMARY')[1]?.inner ?? []);
   return terms.flatMap(([first]) => {
     let token = first;
     while (token?.inner !== undefined) [token] = token.inner;
@@ -115,10 +182,13 @@ function declaredKey(
   });
 }
 
-/** For the only column of a key. DESC in the column's own constraint makes an ordinary key: https://www.sqlite.org/lang_createtable.html#rowid */
+/**
+ * Returns true if the sole primary key column is an alias for the rowid. A column declared as
+ * INTEGER PRIMARY KEY DESC is not: https://www.sqlite.org/lang_createtable.html#rowid
+ */
 function isRowid(column: DeclaredColumn | undefined): boolean {
   if (column === undefined || !isType(column.type, 'integer')) return false;
-  return behind(column.constraints, 'PRIMARY')[1]?.word !== 'DESC';
+  return tokensAfter(column.constraints, 'PRIMARY')[1]?.word !== 'DESC';
 }
 
 function isType(type: readonly Token[], name: string): boolean {

@@ -1,6 +1,7 @@
 import { foldedName, itemsOf, type Token, tokensOf } from './tokens.ts';
 
-// ALTER TABLE edits the stored CREATE TABLE statement in place. This file knows where SQLite makes those edits.
+// ALTER TABLE edits the stored CREATE TABLE statement in place. This file mirrors how SQLite makes
+// those edits.
 
 const tableConstraint = /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|FOREIGN)$/;
 
@@ -9,7 +10,7 @@ export function isTableConstraint(item: readonly Token[]): boolean {
   return tableConstraint.test(item[0]?.word ?? '');
 }
 
-/** The definition of a column, in its parts. */
+/** A column definition, split into its parts. */
 export interface DeclaredColumn {
   readonly name: string;
   readonly type: readonly Token[];
@@ -19,29 +20,34 @@ export interface DeclaredColumn {
 const columnConstraint =
   /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|NOT|NULL|DEFAULT|COLLATE|REFERENCES|DEFERRABLE|GENERATED|AS)$/;
 
-/** Splits the tokens of a column's definition. */
+/** Splits a column definition into name, type and constraints. */
 export function declaredColumn([name, ...rest]: readonly Token[]): DeclaredColumn {
   const found = rest.findIndex(({ word }) => columnConstraint.test(word));
   const typeEnd = found < 0 ? rest.length : found;
   return { name: name?.text ?? '', type: rest.slice(0, typeEnd), constraints: rest.slice(typeEnd) };
 }
 
-/** The definition of a column, which may be a virtual generated one. */
+/**
+ * A column definition and its position in the statement. Virtual generated columns are included.
+ */
 export interface ColumnText {
   readonly name: string;
   readonly tokens: readonly Token[];
-  /** The position of the column's name. */
+  /** The offset of the column name. */
   readonly start: number;
-  /** The position of the comma or parenthesis that follows the definition. */
+  /** The offset of the comma or parenthesis that follows the definition. */
   readonly end: number;
 }
 
 /** A name in a REFERENCES clause. */
 export interface Reference {
   readonly token: Token;
-  /** The folded name of the parent table. */
+  /** The case-folded name of the parent table. */
   readonly parent: string;
-  /** False if the token names the parent table itself. */
+  /**
+   * True if the token names a column of the parent table, and false if it names the parent table
+   * itself.
+   */
   readonly isColumn: boolean;
 }
 
@@ -49,8 +55,9 @@ export interface Reference {
 export class TableText {
   readonly sql: string;
   readonly columns: readonly ColumnText[];
-  /** All tokens in the order of the text, including those in parentheses. */
+  /** All tokens in source order, including those inside parentheses. */
   readonly tokens: readonly Token[];
+  readonly isStrict: boolean;
 
   constructor(sql: string) {
     const outer = tokensOf(sql);
@@ -58,6 +65,9 @@ export class TableText {
     const commas = body?.inner?.filter(({ word }) => word === ',') ?? [];
     this.sql = sql;
     this.tokens = flattened(outer);
+    this.isStrict = outer.some(
+      ({ start, word }) => word === 'STRICT' && start > (body?.start ?? 0),
+    );
     this.columns = itemsOf(body?.inner ?? []).flatMap((tokens, at) => {
       const [name] = tokens;
       if (name === undefined || isTableConstraint(tokens)) return [];
@@ -76,19 +86,22 @@ export class TableText {
     });
   }
 
-  /** A token as it is written. */
+  /** Returns the source text of a token. */
   spellingOf({ start, end }: Token): string {
     return this.sql.slice(start, end);
   }
 
-  /** The text before a token, back to the previous one. Past the last token it is the rest of the statement. */
+  /**
+   * Returns the text between a token and its predecessor. For an index past the last token, returns
+   * the rest of the statement.
+   */
   gapBefore(index: number): string {
     const previous = this.tokens[index - 1];
     const start = previous?.inner === undefined ? (previous?.end ?? 0) : previous.start + 1;
     return this.sql.slice(start, this.tokens[index]?.start);
   }
 
-  /** The statement after DROP COLUMN. */
+  /** Returns the statement as DROP COLUMN would rewrite it. */
   withoutColumn(index: number): TableText {
     const [column, next] = [this.columns[index], this.columns[index + 1]];
     if (column === undefined) return this;
@@ -96,7 +109,11 @@ export class TableText {
     return this.#without(this.sql.lastIndexOf(',', column.start), column.end);
   }
 
-  /** The statement as it was before ADD COLUMN appended all but the first `count` columns. Undefined if they were not written by ADD COLUMN. */
+  /**
+   * Undoes ADD COLUMN: returns the CREATE TABLE statement as it was when the table had only its
+   * first `count` columns. Returns undefined if the remaining columns are not formatted the way ADD
+   * COLUMN appends them.
+   */
   beforeAdding(count: number): TableText | undefined {
     const { columns } = this;
     const isAsAppended = columns.every(
@@ -114,7 +131,7 @@ export class TableText {
   }
 }
 
-/** Whether one of the tokens, at any depth, could be one of these names. */
+/** Returns true if any token, at any depth, could refer to one of `names`. */
 export function mentions(tokens: readonly Token[], names: readonly string[]): boolean {
   const folded = names.map(foldedName);
   return flattened(tokens).some(({ text }) => folded.includes(foldedName(text)));

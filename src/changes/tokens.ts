@@ -1,14 +1,14 @@
 import { SqlLexer, type TokenKind } from '../base/sql-lexer.ts';
 
-/** A token of SQL, or a pair of parentheses with all that is in it. */
+/** An SQL token, or a parenthesized group of tokens. */
 export interface Token {
   readonly kind: TokenKind;
-  /** Without quotes. */
+  /** The token's text, unquoted. */
   readonly text: string;
-  /** A keyword in capitals, or a symbol. Empty for all that is quoted. */
+  /** The keyword in upper case, or the symbol. Empty for quoted tokens. */
   readonly word: string;
   readonly inner: readonly Token[] | undefined;
-  /** The place in the text. A pair of parentheses ends behind the closing one. */
+  /** The token's range in the source. For a group, it includes the closing parenthesis. */
   readonly start: number;
   readonly end: number;
 }
@@ -44,7 +44,7 @@ export function tokensOf(sql: string): Token[] {
   return all;
 }
 
-/** The items of a list with commas. */
+/** Splits a comma-separated list into its items. */
 export function itemsOf(tokens: readonly Token[]): Token[][] {
   const items: Token[][] = [[]];
   for (const token of tokens) {
@@ -54,13 +54,13 @@ export function itemsOf(tokens: readonly Token[]): Token[][] {
   return items;
 }
 
-/** The tokens behind the last occurrence of a keyword. None if it does not occur. */
-export function behind(tokens: readonly Token[], keyword: string): readonly Token[] {
+/** Returns the tokens after the last occurrence of a keyword, or none if it does not occur. */
+export function tokensAfter(tokens: readonly Token[], keyword: string): readonly Token[] {
   const at = tokens.findLastIndex(({ word }) => word === keyword);
   return at < 0 ? [] : tokens.slice(at + 1);
 }
 
-/** SQLite ignores the case of names only for the letters of ASCII. */
+/** Case-folds a name as SQLite does, which affects only ASCII letters. */
 export function foldedName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }

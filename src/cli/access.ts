@@ -10,14 +10,14 @@ import { print, type Terminal } from './output/terminal.ts';
 export function addAccessCommands(program: Command, terminal: Terminal): void {
   const access = program
     .command('access')
-    .description('make passwords, keys and tokens for clients');
+    .description('create password hashes, keys and tokens for clients');
   access
     .command('password')
-    .description('read a password, and print what the access file has to hold for it')
+    .description('read a password and print its hash for the access file')
     .addHelpText(
       'after',
       `
-The password comes from the terminal, which does not show it, or from stdin. The server cannot find it out from the printed text.
+The password is read from the terminal without echo, or from stdin. It cannot be recovered from the hash.
 
 Example of a line in the access file:
   grafana: { shop: read, password: "scrypt:..." }`,
@@ -39,19 +39,20 @@ async function firstLine({ in: input }: Terminal): Promise<string> {
     pieces.push(Buffer.from(piece));
     if (piece.includes('\n')) break;
   }
-  // A byte order mark or UTF-16 would give the hash of a password that nobody can type.
+  // Decode the piped password as a text file. Otherwise a byte order mark or UTF-16 encoding would
+  // become part of the hashed password, and nobody could type a password that matches.
   return textOfFile(Buffer.concat(pieces)).split('\n', 1)[0] ?? '';
 }
 
 async function askTwice(terminal: Terminal): Promise<string> {
   const password = await ask(terminal, 'Password: ');
-  if (password !== (await ask(terminal, 'Once more: '))) {
+  if (password !== (await ask(terminal, 'Repeat the password: '))) {
     throw new UsageError('the passwords differ: try again');
   }
   return password;
 }
 
-/** Reads a line from the terminal without showing it. */
+/** Reads a line from the terminal without echoing it. */
 async function ask({ in: input, err }: Terminal, question: string): Promise<string> {
   err.write(question);
   const nowhere = new Writable({ write: (_bytes, _encoding, done) => done() });
@@ -59,7 +60,7 @@ async function ask({ in: input, err }: Terminal, question: string): Promise<stri
   try {
     return await new Promise<string>((resolve, reject) => {
       lines.once('line', resolve);
-      // Ctrl-C or Ctrl-D.
+      // The user pressed Ctrl-C or Ctrl-D.
       lines.once('close', () => reject(new UsageError('no password was typed')));
     });
   } finally {

@@ -6,46 +6,55 @@ import { integer } from '../operations/settings/setting-kinds.ts';
 import { say, type Terminal } from './output/terminal.ts';
 import { parsePath, parserOf } from './shared-options.ts';
 
-/** The options that say how to get at an archive. */
+/** The options needed to access an archive. */
 export interface AccessOptions {
   readonly backupKeyFile?: string;
   readonly backupEndpoint?: string;
   readonly backupRegion?: string;
 }
 
-/** The options of commands that read an archive. */
+/** The options of the commands that read an archive. */
 export interface ArchiveOptions extends AccessOptions {
   readonly from: string;
   readonly cluster?: string;
 }
 
-/** A store can be busy for minutes, and a restore that gives up has to begin again. */
+/**
+ * How long to keep retrying failed requests. This is generous because an object store can be
+ * unavailable for minutes, and a failed restore has to start from scratch.
+ */
 const patienceMs = 600_000;
 
-/** Adds the options that say where the archive is. */
+/** Adds the options that locate the archive. */
 export function withArchive(command: Command): Command {
-  const from = placeOption('--from <DIR|URL>', 'the archive: the value of --backup-to');
+  const from = placeOption(
+    '--from <DIR|URL>',
+    'the location of the archive, as given to --backup-to',
+  );
   return withAccess(
     command
       .addOption(from.makeOptionMandatory())
-      .option('--cluster <NAME>', 'the cluster, if the archive has several'),
+      .option('--cluster <NAME>', 'the cluster to use, if the archive holds several'),
   );
 }
 
-/** The option `--timeline`. */
+/** Creates the `--timeline` option. `otherwise` describes its default. */
 export function timelineOption(otherwise: string): Option {
-  const doc = `the timeline, as \`dqlited backup list\` shows it (default: ${otherwise})`;
+  const doc = `the timeline, as shown by \`dqlited backup list\` (default: ${otherwise})`;
   return new Option('--timeline <N>', doc).argParser(parserOf(integer('N', 1, 999_999)));
 }
 
-/** An option for the place of an archive. Its default is the variable of the server. */
+/**
+ * Creates an option for the archive's location. It defaults to the environment variable that the
+ * server uses for the same purpose.
+ */
 export function placeOption(flags: string, doc: string): Option {
   return new Option(flags, doc)
     .env(variableOf('backupTo'))
     .argParser(parserOf(backupSettings.backupTo.kind));
 }
 
-/** Adds the options of `AccessOptions`. They have the names of the settings of the server. */
+/** Adds the `AccessOptions`, which are named after the server's settings. */
 export function withAccess(command: Command): Command {
   const option = (flags: string, name: keyof AccessOptions): Option =>
     new Option(flags, backupSettings[name].doc).env(variableOf(name));
@@ -55,12 +64,15 @@ export function withAccess(command: Command): Command {
     .addOption(option('--backup-region <REGION>', 'backupRegion'));
 }
 
-/** @param terminal has the variables that may name the credentials for S3 */
+/**
+ * Returns the archive location that the options describe.
+ * @param terminal provides the environment, which may hold the S3 credentials
+ */
 export function placeOf(options: ArchiveOptions, terminal: Terminal): ArchivePlace {
   let said: string | undefined;
   const onWait = (problem: string): void => {
     if (problem !== said)
-      say(terminal, `${problem}; trying again for ${patienceMs / 60_000} minutes`);
+      say(terminal, `${problem}; retrying for up to ${patienceMs / 60_000} minutes`);
     said = problem;
   };
   return {

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import type { Terminal } from './output/terminal.ts';
 
-/** Warns of what is about to happen to a database, and returns whether the user types its name. */
+/** Prints a warning, and returns true if the user confirms by typing the database's name. */
 export async function confirmsByName(
   terminal: Terminal,
   warning: string,
@@ -11,7 +11,7 @@ export async function confirmsByName(
   try {
     const typed = await new Promise<string>((resolve) => {
       lines.once('close', () => resolve(''));
-      lines.question(`${warning} Type its name to go on: `, resolve);
+      lines.question(`${warning} Type its name to confirm: `, resolve);
     });
     return typed === name;
   } finally {

@@ -2,7 +2,10 @@ import { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
 import type { Terminal } from './output/terminal.ts';
 
-/** A command line without commands. Commander's errors are thrown, its texts go to the terminal. */
+/**
+ * Creates the root command, without subcommands. Commander throws instead of exiting, and writes
+ * its output to `terminal`.
+ */
 export function emptyProgram(terminal: Terminal, version: string): Command {
   return new Command('dqlited')
     .description(
@@ -14,12 +17,12 @@ export function emptyProgram(terminal: Terminal, version: string): Command {
       writeErr: (text) => terminal.err.write(text),
       outputError: (text, write) => write(withoutSecrets(text).replace(/^error: /, 'dqlited: ')),
     })
-    .showHelpAfterError('(--help shows what is possible)')
+    .showHelpAfterError('(use --help for usage information)')
     .exitOverride()
     .addHelpText(
       'after',
       `
-Data goes to stdout, talk to stderr. Exit codes: 0 done, 1 failed, 2 misused.
+Data goes to stdout, and messages go to stderr. Exit codes: 0 success, 1 failure, 2 usage error.
 
 Examples:
   dqlited demo

@@ -7,12 +7,12 @@ import type { Terminal } from './output/terminal.ts';
 /** The exit codes of all commands. */
 export const exitCode = { done: 0, failed: 1, misused: 2 } as const;
 
-/** What the user can do next, by the code of the error. Missing when the message of the error says it. */
+/** Advice for the user, by error code. Codes whose messages already include advice are omitted. */
 const nextSteps: { readonly [code in ClientErrorCode]?: string } = {
   noLeader: 'check --servers, and `dqlited status` on each of them',
-  connection: 'check that the server runs and that --servers names it',
+  connection: 'check that the server is running and that --servers names it',
   timeout: 'try again, or allow more time with --timeout',
-  leadershipLost: 'the statement may have been executed: check the data before you repeat it',
+  leadershipLost: 'the statement may have been executed: check the data before you retry it',
   protocol: 'check that --servers names dqlite servers',
 };
 
@@ -23,17 +23,23 @@ const nameCertificate =
 
 const isItRunning = 'is dqlited running there? --servers names other servers';
 
-/** What a failed command prints, and its exit code. */
+/** The message and exit code of a failed command. */
 export interface Ending {
-  /** One sentence with the next step. Undefined when the message is printed already. */
+  /**
+   * A one-sentence message that includes what to do next. Undefined if the error was already
+   * printed.
+   */
   readonly line: string | undefined;
   readonly code: number;
 }
 
-/** Explains the error of a command. Shows the stack of a bug only when the variable DQLITED_STACK is set. */
+/**
+ * Explains a command's error to the user. A bug's stack trace is shown only if DQLITED_STACK is
+ * set.
+ */
 export function explain(error: unknown, environment: Terminal['environment']): Ending {
   if (error instanceof CommanderError) {
-    // Commander has printed the message already.
+    // Commander has already printed the message.
     return { line: undefined, code: error.exitCode === 0 ? exitCode.done : exitCode.misused };
   }
   if (error instanceof UsageError) return { line: error.message, code: exitCode.misused };
@@ -57,7 +63,7 @@ function expectedText({ code, message }: Error & { readonly code?: string }): st
 }
 
 function bugText(error: unknown, environment: Terminal['environment']): string {
-  const line = `this is a bug of dqlited, please report it: ${error}`;
+  const line = `this is a bug in dqlited, please report it: ${error}`;
   if (!environment[stackVariable]) return `${line} (${stackVariable}=1 shows where it happened)`;
   return error instanceof Error ? `${line}\n${error.stack}` : line;
 }

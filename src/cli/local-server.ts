@@ -23,14 +23,17 @@ export const packagedService = {
   dataDir: '/var/lib/dqlited',
 } as const;
 
-/** With one of these in a variable, the server is not the one at the default address. */
+/**
+ * The settings that can select a particular server. If the environment sets one of them, the CLI
+ * does not assume that the server is at the default address.
+ */
 const namingSettings = ['dataDir', 'config', 'cluster'] as const;
 
-/** A server on this machine answers sooner than this, except while a long statement blocks it. */
-const LOOK_TIMEOUT_MS = 1000;
-const look = { timeout: LOOK_TIMEOUT_MS };
+/** A local server responds within this time, unless a long statement is blocking it. */
+const PROBE_TIMEOUT_MS = 1000;
+const look = { timeout: PROBE_TIMEOUT_MS };
 
-/** Options of commands that ask the server on this machine. */
+/** The options of the commands that talk to the local server. */
 export interface LocalServerOptions {
   readonly dataDir?: string;
   readonly timeout: number;
@@ -41,7 +44,7 @@ export function withLocalServer(command: Command, timeoutMs: number): Command {
   return withTimeout(
     command.option(
       '--data-dir <DIR>',
-      `its data directory (default: ${settings.dataDir.fallback}, then that of the packaged service) [${variableOf('dataDir')}]`,
+      `the data directory of the server (default: ${settings.dataDir.fallback}, then that of the packaged service) [${variableOf('dataDir')}]`,
       parsePath,
     ),
     timeoutMs,
@@ -49,10 +52,11 @@ export function withLocalServer(command: Command, timeoutMs: number): Command {
 }
 
 /**
- * Asks the server on this machine. That is the server of --data-dir, DQLITED_DATA_DIR or DQLITED_CONFIG, if one of these is
- * given. Otherwise it is the server that `dqlited start` has started in this folder, or the packaged service.
+ * Calls a method on the local server. The server is selected by --data-dir, DQLITED_DATA_DIR or
+ * DQLITED_CONFIG. If none of these is set, it is the server that `dqlited start` runs in the
+ * current directory, or else the packaged service.
  *
- * @throws Failure when no server runs there, or it does not answer
+ * @throws Failure if no server is running there, or it doesn't respond
  */
 export async function askLocalServer<Q extends Question>(
   { dataDir, timeout }: LocalServerOptions,
@@ -72,8 +76,8 @@ export async function askLocalServer<Q extends Question>(
 }
 
 /**
- * For a command without `--servers`: finds the address of the server on this machine, and sets the option to it. Returns the state
- * of that server, if it tells it to this user.
+ * Defaults `--servers` to the local server's address if the option wasn't given. Returns that
+ * server's status, if this user may query it.
  */
 export async function findLocalServer(
   command: Command,
@@ -89,7 +93,8 @@ export async function findLocalServer(
   const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
   const address = 'value' in named ? named.value : await usualAddress(environment);
   const found = await askLocalServer(look, environment, 'status').catch(ignoreFailure);
-  // In this folder another server may run than the one at that address.
+  // Use the status only if it came from the server at `address`. The server found through the data
+  // directory may be a different one.
   const status = address === undefined || found?.address === address ? found : undefined;
   const known = status?.address ?? address;
   const servers = known === undefined ? configuredServers(environment) : [known];
@@ -97,7 +102,10 @@ export async function findLocalServer(
   return status;
 }
 
-/** The default address, if a server answers there and no variable names another one. */
+/**
+ * Returns the default address if a server is listening there and no environment variable selects
+ * another one.
+ */
 async function usualAddress(environment: Environment): Promise<string | undefined> {
   const isNamed = namingSettings.some((name) => environment[variableOf(name)]);
   const { fallback } = settings.address;
@@ -105,8 +113,9 @@ async function usualAddress(environment: Environment): Promise<string | undefine
 }
 
 /**
- * The servers that the configuration names, for users who may not ask the server itself. Without an address of its own the
- * server takes one of the cluster, and each server of the cluster will do.
+ * Returns the server addresses from the configuration, for users who lack permission to query the
+ * local server. If the configuration has no explicit address, the cluster list is used, since any
+ * server in it will do.
  */
 function configuredServers(environment: Environment): readonly string[] | undefined {
   const config = serviceConfig(environment);
@@ -116,7 +125,7 @@ function configuredServers(environment: Environment): readonly string[] | undefi
 }
 
 async function accepts(address: string): Promise<boolean> {
-  return openSocket(address, AbortSignal.timeout(LOOK_TIMEOUT_MS)).then(
+  return openSocket(address, AbortSignal.timeout(PROBE_TIMEOUT_MS)).then(
     (socket) => {
       socket.on('error', () => {}).destroy();
       return true;
@@ -134,8 +143,9 @@ function dataDirectories(environment: Environment): string[] {
 }
 
 /**
- * The settings in the file of DQLITED_CONFIG or of the packaged service, and in variables. Undefined when they are invalid, or
- * may not be read.
+ * Loads the settings from the environment and from the config file, which is either the one named
+ * by DQLITED_CONFIG or that of the packaged service. Returns undefined if they are invalid or
+ * unreadable.
  */
 export function serviceConfig(environment: Environment): Config | undefined {
   const isNamed = Boolean(environment[variableOf('config')]);

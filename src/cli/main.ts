@@ -2,20 +2,23 @@ import type { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
 import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
-import { processTerminal, say, type Terminal } from './output/terminal.ts';
+import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
 
-/** Runs the command line of this process and sets its exit code. Errors are printed without a stack. */
+/** Runs the CLI and sets the process's exit code. Errors are printed without a stack trace. */
 export async function main(args: readonly string[]): Promise<void> {
-  const terminal = processTerminal();
-  // Handles errors outside of the command's promise, and unhandled rejections. A server adds a handler that comes first.
-  process.on('uncaughtException', (error) => process.exit(tell(error, terminal)));
-  // The Raft thread loads its program while this thread loads the rest of the server.
-  if (args[0] === 'start')
-    (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
+  // Log rotation scripts send SIGUSR1. Without a listener, Node.js would open its debugger port.
+  process.on('SIGUSR1', () => {});
+  const isServer = args[0] === 'start';
+  const terminal = isServer ? serverTerminal() : processTerminal();
+  // Catches unhandled rejections and errors thrown outside the command's promise. A server installs
+  // its own handler ahead of this one.
+  process.on('uncaughtException', (error) => process.exit(reportFailure(error, terminal)));
+  // Let the Raft thread load its code while this thread loads the rest of the server.
+  if (isServer) (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
   process.exitCode = await run(args, terminal);
 }
 
-/** Runs a command line and returns its exit code. Prints a failure as one line on stderr. */
+/** Runs a command line and returns its exit code. A failure is printed as one line on stderr. */
 export async function run(args: readonly string[], terminal: Terminal): Promise<number> {
   const program = await programFor(args, terminal);
   if (args.length === 0) {
@@ -26,11 +29,13 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
     await program.parseAsync(args, { from: 'user' });
     return exitCode.done;
   } catch (error) {
-    return tell(error, terminal);
+    return reportFailure(error, terminal);
   }
 }
 
-/** A server needs no other command than `start`. Without them it has 7 MB less memory. */
+/**
+ * Builds the CLI. For `start`, only that command is loaded, which saves the server 7 MB of memory.
+ */
 async function programFor([name]: readonly string[], terminal: Terminal): Promise<Command> {
   const version = packageVersion();
   if (name === 'start') {
@@ -44,8 +49,8 @@ async function programFor([name]: readonly string[], terminal: Terminal): Promis
   return createProgram(terminal, version);
 }
 
-/** Prints why a command has failed. Returns its exit code. */
-function tell(error: unknown, terminal: Terminal): number {
+/** Prints why a command failed, and returns its exit code. */
+function reportFailure(error: unknown, terminal: Terminal): number {
   const { line, code } = explain(error, terminal.environment);
   if (line !== undefined) say(terminal, `dqlited: ${withoutSecrets(line)}`);
   return code;

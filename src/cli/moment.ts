@@ -24,8 +24,9 @@ const dateAndTime =
 const examples = 'It must be like "2026-12-17 14:03", 2026-12-17T14:03:20.5Z or "10 minutes ago".';
 
 /**
- * The moment that a user has written, in milliseconds since 1970. Without a zone it is in that of this machine.
- * @throws InvalidArgumentError when the text names no moment, or two
+ * Parses a user-supplied point in time to milliseconds since the epoch. A time without a zone is in
+ * local time.
+ * @throws InvalidArgumentError if the time is invalid or ambiguous
  */
 export function parseMoment(text: string, nowMs: number): number {
   const ago = /^(.+) ago$/i.exec(text.trim())?.[1];
@@ -47,14 +48,17 @@ export function parseMoment(text: string, nowMs: number): number {
   return momentIn(zone.replace(/^\((.*)\)$/, '$1'), readingMs);
 }
 
-/** `10 minutes`, `1h 30m`, `an hour` */
+/** Parses a duration such as `10 minutes`, `1h 30m` or `an hour`. */
 function spanMs(text: string): number {
   const ms = parseTime(text.replace(/^an? /i, '1 '));
   if (ms === undefined || ms > longestSpanMs) throw new InvalidArgumentError(examples);
   return Math.round(ms);
 }
 
-/** The moment at which the clocks of a zone show a reading. @param readingMs the reading, as if it were in UTC */
+/**
+ * Converts a wall-clock time in a time zone to milliseconds since the epoch.
+ * @param readingMs the wall-clock time, parsed as if it were UTC
+ */
 function momentIn(zone: string, readingMs: number): number {
   const fixedMs = fixedOffsetMs(zone);
   if (fixedMs !== undefined) return readingMs - fixedMs;
@@ -63,16 +67,19 @@ function momentIn(zone: string, readingMs: number): number {
   const [first, second] = [...offsets].filter((one) => offsetAt(readingMs - one) === one);
   if (first === undefined) {
     throw new InvalidArgumentError(
-      'The clocks were put forward over this time: it does not exist.',
+      'This time does not exist, because the clocks were set forward.',
     );
   }
   if (second === undefined) return readingMs - first;
   throw new InvalidArgumentError(
-    `The clocks were put back, and this time exists twice: write ${offsetText(first)} as its zone for the first, or ${offsetText(second)} for the second.`,
+    `The clocks were set back, so this time occurs twice: write ${offsetText(first)} as its zone for the first, or ${offsetText(second)} for the second.`,
   );
 }
 
-/** `Z`, `UTC`, `+02:00`, `GMT-0500`. Undefined: the text is none of these. */
+/**
+ * Parses a fixed offset such as `Z`, `UTC`, `+02:00` or `GMT-0500`. Returns undefined for anything
+ * else.
+ */
 function fixedOffsetMs(zone: string): number | undefined {
   const named = namedOffsetsHours[zone.toUpperCase()];
   if (named !== undefined) return named * 60 * minuteMs;
@@ -82,17 +89,21 @@ function fixedOffsetMs(zone: string): number | undefined {
   return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * minuteMs;
 }
 
-/** The offsets of a zone like `Europe/Berlin` from UTC. An empty name stands for the zone of this machine. */
+/**
+ * Returns a function that gives the UTC offset of a zone such as `Europe/Berlin` at any time. An
+ * empty name selects the local zone.
+ */
 function offsetsOf(zone: string): (timeMs: number) => number {
   if (zone === '') return (timeMs) => 0 - new Date(timeMs).getTimezoneOffset() * minuteMs;
   try {
-    // Other short names, such as CST and IST, stand for several zones.
+    // Accept only zone names of the form Area/City here. Abbreviations such as CST and IST are
+    // ambiguous.
     if (!zone.includes('/')) throw new RangeError(zone);
     const format = new Intl.DateTimeFormat('en', { timeZone: zone, timeZoneName: 'longOffset' });
     return (timeMs) => fixedOffsetMs(format.format(timeMs).split(' ').at(-1) ?? '') ?? 0;
   } catch {
     throw new InvalidArgumentError(
-      `"${zone}" is no known time zone: write it like Z, +02:00 or Europe/Berlin.`,
+      `"${zone}" is not a known time zone: write it like Z, +02:00 or Europe/Berlin.`,
     );
   }
 }

@@ -11,21 +11,25 @@ import {
 } from '../operations/settings/setting-kinds.ts';
 import type { TlsSettings } from '../operations/settings/tls-files.ts';
 
-/** The options of commands that connect to a cluster. */
+/** The options of the commands that connect to a cluster. */
 export interface ServersOptions extends TlsSettings {
   readonly servers: readonly string[];
-  /** Connects to servers, with TLS if the options name certificates: see `prepareConnection`. */
+  /**
+   * Connects to servers, using TLS if the options specify certificates. See `prepareConnection`.
+   */
   readonly dial: Dial;
   readonly authToken?: string;
   readonly timeout: number;
 }
 
-/** A parser for Commander that reads a path as the settings do. */
+/**
+ * A Commander argument parser for paths. It applies the same rules as the server's path settings.
+ */
 export const parsePath: (text: string) => string = parserOf(path('PATH'));
 
 const defaultServers = [settings.address.fallback];
 
-/** Adds `--servers`, the options for TLS, and `--timeout`. */
+/** Adds `--servers`, the TLS options and `--timeout`. */
 export function withServers(command: Command, timeoutMs: number): Command {
   return withTimeout(
     withTls(command)
@@ -40,16 +44,18 @@ export function withServers(command: Command, timeoutMs: number): Command {
   );
 }
 
-/** Adds the options for TLS. They are those of `dqlited start`. */
+/** Adds the TLS options, which match those of `dqlited start`. */
 function withTls(command: Command): Command {
   const options = [
     new Option(
       '--tls-dir <DIR>',
-      'your tls.crt, tls.key and ca.crt, in place of three options',
+      'the directory with your tls.crt, tls.key and ca.crt; replaces the next three options',
     ).argParser(parsePath),
     new Option('--tls-cert <FILE>', 'your certificate').argParser(parsePath),
-    new Option('--tls-key <FILE>', 'its private key').argParser(parsePath),
-    new Option('--tls-ca <FILE[,FILE…]>', 'the CAs of the servers').argParser(parserOf(paths)),
+    new Option('--tls-key <FILE>', 'your private key').argParser(parsePath),
+    new Option('--tls-ca <FILE[,FILE…]>', 'the CA certificates to trust').argParser(
+      parserOf(paths),
+    ),
     new Option('--tls <required|optional>', 'optional: also connect to servers without TLS')
       .choices(['required', 'optional'])
       .argParser(parserOf(choice(['required', 'optional'])))
@@ -65,7 +71,7 @@ function withTls(command: Command): Command {
 /** Adds `--timeout`. */
 export function withTimeout(command: Command, timeoutMs: number): Command {
   return command.addOption(
-    new Option('--timeout <MS>', 'give up after this many milliseconds, or a time like 5s')
+    new Option('--timeout <MS>', 'give up after this many milliseconds, or a duration such as 5s')
       .default(timeoutMs)
       .argParser(parserOf(time('MS', 1, 24 * 3_600_000))),
   );
@@ -76,7 +82,7 @@ export function withJson(command: Command): Command {
   return command.option('--json', 'print JSON; integers keep all their digits');
 }
 
-/** Makes a parser for Commander from a kind of setting. */
+/** Turns a setting kind into a Commander argument parser. */
 export function parserOf<T>(kind: SettingKind<T>): (text: string) => T {
   return (text) => {
     const reading = kind.read(text);

@@ -3,7 +3,7 @@ import { errorOfSignal, pause } from '../../packages/client/src/deadline.ts';
 import { type Effects, effectsOf, effectsOfText } from '../../packages/client/src/effects.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
-import { isRepeatable, notExecuted, partlyExecuted } from '../../packages/client/src/repeating.ts';
+import { notExecuted, partlyExecuted, shouldRetry } from '../../packages/client/src/repeating.ts';
 import { SessionState } from '../../packages/client/src/session-state.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { rollBack } from '../../packages/client/src/transaction-probe.ts';
@@ -17,19 +17,23 @@ export interface SentStatement<Text extends SqlText = SqlText> {
   readonly effects: Effects;
 }
 
-/** How far several statements have come. */
+/** The progress of a batch of statements. */
 export interface Progress {
-  /** How many have run. */
+  /** The number of statements that have run. */
   readonly count: number;
-  /** Why the next statement has failed. Undefined: the server has only stopped to say how far it is. */
+  /**
+   * The error of the statement that failed. Undefined if no statement failed, and the server merely
+   * stopped partway through the batch to report its progress.
+   */
   readonly error: unknown;
 }
 
 const RETRY_PAUSE_MS = 100;
 
 /**
- * Runs the statements of one session on the leader of a cluster. When the leader has changed, the session goes on there with its
- * settings. `SessionState` says which statements fail instead.
+ * Runs one session's statements on the cluster's leader. After a leader change, the session
+ * continues on the new leader with the same settings. `SessionState` decides which statements
+ * cannot continue and must fail.
  */
 export class SqlRunner {
   readonly database: string;
@@ -55,7 +59,7 @@ export class SqlRunner {
     return this.#connection?.address;
   }
 
-  /** Connects to the leader and opens the database, if that is not done yet. */
+  /** Connects to the leader and opens the database, unless already connected. */
   async connect(signal: AbortSignal | undefined): Promise<DatabaseConnection> {
     if (this.#connection?.usable === true) return this.#connection;
     const leader = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
@@ -69,7 +73,10 @@ export class SqlRunner {
     return connection;
   }
 
-  /** Runs one statement and prints its rows. Returns their number. Undefined: the statement never returns rows. */
+  /**
+   * Runs one statement and prints its rows. Returns the row count, or undefined if the statement
+   * cannot return rows.
+   */
   run(
     { effects, sql }: SentStatement,
     printer: RowPrinter,
@@ -82,7 +89,7 @@ export class SqlRunner {
     });
   }
 
-  /** Runs one statement of the program itself, and calls `take` with each row. */
+  /** Runs one of the CLI's own statements, and calls `take` with each row. */
   async query(
     sql: string,
     take: (row: readonly Value[]) => Promise<void> | void,
@@ -93,7 +100,11 @@ export class SqlRunner {
     await this.run({ sql, effects: effectsOf(sql) }, printer, signal);
   }
 
-  /** Calls `send`, which does what one statement with these effects does. Calls it again if the server has not executed it. */
+  /**
+   * Calls `send` with a connection to the leader. For tracking the session's state, whatever `send`
+   * does counts as one statement with the given `effects`. The call is retried if the server didn't
+   * execute it.
+   */
   use<Result>(
     effects: Effects,
     signal: AbortSignal | undefined,
@@ -112,8 +123,9 @@ export class SqlRunner {
   }
 
   /**
-   * Runs the first of several statements, and says how far they have come. They return no rows, and neither begin nor end a
-   * transaction. Undefined: the first statement has to go alone, for example to a C server.
+   * Runs as many of the statements as it can in one request, and reports how far it got. The
+   * statements must not return rows, or begin or end a transaction. Returns undefined if the first
+   * statement must be sent on its own, for example because the server is C dqlite.
    */
   runTogether(
     statements: readonly SentStatement<Buffer>[],
@@ -124,7 +136,10 @@ export class SqlRunner {
     ).catch((error: unknown) => ({ count: 0, error }));
   }
 
-  /** Ends the open transaction. This never fails: a connection that does not answer is closed, which rolls back, too. */
+  /**
+   * Rolls back the open transaction. This never fails: if the server doesn't respond, the
+   * connection is closed, which also rolls back.
+   */
   async rollBack(): Promise<void> {
     if (this.#connection !== undefined) await rollBack(this.#connection);
     this.#state.ran(effectsOfText('ROLLBACK'));
@@ -158,13 +173,14 @@ export class SqlRunner {
       ? errorOfSignal(signal)
       : ClientError.ofFailure(ran.code, ran.message);
     const error = await this.#failed((statements[count] ?? first).effects, failure);
-    if (!isRepeatable(error)) return { count, error };
-    // The statements that have run are committed, and the next leader runs the rest.
+    if (!shouldRetry(error)) return { count, error };
+    // If some statements ran before this error, they are committed. Report them as progress rather
+    // than failing, so that the caller sends the rest to the next leader.
     if (count === 0) throw error;
     return { count, error: undefined };
   }
 
-  /** The error for a statement that has failed. Its message says so when nobody knows whether the statement was executed. */
+  /** Returns the error for a failed statement. If the outcome is unknown, the error says so. */
   async #failed(effects: Effects, failure: unknown): Promise<unknown> {
     const wasOpen = this.inTransaction;
     const error = await this.#state.failed([effects], failure);
@@ -176,7 +192,7 @@ export class SqlRunner {
     return isInDoubt ? new ClientError('leadershipLost', error.message, { cause: error }) : error;
   }
 
-  /** Sends a request to the leader, and again to the next leader if it was not executed. */
+  /** Sends a request to the leader, and retries on the next leader if it wasn't executed. */
   async #onLeader<Result>(
     signal: AbortSignal | undefined,
     ask: (connection: DatabaseConnection) => Promise<Result>,
@@ -185,7 +201,7 @@ export class SqlRunner {
       try {
         return await ask(await this.connect(signal));
       } catch (error) {
-        if (!isRepeatable(error) || (error as ClientError).code !== 'notLeader') throw error;
+        if (!shouldRetry(error) || (error as ClientError).code !== 'notLeader') throw error;
         if (signal?.aborted) throw errorOfSignal(signal);
       }
       await pause(RETRY_PAUSE_MS, signal);
@@ -193,7 +209,7 @@ export class SqlRunner {
   }
 }
 
-/** Returns the number of rows. */
+/** Runs a query, prints its rows, and returns their count. */
 async function print(
   connection: DatabaseConnection,
   sql: SqlText,
@@ -208,14 +224,14 @@ async function print(
       for (const row of batch.rows) await printer.row(row);
     }
   } catch (error) {
-    // A query that runs again would print its first rows twice.
+    // Once rows have been printed, a retry would print them twice.
     throw rows === undefined ? error : partlyExecuted(error);
   }
   await printer.end();
   return rows ?? 0;
 }
 
-/** How many statements begin in the first `bytes` of their text. */
+/** Returns how many statements start within the first `bytes` of their concatenated SQL. */
 function countIn(statements: readonly SentStatement<Buffer>[], bytes: number): number {
   let count = 0;
   for (let at = 0; at < bytes && count < statements.length; count++) {

@@ -9,18 +9,19 @@ import { connect } from './client.ts';
 import type { LogLine } from './log-line.ts';
 import type { FromServer, ServerEntrance, ToServer } from './messages.ts';
 
-/** The events of an `EmbeddedServer`. */
+/** The events that an `EmbeddedServer` emits. */
 export interface ServerEvents {
-  /** Another server leads, or no leader is known. */
+  /** Emitted when the leader changes. The address is undefined if no leader is known. */
   leader: [address: string | undefined];
   /**
-   * The server has ended because of an error, for example of the disk. The application may start it again on the same data
-   * directory. As with every EventEmitter, an error that nobody listens to ends the process.
+   * Emitted when the server has stopped because of an error, such as a disk failure. The
+   * application may restart it on the same data directory. As with any EventEmitter, an `error`
+   * event without a listener terminates the process.
    */
   error: [error: Error];
 }
 
-/** A server that runs inside of this application: see `startServer`. */
+/** A server running inside the application's process. Use `startServer` to create one. */
 export class EmbeddedServer extends EventEmitter<ServerEvents> {
   readonly #worker: Worker;
   readonly #log: ((line: LogLine) => void) | undefined;
@@ -30,11 +31,12 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   #entrance: ServerEntrance | undefined;
   #leader: string | undefined;
   #isStopping = false;
-  #isOver = false;
+  #hasExited = false;
 
   /**
-   * Resolves when the server on this thread serves clients.
-   * @throws Error that says why it cannot start. Then its thread has ended, and its data directory is free
+   * Resolves once the server on `worker` is serving clients.
+   * @throws Error if the server fails to start. By then its thread has exited and released the data
+   * directory
    * @internal
    */
   static async running(worker: Worker, log: ((line: LogLine) => void) | undefined) {
@@ -64,27 +66,29 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
     return this.#entrance?.address ?? '';
   }
 
-  /** The address of the server that leads. Undefined: this server knows no leader. */
+  /** The leader's address, or undefined if this server knows of no leader. */
   get leader(): string | undefined {
     return this.#leader;
   }
 
   /**
-   * Whether this server leads its cluster, as far as it knows. For work that one instance of the application should do. Another
-   * server may lead already, so this is no lock.
+   * Whether this server believes that it is the leader. Useful for work that only one instance of
+   * the application should do. This is not a lock, because another server may already have taken
+   * over.
    */
   get isLeader(): boolean {
     return this.#leader !== undefined && this.#leader === this.#entrance?.address;
   }
 
-  /** The console of this server, for browsers. Undefined: it speaks no HTTP. */
+  /** The URL of this server's web console, or undefined if HTTP is disabled. */
   get consoleUrl(): string | undefined {
     return this.#entrance?.consoleUrl;
   }
 
   /**
-   * Opens a database of the cluster. The client finds the leader, and goes on with the other servers when this one has ended. While this
-   * server leads, requests take no network: they go from thread to thread.
+   * Opens a database in the cluster. The client finds the leader, and fails over to the other
+   * servers if this one stops. While this server is the leader, requests bypass the network and
+   * pass directly between threads.
    */
   connect(
     database: string,
@@ -97,8 +101,9 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   }
 
   /**
-   * Stops the server: it hands over leadership, and answers the requests that are under way. Call this when the application ends,
-   * after the application has finished its own work. Without it the process goes on, because the server does.
+   * Stops the server gracefully, transferring leadership and completing the requests in flight.
+   * Call this at shutdown, after the application has finished its own work. A running server keeps
+   * the process alive.
    */
   async stop(): Promise<void> {
     if (!this.#isStopping) this.#worker.postMessage({ type: 'stop' } satisfies ToServer);
@@ -107,7 +112,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   }
 
   /**
-   * Ends the threads at once, as if the machine had died.
+   * Terminates the server's threads immediately, to simulate a crash.
    * @internal
    */
   async kill(): Promise<void> {
@@ -119,9 +124,13 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
     await this.stop();
   }
 
-  /** A connection with the thread of this server. Undefined: the endpoint is another server, or this one has ended. */
+  /**
+   * Opens an in-process connection to this server's thread. Returns undefined if the endpoint
+   * belongs to another server, or if this one has stopped.
+   */
   #streamTo(endpoint: Endpoint): Socket | undefined {
-    if (this.#isOver || !isDeepStrictEqual(endpoint, parseAddress(this.address))) return undefined;
+    if (this.#hasExited || !isDeepStrictEqual(endpoint, parseAddress(this.address)))
+      return undefined;
     const { port1, port2 } = new MessageChannel();
     this.#worker.postMessage({ type: 'connect', port: port2 } satisfies ToServer, [port2]);
     return threadSocket(port1);
@@ -148,7 +157,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   }
 
   #exited(code: number): void {
-    this.#isOver = true;
+    this.#hasExited = true;
     this.#leader = undefined;
     const failure =
       this.#failure ?? new Error(`the thread of the server has ended with code ${code}`);

@@ -4,29 +4,38 @@ import type { LogLine } from './log-line.ts';
 import type { ServerThreadData, TestControls } from './messages.ts';
 import type { ServerSettings } from './server-settings.ts';
 
-/** How the application works with the server that it starts. */
+/** Options that integrate a server with the host application. */
 export interface StartOptions {
-  /** Called for each line of the log, from the start on. Without it a server writes no log. */
+  /**
+   * Called for each log entry, including those during startup. If omitted, the server does not log.
+   */
   readonly log?: (line: LogLine) => void;
-  /** Gives up a start that takes too long, for example because the other servers of the cluster do not run. */
+  /**
+   * Aborts a startup that takes too long, for example because the cluster's other servers are not
+   * running.
+   */
   readonly signal?: AbortSignal;
 }
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/**
+ * Selects the worker's entry point: TypeScript when running from source, and JavaScript when
+ * compiled.
+ */
 const isSource = import.meta.url.endsWith('.ts');
 const ENTRY = new URL(
   isSource ? '../server/embedded-worker.ts' : './embedded-worker.js',
   import.meta.url,
 );
 
-/** SQLite's recursion needs this much. */
+/** The stack size that SQLite's recursion requires. */
 const STACK_MIB = 4;
 
 /**
- * Starts a server inside of this application. Resolves when the server is in its cluster and serves clients. The server has threads
- * of its own, so it does not delay the event loop of the application. It handles no signals, writes nothing to stdout or stderr, and
- * reads no variables of the environment.
- * @throws Error that says which setting is wrong, or why the server cannot start
+ * Starts a server inside the application's process, and resolves once it has joined its cluster and
+ * is serving clients. The server runs on its own threads, so it does not block the application's
+ * event loop. It installs no signal handlers, writes nothing to stdout or stderr, and reads no
+ * environment variables.
+ * @throws Error if a setting is invalid or the server cannot start
  */
 export function startServer(
   settings: ServerSettings = {},
@@ -36,7 +45,7 @@ export function startServer(
 }
 
 /**
- * The same for a server of a test cluster.
+ * Like `startServer`, but also accepts the controls of a test cluster.
  * @internal
  */
 export async function startThread(
@@ -45,16 +54,21 @@ export async function startThread(
   test: TestControls | undefined,
 ): Promise<EmbeddedServer> {
   signal?.throwIfAborted();
-  const texts = textsOf(log === undefined ? { logLevel: 'silent', ...settings } : settings);
+  const texts = stringifySettings(
+    log === undefined ? { logLevel: 'silent', ...settings } : settings,
+  );
   const worker = new Worker(ENTRY, {
-    // The source needs the loader for TypeScript that the flags name.
+    // When running from source, the worker must inherit the flags that install the TypeScript
+    // loader.
     ...(isSource ? {} : withoutFlagsOfNode()),
     name: 'dqlited',
     workerData: { settings: texts, test } satisfies ServerThreadData,
-    // What packages of others print on this thread must not appear in the output of the application.
+    // Keep anything that third-party packages print on this thread out of the application's output.
     stdout: true,
     stderr: true,
-    // The addon opens files, and node:fs closes them. Node.js would warn of each.
+    // The native addon opens file descriptors that node:fs later closes. If the worker tracked its
+    // descriptors, Node.js would print a warning each time it closed one that it had not seen
+    // opened.
     trackUnmanagedFds: false,
     resourceLimits: { stackSizeMb: STACK_MIB },
   });
@@ -70,8 +84,9 @@ export async function startThread(
 }
 
 /**
- * A thread would inherit the flags of the application's `node`. With `--input-type` it cannot start, and `--import` or `--require` would
- * run the application's modules on each thread of the server.
+ * Prevents the worker from inheriting the application's Node.js flags. With `--input-type` it would
+ * fail to start, and `--import` or `--require` would load the application's modules on every server
+ * thread.
  */
 function withoutFlagsOfNode(): WorkerOptions {
   // biome-ignore lint/style/noProcessEnv: the thread inherits all other variables
@@ -79,8 +94,11 @@ function withoutFlagsOfNode(): WorkerOptions {
   return { execArgv: [], env };
 }
 
-/** The settings as texts, which the server checks in the same way as those of the command line. */
-function textsOf(settings: ServerSettings): Record<string, string> {
+/**
+ * Converts the settings to strings, so that the server validates them exactly like command-line
+ * values.
+ */
+function stringifySettings(settings: ServerSettings): Record<string, string> {
   const given = Object.entries(settings).filter(([, value]) => value !== undefined);
   return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
 }

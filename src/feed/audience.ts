@@ -1,22 +1,30 @@
-/** Readers hear of new records at most once in this time for each of them: a write to a socket costs much more than a line. */
+/**
+ * The minimum interval between notifications of new records is this many milliseconds per connected
+ * reader. A socket write costs much more than rendering a line, so with many readers it pays to
+ * wait longer and send more lines per write.
+ */
 const pauseForEachReaderMs = 0.1;
-/** The most reads of the feed that subscribers share at a time. */
+/**
+ * The maximum number of rendered batches of lines that are cached for other readers to reuse (see
+ * `share`).
+ */
 const mostShared = 32;
 
 /**
- * The readers of one feed. They are shown new records together, up to the same index. So those that keep up read the same bytes, and share the
- * lines that the first of them has made.
+ * The clients that are reading one change feed. New records are published to all of them together,
+ * up to the same log index. Readers that keep up therefore read the same bytes, and can share the
+ * output that the first of them renders.
  */
 export class Audience<Shared> {
-  /** Readers send no record with a higher index. */
-  shownIndex = 0;
+  /** The highest log index that readers may send to their clients. */
+  publishedIndex = 0;
   readonly #end: () => number;
   readonly #wakers = new Set<() => void>();
   readonly #shared = new Map<string, Shared>();
   #shownAt = Number.NEGATIVE_INFINITY;
   #isDue = false;
 
-  /** @param end the index up to which the feed is recorded */
+  /** @param end returns the index up to which the feed has been recorded */
   constructor(end: () => number) {
     this.#end = end;
   }
@@ -25,25 +33,31 @@ export class Audience<Shared> {
     return this.#wakers.size;
   }
 
-  /** Calls `wake` whenever there may be something new. Returns the function with which the reader leaves. */
+  /**
+   * Registers a reader. `wake` is called whenever there may be new records. Returns a function that
+   * unregisters the reader.
+   */
   join(wake: () => void): () => void {
     this.#wakers.add(wake);
-    this.showSoon();
+    this.publishSoon();
     return () => {
       this.#wakers.delete(wake);
       if (this.size === 0) this.#shared.clear();
     };
   }
 
-  showSoon(): void {
+  publishSoon(): void {
     if (this.#isDue || this.size === 0) return;
     this.#isDue = true;
     const waitMs = this.#shownAt + this.size * pauseForEachReaderMs - performance.now();
-    if (waitMs < 1) queueMicrotask(() => this.#show());
-    else setTimeout(() => this.#show(), waitMs).unref();
+    if (waitMs < 1) queueMicrotask(() => this.#publish());
+    else setTimeout(() => this.#publish(), waitMs).unref();
   }
 
-  /** The result of `make`, which runs once for all readers with the same key until the next records are shown. */
+  /**
+   * Returns the result of `make`, cached under `key` for all readers until new records are
+   * published.
+   */
   share(key: string, make: () => Shared): Shared {
     if (this.size === 1) return make();
     let shared = this.#shared.get(key);
@@ -55,10 +69,10 @@ export class Audience<Shared> {
     return shared;
   }
 
-  #show(): void {
+  #publish(): void {
     this.#isDue = false;
     this.#shownAt = performance.now();
-    this.shownIndex = this.#end();
+    this.publishedIndex = this.#end();
     this.#shared.clear();
     for (const wake of this.#wakers) wake();
   }

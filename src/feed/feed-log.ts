@@ -3,27 +3,27 @@ import type { FeedFolder, OpenFeed } from './folder.ts';
 import { decodeRecords, type FeedRecord, sizeOf } from './record.ts';
 import type { Segment } from './segment.ts';
 
-/** When a segment is full. The feed expires in whole segments. */
+/** The limits at which a segment is full. Feeds expire a whole segment at a time. */
 export interface SegmentLimits {
   readonly bytes: number;
-  /** From its first record to its last one. */
+  /** The maximum time between a segment's first and last records. */
   readonly spanMs: number;
 }
 
-/** The commits with an index above `from`, up to `to`. */
+/** The commits with an index greater than `from` and at most `to`. */
 export interface Range {
   readonly from: number;
   readonly to: number;
 }
 
-/** The place in a segment behind the commits up to an index. */
+/** A position in a segment: a byte offset, together with the commit that precedes it. */
 export interface Place extends Pick<FeedRecord, 'index' | 'mark' | 'timeMs'> {
   readonly offset: number;
 }
 
 /**
- * The stored feed of one database: segments in the order of the log. A range between two of them is a gap. A snapshot leaves one, and so
- * does a failure of a file.
+ * The stored feed of one database, as a list of segments in log order. An uncovered range between
+ * two segments is a *gap*, caused by installing a snapshot or by a file error.
  */
 export class FeedLog implements OpenFeed {
   readonly database: string;
@@ -32,10 +32,10 @@ export class FeedLog implements OpenFeed {
   isRemoved = false;
   readonly #folder: FeedFolder;
   readonly #limits: SegmentLimits;
-  /** The last one takes new records. */
+  /** New records are appended to the last segment. */
   #segments: Segment[];
-  /** The segment that has the first record of the unfinished transaction. */
-  #taking: Segment | undefined;
+  /** The segment that is receiving the records of the unfinished transaction. */
+  #receivingSegment: Segment | undefined;
 
   constructor(folder: FeedFolder, limits: SegmentLimits, stored: OpenFeed) {
     this.#folder = folder;
@@ -54,7 +54,7 @@ export class FeedLog implements OpenFeed {
     return this.#segments;
   }
 
-  /** The log knows the commits up to this index, except for its gaps. */
+  /** The last log index that the feed covers. There may be gaps before it. */
   get end(): number {
     return this.#segments.at(-1)?.to ?? this.floor;
   }
@@ -63,15 +63,15 @@ export class FeedLog implements OpenFeed {
     return this.#segments.at(-1) === segment;
   }
 
-  /** The oldest segment with records, if it may expire now. */
+  /** The oldest non-empty segment, unless it is receiving an unfinished transaction. */
   get oldest(): Segment | undefined {
     const oldest = this.segments.find(({ length }) => length > 0);
-    return oldest === this.#taking ? undefined : oldest;
+    return oldest === this.#receivingSegment ? undefined : oldest;
   }
 
   /**
-   * Makes `index` the end, and begins a segment behind it. Later records are dropped: a start finds them again in the log, so the feed never
-   * has a commit that the log has lost.
+   * Truncates the feed at `index` and starts a new segment there. Later records are regenerated
+   * when the Raft log is replayed, so the feed never keeps a commit that the Raft log has lost.
    */
   async resumeAt(index: number): Promise<void> {
     const last = this.segments.findLast(({ from }) => from <= index);
@@ -88,43 +88,49 @@ export class FeedLog implements OpenFeed {
     this.#splitOffRest(last);
   }
 
-  /** Forgets all records, and goes on behind `index`. */
+  /** Discards all records and continues after `index`. */
   restartAt(index: number): void {
     for (const segment of this.#segments.splice(0)) void segment.remove();
     this.floor = Math.min(this.floor, index);
     this.skipTo(index, 0);
   }
 
-  /** Goes on behind `index`. The commits since the end become a gap. @param mark of a cursor at `index` */
+  /**
+   * Continues the feed after `index`, leaving a gap between the current end and that index.
+   * @param mark the hash that identifies the last commit at or before `index` (see `markOf`)
+   */
   skipTo(index: number, mark: number): void {
-    this.#taking = undefined;
+    this.#receivingSegment = undefined;
     this.#segments.push(this.#newSegment(index, index, mark));
   }
 
-  /** The database has no further commit up to `index`. */
+  /** Records that the database has no further commits up to `index`. */
   advanceTo(index: number): void {
     const tail = this.#tail();
     tail.to = Math.max(tail.to, index);
   }
 
-  /** Returns a promise when the next record has to wait for the disk. */
+  /**
+   * Appends a record. For backpressure, returns a promise if the caller must wait for the disk
+   * before appending more.
+   */
   append(record: FeedRecord): Promise<void> | undefined {
     if (record.isFirst) {
       const tail = this.#tail();
       const spanMs = record.timeMs - (tail.firstTimeMs ?? record.timeMs);
       const isFull = tail.length >= this.#limits.bytes || spanMs > this.#limits.spanMs;
-      this.#taking = isFull ? this.#splitOffRest(tail) : tail;
+      this.#receivingSegment = isFull ? this.#splitOffRest(tail) : tail;
     }
-    const segment = this.#taking;
+    const segment = this.#receivingSegment;
     assert(segment !== undefined, 'a transaction begins with its first record');
     const written = segment.append(record);
     if (!record.isLast) return written;
-    this.#taking = undefined;
+    this.#receivingSegment = undefined;
     if (segment.isRemoved) this.skipTo(record.index, record.mark);
     return written;
   }
 
-  /** The newest gap that has commits above `index`. */
+  /** Returns the newest gap that extends beyond `index`. */
   gapAfter(index: number): Range | undefined {
     const { segments } = this;
     for (let at = segments.length - 1; at >= 0; at--) {
@@ -136,7 +142,10 @@ export class FeedLog implements OpenFeed {
     return undefined;
   }
 
-  /** Puts a segment from another server at the end of the newest gap. Removes it if that gap has changed meanwhile. */
+  /**
+   * Inserts a segment that was copied from another server, so that it fills the newest gap or that
+   * gap's most recent part. Discards the segment if the gap has changed in the meantime.
+   */
   fill(segment: Segment): void {
     const gap = this.gapAfter(this.floor);
     const at = this.#segments.findIndex(({ from }) => from >= segment.to);
@@ -150,26 +159,29 @@ export class FeedLog implements OpenFeed {
     next.lastMark ||= segment.lastMark;
   }
 
-  /** Removes the records of this segment and all before it. A cursor behind its last record stays valid. */
+  /**
+   * Removes the records of this segment and all earlier ones. A cursor just after its last record
+   * remains valid.
+   */
   expire(segment: Segment): void {
     const rest = this.#splitOffRest(segment);
     this.raiseFloor(rest.from);
   }
 
-  /** Gives up the commits up to `index`, at which a segment begins. */
+  /** Discards the commits up to `index`, which must be the start of a segment. */
   raiseFloor(index: number): void {
     this.floor = Math.max(this.floor, index);
     const first = this.#segments.findLastIndex(({ from }) => from <= index);
     for (const segment of this.#segments.splice(0, first)) void segment.remove();
   }
 
-  /** Removes all records, also those that are appended later. */
+  /** Removes all records, including any that are appended later. */
   async remove(): Promise<void> {
     this.isRemoved = true;
     await Promise.all(this.#segments.map((segment) => segment.remove()));
   }
 
-  /** The segment for new records. One that has failed is replaced, which leaves a gap. */
+  /** Returns the segment for new records. A failed segment is replaced, which leaves a gap. */
   #tail(): Segment {
     const last = this.#segments.at(-1);
     if (last !== undefined && (!last.isRemoved || this.isRemoved)) return last;
@@ -178,7 +190,11 @@ export class FeedLog implements OpenFeed {
     return tail;
   }
 
-  /** Ends a segment with its last record. Returns a new segment for the rest of its range, which does not expire with the records. */
+  /**
+   * Shrinks a segment's range of log indexes so that it ends at the segment's last record, and
+   * returns a new, empty segment that covers the rest of the original range. Cursors that point
+   * into that rest then stay valid when the original segment expires.
+   */
   #splitOffRest(segment: Segment): Segment {
     const rest = this.#newSegment(segment.lastIndex, segment.to, segment.lastMark);
     this.#segments.splice(this.#segments.indexOf(segment) + 1, 0, rest);
@@ -195,7 +211,10 @@ export class FeedLog implements OpenFeed {
   }
 }
 
-/** Where the commits above `index` begin in a segment, and the last commit before them. Undefined: the segment is removed. */
+/**
+ * Returns the offset in a segment of the first commit after `index`, together with the preceding
+ * commit. Returns undefined if the segment has been removed.
+ */
 export async function placeIn(segment: Segment, index: number): Promise<Place | undefined> {
   const { bytes, lastIndex, lastMark, lastTimeMs } = segment;
   if (index >= lastIndex) {

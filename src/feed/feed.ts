@@ -1,4 +1,4 @@
-import type { StoredKeyOf } from '../changes/table-definition.ts';
+import type { SchemaQueries } from '../changes/table-definition.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Commit } from '../replica/commit-stream.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
@@ -9,42 +9,46 @@ import type { FeedLog } from './feed-log.ts';
 import type { Batch } from './lines.ts';
 import { type EntryTime, Recorder, type RecorderDependencies } from './recorder.ts';
 
-/** The dependencies of `Feed`. */
 export interface FeedDependencies extends Omit<RecorderDependencies, 'onProgress'> {
   readonly machine: Pick<SqlStateMachine, 'appliedIndex' | 'close' | 'open'>;
 }
 
-/** The feed of one database, from the entry that switches it on to the one that switches it off or drops the database. */
+/**
+ * The feed of one database, from the log entry that enables it to the one that disables it or drops
+ * the database.
+ */
 export class Feed {
   readonly log: FeedLog;
   readonly recorder: Recorder;
-  readonly storedKeyOf: StoredKeyOf;
+  readonly schemaQueries: SchemaQueries;
   readonly audience = new Audience<Promise<Batch | undefined>>(() => this.log.end);
   /**
-   * `stored`: read from the disk, and the databases are not restored yet. `resuming`: the log may have records that a start will find again.
-   * `ending`: the feed is off, but commits before that are not recorded yet.
+   * The feed's lifecycle state. Besides `on` and `ended`, it can be:
+   * - `stored`: the feed was loaded from disk, but the server has not restored its databases yet.
+   * - `resuming`: `log` may still hold records that replaying the Raft log will regenerate.
+   * - `ending`: the feed was disabled, but earlier commits are still being recorded.
    */
   state: 'stored' | 'resuming' | 'on' | 'ending' | 'ended' = 'stored';
   readonly #machine: FeedDependencies['machine'];
 
   constructor(deps: FeedDependencies) {
     this.log = deps.log;
-    this.storedKeyOf = deps.storedKeyOf;
+    this.schemaQueries = deps.schemaQueries;
     this.#machine = deps.machine;
-    this.recorder = new Recorder({ ...deps, onProgress: () => this.audience.showSoon() });
+    this.recorder = new Recorder({ ...deps, onProgress: () => this.audience.publishSoon() });
   }
 
-  /** The commits of the database are recorded. */
+  /** Whether the database's commits are being recorded. */
   get isOn(): boolean {
     return this.state === 'on' || this.state === 'resuming';
   }
 
-  /** No record will come any more. */
+  /** Whether the feed will receive no more records. */
   get hasEnded(): boolean {
     return this.state === 'ended' || this.state === 'stored';
   }
 
-  /** Begins a feed without records: this entry has switched it on. */
+  /** Starts an empty feed at the entry that enabled it. */
   switchOn({ index, time }: EntryTime, database: Database): void {
     this.state = 'on';
     this.log.floor = index;
@@ -52,7 +56,7 @@ export class Feed {
     this.recorder.begin(database.pinCommitted());
   }
 
-  /** Goes on behind a snapshot that ends with the entry `index`. */
+  /** Resumes recording after a snapshot whose last entry is `index`. */
   resume(index: number, database: Database): void {
     this.state = 'resuming';
     this.log.wasDropped = false;
@@ -65,17 +69,21 @@ export class Feed {
     this.recorder.record(commit, commit.database.pinCommitted());
   }
 
-  /** Ends the feed with the drop of its database. */
+  /** Records that the database was dropped, and ends the feed. */
   recordDrop(commit: Commit): void {
     const { name } = commit.database;
     this.log.wasDropped = true;
     this.recorder.recordEvent(commit, { op: 'drop', type: 'database', name: textOfName(name) });
-    // The catalog removes the empty database when it is closed, and the recorder has released its last version by then.
+    // Keep the database open until all its earlier commits have been recorded, because closing an
+    // empty database removes it from the catalog.
     const replica = this.#machine.open(name);
     this.end(() => this.#machine.close(replica));
   }
 
-  /** @param done called when the commits so far are recorded */
+  /**
+   * Ends the feed.
+   * @param done called once all earlier commits have been recorded
+   */
   end(done?: () => void): void {
     this.state = 'ending';
     this.recorder.pause(() => {
@@ -84,7 +92,10 @@ export class Feed {
     });
   }
 
-  /** Moves the end of the log over entries of other databases. Must not be called while the state machine applies entries. */
+  /**
+   * Advances the end of the feed past log entries that belong to other databases. Must not be
+   * called while the state machine is applying entries.
+   */
   advance(): void {
     if (this.recorder.isCurrent) this.log.advanceTo(this.#machine.appliedIndex);
   }

@@ -1,7 +1,7 @@
 import type { Index } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
-import type { StoredKeyOf } from '../changes/table-definition.ts';
-import { seldom } from '../operations/observe/warnings.ts';
+import type { SchemaQueries } from '../changes/table-definition.ts';
+import { rateLimited } from '../operations/observe/warnings.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { EntryName } from '../protocol/log.ts';
@@ -17,22 +17,27 @@ import { FeedFolder, type OpenFeed } from './folder.ts';
 import { FormatChoice } from './format-choice.ts';
 import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
 
-/** The dependencies of `Feeds`. */
 export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | 'others'> {
   /** The data directory. */
   readonly directory: string;
   readonly retention: Retention;
   readonly machine: SqlStateMachine;
-  readonly storedKeyOf: StoredKeyOf;
-  /** The name of the cluster. Undefined: it has none. */
+  readonly schemaQueries: SchemaQueries;
+  /** Returns the cluster name, or undefined if the cluster is unnamed. */
   readonly cluster: () => Promise<string | undefined>;
   readonly logger: Logger;
 }
 
-/** How often records are written, old ones are removed, and gaps are looked for. */
+/**
+ * The interval between maintenance runs, which flush new records, expire old ones and check for
+ * gaps.
+ */
 const upkeepMs = 500;
 
-/** The feeds of all databases of this server. Each server records them by itself, from the commits that it applies. */
+/**
+ * The feeds of all databases on this server. Each server records them independently, from the
+ * commits that it applies.
+ */
 export class Feeds implements CommitSubscriber {
   readonly backfill: Backfill;
   readonly choice: FormatChoice;
@@ -42,10 +47,10 @@ export class Feeds implements CommitSubscriber {
   #cluster: string | undefined;
   #upkeep: NodeJS.Timeout | undefined;
 
-  /** Reads the stored feeds, and subscribes to the commits. Call this before Raft loads its log. */
+  /** Loads the stored feeds and subscribes to commits. Call this before Raft loads its log. */
   static async open(deps: FeedsDependencies): Promise<Feeds> {
-    const onFailure = seldom((path: string, err: unknown) =>
-      deps.logger.warn({ err, path }, 'a file of the change feed has failed'),
+    const onFailure = rateLimited((path: string, err: unknown) =>
+      deps.logger.warn({ err, path }, 'cannot read or write a change feed file'),
     );
     const folder = new FeedFolder(deps.directory, onFailure);
     const storedFeeds = await folder.load();
@@ -77,26 +82,33 @@ export class Feeds implements CommitSubscriber {
     });
   }
 
-  /** The feed of the database with this name, also one that has ended. */
+  /** Returns the feed of a database, even if the feed has ended. */
   of(database: string): Feed | undefined {
     return this.#feeds.get(database);
   }
 
-  /** See `historyOf`. */
+  /**
+   * Returns the hash that identifies this database and cluster in cursors. See `historyOf` in
+   * cursor.ts.
+   */
   async historyOf(database: string): Promise<string> {
     this.#cluster ??= await this.#deps.cluster();
     return historyOf(this.#cluster, database);
   }
 
-  /** Answers another server that lacks a range. */
+  /** Serves a backfill request from another server that has a gap in its feed. */
   async piece(question: RequestOf<'changes'>): Promise<Piece> {
     const { filename, format, history, index } = question;
     const isUpgraded = this.choice.format === 2;
     if (filename === '') return noPiece(isUpgraded ? 'upgraded' : 'ready');
-    // A member that has gone back to release 0.2.0 could not read the records.
+    // The requesting server reads only record format 1 (it may have been downgraded to release
+    // 0.2.0), while this server writes format 2. Respond as if this server did not have the
+    // records.
     if (isUpgraded && format === requestFormats[1]) return noPiece('lacking');
     if (this.#deps.machine.appliedIndex < index) return noPiece('behind');
-    // A new member may get its snapshot before it learns the name of the cluster. It must not give up the range for that.
+    // The two servers disagree on the hash of the cluster and database names. This may be
+    // temporary, because a new member can receive its snapshot before it learns the cluster name,
+    // so tell the requester to retry rather than give up on the range.
     if (history !== (await this.historyOf(filename))) return noPiece('behind');
     const feed = this.#feeds.get(filename);
     return feed === undefined ? noPiece('lacking') : pieceOf(feed, question);
@@ -130,11 +142,13 @@ export class Feeds implements CommitSubscriber {
   }
 
   async beforeSnapshot(index: Index): Promise<void> {
-    await Promise.all(Array.from(this.#feeds.values(), ({ recorder }) => recorder.reach(index)));
+    await Promise.all(
+      Array.from(this.#feeds.values(), ({ recorder }) => recorder.catchUpTo(index)),
+    );
     await this.#save();
   }
 
-  /** Call this after Raft has stopped. Resolves when no file is written any more. */
+  /** Resolves once all file writes have finished. Call this after Raft has stopped. */
   async stop(): Promise<void> {
     clearInterval(this.#upkeep);
     await Promise.all([this.backfill.stop(), this.choice.settled()]);
@@ -142,7 +156,7 @@ export class Feeds implements CommitSubscriber {
     await this.#save();
   }
 
-  /** Switches the feed of a database on or off, if this commit has changed the setting. */
+  /** Enables or disables a database's feed if this commit changed the setting. */
   #switch(name: string, commit: Commit): void {
     const { replicas, settings } = this.#deps.machine;
     const feed = this.#feeds.get(name);
@@ -152,41 +166,48 @@ export class Feeds implements CommitSubscriber {
     else if (database !== undefined) this.#addEmpty(name).switchOn(commit, database);
   }
 
-  /** A restore would otherwise keep the old pages of each database beside the new ones. */
+  /**
+   * Pauses recording while a snapshot is restored. The recorders would otherwise keep each
+   * database's old pages in memory alongside the new ones.
+   */
   #pause(): void {
     if (!this.#deps.machine.restoring) return;
     for (const { recorder } of this.#feeds.values()) recorder.pause();
   }
 
-  /** Takes the place of an earlier feed: no cursor leads from that one to this one. */
+  /**
+   * Creates an empty feed. It replaces any earlier feed of the database, whose cursors become
+   * invalid.
+   */
   #addEmpty(database: string): Feed {
     void this.#feeds.get(database)?.log.remove();
     return this.#add({ database, floor: 0, wasDropped: false, segments: [] });
   }
 
   #add(stored: OpenFeed): Feed {
-    const { logger, machine, retention, storedKeyOf } = this.#deps;
+    const { logger, machine, retention, schemaQueries } = this.#deps;
     const database = textOfName(stored.database);
     const feed = new Feed({
       log: new FeedLog(this.#folder, segmentLimits(retention), stored),
       machine,
-      storedKeyOf,
+      schemaQueries,
       choice: this.choice,
       maxFallbackBytes: maxFallbackBytes(retention),
-      onFailure: seldom((index: number, err: unknown) =>
-        logger.error({ err, database, index }, 'the changes of a commit cannot be found'),
+      onFailure: rateLimited((index: number, err: unknown) =>
+        logger.error({ err, database, index }, 'cannot compute the changes of a commit'),
       ),
     });
     this.#feeds.set(stored.database, feed);
-    this.#upkeep ??= setInterval(() => this.#keepUp(), upkeepMs).unref();
+    this.#upkeep ??= setInterval(() => this.#runMaintenance(), upkeepMs).unref();
     return feed;
   }
 
-  #keepUp(): void {
+  #runMaintenance(): void {
     const { machine, retention } = this.#deps;
     const feeds = [...this.#feeds.values()];
     for (const { log } of feeds) for (const segment of log.segments) segment.write();
-    // Before the databases are restored, nobody knows which feeds are on.
+    // Wait until the databases have been restored, because until then we cannot tell which feeds
+    // are enabled.
     if (!machine.follows && machine.leadingTerm === undefined) return;
     if (feeds.some(({ isOn }) => isOn)) this.choice.keepAsking();
     const logs = feeds.filter(({ state }) => state !== 'resuming').map(({ log }) => log);
@@ -195,7 +216,10 @@ export class Feeds implements CommitSubscriber {
     this.backfill.fillAll(feeds.filter(({ state }) => state === 'on').map(({ log }) => log));
   }
 
-  /** The feed of a dropped database stays until it expires, so that a reader who comes back hears of the drop. */
+  /**
+   * Returns true if a feed can be deleted. The feed of a dropped database is kept until it expires,
+   * so that a returning reader learns of the drop.
+   */
   #isObsolete({ audience, hasEnded, log }: Feed): boolean {
     if (!hasEnded || audience.size > 0) return false;
     const exists = this.#deps.machine.replicas.get(log.database)?.replicated === true;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { contentOf } from '../changes/change-finder.ts';
-import { giveWay } from '../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 import type { Image } from '../vfs/versions/image.ts';
 import type { Backfill } from './backfill.ts';
 import type { Cursor } from './cursor.ts';
@@ -11,10 +11,14 @@ import { payloadsOf, type Shortfall } from './payload.ts';
 import { decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
 
-/** Why a reader gets no more lines. */
+/** Thrown when a reader's stream cannot continue. */
 export class FeedEnd extends Error {
   override readonly name = 'FeedEnd';
-  /** `foreign`: the cursor is of another history. `unavailable`: the range may be on a server that does not answer. */
+  /**
+   * Why the stream ended. `foreign` means that the cursor comes from another database, another
+   * cluster or a diverged log. `unavailable` means that this server lacks some of the requested
+   * commits, and a server that may have them is not responding.
+   */
   readonly reason: 'expired' | 'foreign' | 'unavailable' | 'off' | 'dropped' | Shortfall;
 
   constructor(reason: FeedEnd['reason']) {
@@ -23,42 +27,55 @@ export class FeedEnd extends Error {
   }
 }
 
-/** The dependencies of `FeedReader`. */
 export interface FeedReaderDependencies {
   readonly feed: Feed;
   readonly backfill: Pick<Backfill, 'step'>;
   readonly format: LineFormat;
-  /** Sent with the first line. */
+  /** Returns the warnings to send with the first line. */
   readonly warnings: () => Promise<readonly string[]>;
-  /** Resolves when there is room for more. */
+  /** Sends lines, and resolves when the client is ready for more. */
   readonly send: (lines: Lines) => Promise<void>;
-  /** Called before each line without changes. Throws when this server may be cut off from its cluster. */
+  /** Called before each heartbeat. Throws if this server may be partitioned from its cluster. */
   readonly checkServer: () => void;
   readonly signal: AbortSignal;
 }
 
-/** The rows with which a reader begins. */
+/** The existing contents of the database, which are sent to a new reader before any changes. */
 export interface InitialRows {
-  /** The database at the reader's cursor. */
+  /** The database as of the reader's cursor. */
   readonly image: Image;
   readonly withSchema: boolean;
 }
 
-/** A reader that has got nothing for this time gets a line without changes. */
+/**
+ * A reader that has been idle for this long is sent a heartbeat, which is a line without changes.
+ */
 const heartbeatMs = 2000;
-/** How often a reader looks at the clock. Its first line waits no longer for a recorder that is behind. */
+/**
+ * The interval at which a reader checks its timers. It is also the longest that the first line is
+ * delayed if the feed has not caught up with the reader's cursor.
+ */
 const tickMs = 500;
-/** How long a reader waits for a server that may have its range. */
+/** How long a reader waits for a server that may be able to fill a gap. */
 const gapWaitMs = 3000;
 
-/** Sends the feed to one client, from a cursor on. A reader holds one batch of lines, and reads the next one when the client has taken it. */
+/**
+ * Streams the feed to one client, starting at a cursor. It holds one batch of lines at a time, and
+ * reads the next only after the client has accepted it.
+ */
 export class FeedReader {
   readonly #deps: FeedReaderDependencies;
   #cursor: Cursor;
-  /** Where the records behind the cursor are. Undefined: the recorder has not reached the cursor. */
+  /**
+   * The position of the first record after the cursor. Undefined until the feed has been recorded
+   * up to the cursor.
+   */
   #place: { readonly segment: Segment; offset: number } | undefined;
-  /** The client has some lines of a transaction, and no cursor for them. */
-  #isInside = false;
+  /**
+   * Whether the client has received the first lines of a transaction, but not yet the last line,
+   * which carries the cursor.
+   */
+  #isMidTransaction = false;
   #sentAt = performance.now();
   #warnings: readonly string[] = [];
   #isWoken = false;
@@ -69,7 +86,10 @@ export class FeedReader {
     this.#cursor = cursor;
   }
 
-  /** Sends lines until the signal is aborted. Releases the image of `initial`. @throws FeedEnd */
+  /**
+   * Sends lines until the signal aborts. Releases `initial.image`.
+   * @throws FeedEnd
+   */
   async run(initial: InitialRows | undefined): Promise<void> {
     const { feed, signal } = this.#deps;
     const wake = (): void => {
@@ -104,21 +124,25 @@ export class FeedReader {
     return performance.now() - this.#sentAt;
   }
 
-  /** Fails before the first line, and so with a status, if the next record is too old for a typed read. */
+  /**
+   * Throws if the reader wants typed values but the next record is in format 1, which lacks types.
+   * This is checked before the first line is sent, while the error can still be reported as an HTTP
+   * status.
+   */
   async #refuseUntyped(): Promise<void> {
     const place = this.#deps.format.values === 'typed' ? this.#place : undefined;
     const records = await place?.segment.read(place.offset, decodeRecords);
     if (records?.[0]?.format === 1) throw new FeedEnd('untyped');
   }
 
-  /** Sends the next batch, or moves to the next segment. Returns false if there is nothing to do. */
+  /** Sends the next batch or moves to the next segment. Returns false if there is nothing to do. */
   async #advance(): Promise<boolean> {
     const { feed } = this.#deps;
     const place = this.#place;
     if (place === undefined || place.segment.isRemoved) return this.#seek();
     const { segment } = place;
     if (place.offset < segment.bytes) {
-      if (this.#cursor.index >= feed.audience.shownIndex) return false;
+      if (this.#cursor.index >= feed.audience.publishedIndex) return false;
       const batch = await this.#read(segment, place.offset);
       if (batch === undefined) return true;
       if (batch.recordBytes === 0) {
@@ -127,8 +151,8 @@ export class FeedReader {
       }
       place.offset += batch.recordBytes;
       this.#cursor = batch.cursor ?? this.#cursor;
-      this.#isInside = batch.isUnfinished;
-      await (batch.count > 0 ? this.#send(batch) : giveWay(batch.recordBytes));
+      this.#isMidTransaction = batch.isUnfinished;
+      await (batch.count > 0 ? this.#send(batch) : yieldIfSliceExpired(batch.recordBytes));
       return true;
     }
     feed.advance();
@@ -140,7 +164,7 @@ export class FeedReader {
 
   #read(segment: Segment, offset: number): Promise<Batch | undefined> {
     const { feed, format } = this.#deps;
-    const { shownIndex } = feed.audience;
+    const { publishedIndex: shownIndex } = feed.audience;
     const { history } = this.#cursor;
     return feed.audience.share(`${segment.file} ${offset} ${format.key}`, () =>
       segment.read(offset, (bytes) => {
@@ -150,7 +174,10 @@ export class FeedReader {
     );
   }
 
-  /** Finds the place of the cursor, when no gap follows it. Returns false if the recorder has not reached the cursor. */
+  /**
+   * Finds the cursor's position in the stored feed, first filling any gaps after the cursor from
+   * other servers. Returns false if the feed has not been recorded up to the cursor yet.
+   */
   async #seek(): Promise<boolean> {
     const { feed } = this.#deps;
     const { log } = feed;
@@ -161,8 +188,9 @@ export class FeedReader {
       if (feed.state === 'resuming') return false;
       if (log.isRemoved || (feed.hasEnded && index >= log.end)) throw this.#end();
       if (index < log.floor) throw new FeedEnd('expired');
-      // The same transaction again would follow the lines that the client has of it.
-      if (this.#isInside) throw new FeedEnd('unavailable');
+      // Fail if the client has received part of a transaction, because seeking would send that part
+      // again.
+      if (this.#isMidTransaction) throw new FeedEnd('unavailable');
       if (index > log.end) return false;
       if (log.gapAfter(index) !== undefined) {
         await this.#shrinkGap();
@@ -197,13 +225,13 @@ export class FeedReader {
 
   async #sendRows({ image, withSchema }: InitialRows): Promise<void> {
     const { feed, format, signal } = this.#deps;
-    const content = contentOf(image, feed.storedKeyOf, format.isWanted);
+    const content = contentOf(image, feed.schemaQueries, format.isWanted);
     const payloads = payloadsOf(withSchema ? content : withoutSchema(content), 2);
     for (let step = payloads.next(); ; step = payloads.next()) {
       if (step.done === true) return this.#sendLine(this.#cursor, step.value);
       const { value } = step;
       let pause: Promise<unknown> | undefined;
-      if (typeof value === 'number') pause = giveWay(value);
+      if (typeof value === 'number') pause = yieldIfSliceExpired(value);
       else pause = value instanceof Promise ? value : this.#sendLine(undefined, value);
       if (pause !== undefined) await pause;
       signal.throwIfAborted();
@@ -212,7 +240,7 @@ export class FeedReader {
 
   #sendHeartbeat(): Promise<void> {
     this.#deps.checkServer();
-    return this.#sendLine(this.#isInside ? undefined : this.#cursor);
+    return this.#sendLine(this.#isMidTransaction ? undefined : this.#cursor);
   }
 
   #sendLine(cursor: Cursor | undefined, payload?: Buffer): Promise<void> {

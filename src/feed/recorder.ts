@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ChangeFinder } from '../changes/change-finder.ts';
 import type { Wait } from '../changes/pages.ts';
-import type { StoredKeyOf } from '../changes/table-definition.ts';
-import { giveWay, STEP_WORK } from '../runtime/slices/time-slice.ts';
+import type { SchemaQueries } from '../changes/table-definition.ts';
+import { STEP_WORK, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 import type { Image } from '../vfs/versions/image.ts';
 import type { FeedEvent } from './change-json.ts';
 import { markOf } from './cursor.ts';
@@ -11,20 +11,24 @@ import type { FormatChoice } from './format-choice.ts';
 import { payloadsOf, type Step } from './payload.ts';
 import type { StoredFormat } from './record.ts';
 
-/** The dependencies of `Recorder`. */
 export interface RecorderDependencies {
   readonly log: FeedLog;
-  readonly storedKeyOf: StoredKeyOf;
+  readonly schemaQueries: SchemaQueries;
   readonly choice: Pick<FormatChoice, 'ask' | 'format'>;
-  /** The most bytes of rows that one commit stores for readers into whose filter it renames a table. */
+  /**
+   * The per-commit size limit for the table contents that are stored when a table is renamed.
+   * Readers that subscribe only to the new name need these rows.
+   */
   readonly maxFallbackBytes: number;
-  /** Called when the log has grown, and when nothing is left to do. */
+  /** Called when records have been appended to the feed, and when the recorder becomes idle. */
   readonly onProgress: () => void;
-  /** Called when the changes of the entry `index` cannot be found. The log has a gap there. */
+  /**
+   * Called if the changes of log entry `index` cannot be computed, which leaves a gap in the feed.
+   */
   readonly onFailure: (index: number, error: unknown) => void;
 }
 
-/** The entry of a commit. */
+/** The index and timestamp of a commit's log entry. */
 export interface EntryTime {
   readonly index: number;
   /** See `Commit.time`. */
@@ -32,21 +36,29 @@ export interface EntryTime {
 }
 
 /**
- * Each commit that waits keeps the pages of its version. When more than `waitingCommits` wait, a new one first pays with `steps` steps of work. So a
- * start, which applies the log as fast as it can, does not leave the feed behind.
+ * Backpressure settings for the queue of commits that are waiting to be recorded. Each queued
+ * commit keeps a version of the database's pages in memory. Once more than `waitingCommits` are
+ * queued, each new commit synchronously runs up to `steps` steps of the queued work. This lets the
+ * feed keep up on startup, when the Raft log is replayed at full speed.
  */
 const backlog = { waitingCommits: 64, steps: 256 };
 
 type Job = Generator<Step, void>;
 
-/** Turns the commits of one database into records, in their order. The work is done after the clients have their answers, in time slices. */
+/**
+ * Converts the commits of one database to records, in order. The work runs in time slices, after
+ * clients have received their responses.
+ */
 export class Recorder {
   readonly #deps: RecorderDependencies;
   readonly #finder: ChangeFinder;
   readonly #jobs: Job[] = [];
-  /** The version after the last recorded commit. Undefined: the recorder pauses. */
+  /**
+   * The version of the database as of the last recorded commit, with which the next commit is
+   * compared. Undefined while the recorder is paused.
+   */
   #base: Image | undefined;
-  /** The promise for which the oldest job waits. It never rejects. */
+  /** The promise that the oldest job is waiting for. It never rejects. */
   #awaited: Promise<unknown> | undefined;
   #failure: { readonly error: unknown } | undefined;
   #running: Promise<void> | undefined;
@@ -54,20 +66,26 @@ export class Recorder {
 
   constructor(deps: RecorderDependencies) {
     this.#deps = deps;
-    this.#finder = new ChangeFinder(deps.storedKeyOf);
+    this.#finder = new ChangeFinder(deps.schemaQueries);
   }
 
-  /** The log has all commits of the database that this server has applied. */
+  /** Whether the feed contains every commit to this database that the server has applied. */
   get isCurrent(): boolean {
     return this.#jobs.length === 0 && this.#base !== undefined;
   }
 
-  /** Records the commits behind this version, with which the log ends. The recorder releases each image that it is given. */
+  /**
+   * Starts recording the commits that follow `image`, which must be the state of the database at
+   * the current end of the feed. The recorder takes ownership of every image passed to it.
+   */
   begin(image: Image): void {
     this.#rebase(image);
   }
 
-  /** The same for the version of a snapshot that ends with the entry `index`. Calls `done` when the log ends there. */
+  /**
+   * Like `begin`, but starts from a snapshot whose last entry is `index`. Calls `done` when the
+   * feed has been positioned at that index.
+   */
   resume(index: number, image: Image, done: () => void): void {
     this.#add(this.#resume(index, image));
     this.#then(done);
@@ -80,13 +98,13 @@ export class Recorder {
     for (let steps = backlog.steps; steps > 0 && this.#mayStep(); steps--) this.#step();
   }
 
-  /** Records a commit that is told by one event. */
+  /** Records a commit that consists only of `event`. */
   recordEvent(entry: EntryTime, event: FeedEvent): void {
     this.#add(this.#write(entry, () => [event]));
   }
 
-  /** Resolves when the log has reached `index`, which must be the last applied entry. */
-  reach(index: number): Promise<void> {
+  /** Resolves once the feed has caught up to `index`, which must be the last applied log entry. */
+  catchUpTo(index: number): Promise<void> {
     return new Promise((resolve) => {
       this.#then(() => {
         if (this.#base !== undefined) this.#deps.log.advanceTo(index);
@@ -95,7 +113,10 @@ export class Recorder {
     });
   }
 
-  /** Releases the last image when the earlier commits are recorded, and then calls `done`. No commit may come before the next `resume`. */
+  /**
+   * Finishes recording the queued commits, releases the last image, and calls `done`. No commit may
+   * be recorded until the next `resume`.
+   */
   pause(done?: () => void): void {
     this.#then(() => {
       this.#rebase(undefined);
@@ -103,7 +124,7 @@ export class Recorder {
     });
   }
 
-  /** For the end of the server: leaves the rest undone. */
+  /** Stops the recorder for shutdown, abandoning any queued work. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -142,7 +163,7 @@ export class Recorder {
   ): Job {
     const { choice, log, onFailure, onProgress } = this.#deps;
     const mark = markOf(index, time);
-    // Entries of C leaders have no time.
+    // Fall back to the local time, because entries proposed by a C dqlite leader have no timestamp.
     const timeMs = time || Date.now();
     try {
       while (choice.format === undefined) yield choice.ask();
@@ -196,7 +217,7 @@ export class Recorder {
   async #run(): Promise<void> {
     await nextTurn();
     while (this.#jobs.length > 0 && !this.#isStopped) {
-      const pause = this.#awaited ?? giveWay(this.#step());
+      const pause = this.#awaited ?? yieldIfSliceExpired(this.#step());
       if (pause !== undefined) await pause;
     }
     this.#running = undefined;
@@ -207,7 +228,7 @@ export class Recorder {
     return this.#jobs.length > 0 && this.#awaited === undefined && !this.#isStopped;
   }
 
-  /** Returns the work that was done. */
+  /** Runs one step of the oldest job, and returns the amount of work done. */
   #step(): number {
     const job = this.#jobs[0];
     const failure = this.#failure;

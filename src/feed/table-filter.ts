@@ -1,23 +1,32 @@
 import type { Scope } from '../changes/change.ts';
 import { tableNamesOf } from '../changes/change-finder.ts';
 import { foldedName } from '../changes/tokens.ts';
-import { giveWay, STEP_WORK } from '../runtime/slices/time-slice.ts';
+import { STEP_WORK, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 import type { Database } from '../vfs/versions/database.ts';
 
-/** Which tables a reader wants. */
+/** Returns true for the tables that a reader wants. */
 export type TableFilter = (table: string) => boolean;
 
-/** The counters of AUTOINCREMENT, and the record that the client keeps for `exactlyOnce`. */
+/**
+ * The internal tables that hold the AUTOINCREMENT counters and the outcomes of the client library's
+ * `exactlyOnce` calls.
+ */
 const bookkeepingTables = ['sqlite_sequence', 'dqlited_outcomes'];
 
-/** Tables are named as in SQL, where the case of ASCII letters does not count. Without a list, the filter lets through all but the bookkeeping tables. */
+/**
+ * Builds a filter that accepts the listed tables, ignoring ASCII case as SQL does. If `tables` is
+ * undefined, the filter accepts every table except the internal `bookkeepingTables`.
+ */
 export function tableFilter(tables: readonly string[] | undefined): TableFilter {
   if (tables === undefined) return (table) => !bookkeepingTables.includes(foldedName(table));
   const wanted = new Set(tables.map(foldedName));
   return (table) => wanted.has(foldedName(table));
 }
 
-/** Whether a reader with this filter gets the changes of a scope. An event of the whole database has no tables. */
+/**
+ * Returns true if a reader with this filter receives the changes in a scope. A database-level event
+ * has no tables and always matches.
+ */
 export function isInScope(
   { isFallback = false, needs = [], tables }: Scope,
   isWanted: TableFilter,
@@ -25,7 +34,11 @@ export function isInScope(
   return (tables.length === 0 || tables.some(isWanted)) && needs.every(isWanted) !== isFallback;
 }
 
-/** The names in the values of `tables=`. A comma separates names, but it may also be part of one. */
+/**
+ * Returns every table name that the request's `tables=` query parameters could mean. A comma may
+ * either separate two names or be part of one, so each value is included both whole and split at
+ * its commas.
+ */
 export function namesIn(lists: readonly string[]): string[] {
   return lists.flatMap((list) => [list, ...list.split(',')]);
 }
@@ -33,7 +46,7 @@ export function namesIn(lists: readonly string[]): string[] {
 /** A database whose committed version can be read. */
 export type Pinnable = Pick<Database, 'pinCommitted'>;
 
-/** The names in the values of `tables=` that match none of the tables and views of a database. */
+/** Returns the names in the `tables=` parameters that match no table or view in the database. */
 export async function unmatchedNames(
   lists: readonly string[],
   database: Pinnable,
@@ -42,7 +55,8 @@ export async function unmatchedNames(
   try {
     const steps = tableNamesOf(image);
     let step = steps.next();
-    for (; step.done !== true; step = steps.next()) await (step.value ?? giveWay(STEP_WORK));
+    for (; step.done !== true; step = steps.next())
+      await (step.value ?? yieldIfSliceExpired(STEP_WORK));
     const exists = tableFilter(step.value);
     const names = lists.filter((list) => !exists(list)).flatMap((list) => list.split(','));
     return [...new Set(names.filter((name) => !exists(name)))];

@@ -3,24 +3,27 @@ import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
 import { isOneOf, quotedName, quotedText } from './sql-names.ts';
 
-/** Reads a database within one transaction, and takes the script. */
+/** Reads a database within a single transaction, and receives the generated script. */
 export interface DumpSource {
-  /** @param isLong the query reads a whole table */
+  /** @param isLong whether the query scans a whole table */
   query(
     sql: string,
     onRow: (row: readonly Value[]) => Promise<void> | void,
     isLong?: boolean,
   ): Promise<unknown>;
   write(piece: string | Buffer): Promise<void>;
-  /** Called before anything is written, if there is nothing to dump. Throws if that is a mistake. */
+  /**
+   * Called before any output if there is nothing to dump. Throws if an empty dump would be an
+   * error.
+   */
   checkEmpty(): Promise<void>;
 }
 
-/** What a dump contains. */
+/** Selects what a dump contains. */
 export interface DumpOptions {
-  /** Names or patterns. Without any, the whole database is dumped. */
+  /** Table names or patterns. If empty, the whole database is dumped. */
   readonly tables: readonly string[];
-  /** Rowids are written even where loading the rows in order would assign the same ones. */
+  /** Whether to write rowids even if loading the rows in order would assign the same ones. */
   readonly preservesRowids: boolean;
 }
 
@@ -31,7 +34,9 @@ interface SchemaEntry {
   readonly isVirtual: boolean;
 }
 
-/** Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` read. */
+/**
+ * Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` can run.
+ */
 export async function dumpAsSql(
   source: DumpSource,
   { preservesRowids, tables }: DumpOptions,
@@ -42,7 +47,7 @@ export async function dumpAsSql(
   await source.write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
   if (hasVirtual) await source.write('PRAGMA writable_schema=ON;\n');
   for (const entry of entries) {
-    await source.write(creationOf(entry, tables));
+    await source.write(createStatementFor(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
     await dumpRows(source, entry.name, filter, preservesRowids);
@@ -51,7 +56,10 @@ export async function dumpAsSql(
   await source.write('COMMIT;\n');
 }
 
-/** Tables come first, so that no index slows down their rows, and no trigger fires for them. */
+/**
+ * Returns the schema entries to dump. Tables come first, so that their rows are loaded without
+ * updating indexes or firing triggers.
+ */
 async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<SchemaEntry[]> {
   const isWanted = (column: string): string => isOneOf(column, tables);
   const entries: SchemaEntry[] = [];
@@ -67,7 +75,9 @@ async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<
       entries.push({ type, name, sql, isVirtual: isVirtual === '1' });
     },
   );
-  // sqlite_sequence outlives the last AUTOINCREMENT table, but only such a table creates it in a load.
+  // Leave out sqlite_sequence if the dump has no AUTOINCREMENT table. SQLite keeps sqlite_sequence
+  // after the last such table is dropped, but loading the dump would not create it, so the inserts
+  // into it would fail.
   const hasSequence = entries.some(
     ({ isVirtual, sql, type }) =>
       type === 'table' && !isVirtual && hasKeyword(sql, 'AUTOINCREMENT'),
@@ -75,18 +85,22 @@ async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<
   return entries.filter(({ name }) => hasSequence || name !== 'sqlite_sequence');
 }
 
-function creationOf({ isVirtual, name, sql }: SchemaEntry, tables: readonly string[]): string {
+function createStatementFor(
+  { isVirtual, name, sql }: SchemaEntry,
+  tables: readonly string[],
+): string {
   if (name === 'sqlite_sequence') {
     return `DELETE FROM sqlite_sequence${tables.length > 0 ? ` WHERE ${isOneOf('name', tables)}` : ''};\n`;
   }
-  // SQLite makes its tables of statistics by itself.
+  // The statistics tables cannot be created with CREATE TABLE, so have ANALYZE create them.
   if (name.startsWith('sqlite_stat')) return 'ANALYZE sqlite_schema;\n';
   if (isVirtual) {
-    // CREATE VIRTUAL TABLE would make and fill the tables that hold its content, which are in the dump.
+    // Insert the schema row directly. CREATE VIRTUAL TABLE would create and populate the shadow
+    // tables, which the dump already contains.
     const values = ["'table'", quotedText(name), quotedText(name), 0, quotedText(sql)].join(',');
     return `INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql) VALUES(${values});\n`;
   }
-  // A comment at the end of a view would swallow the semicolon.
+  // Strip any trailing comment from a view's definition, because it would swallow the semicolon.
   const [span] = statementSpans(sql);
   return `${sql.slice(0, span?.end)};\n`;
 }
@@ -106,7 +120,8 @@ async function dumpRows(
       if (textIn(hidden) === '0') columns.push(quotedName(textIn(name)));
     },
   );
-  // If columns have taken all three names, nothing can refer to the rowid.
+  // Find a name by which to select the rowid. If the table has columns with all three of these
+  // names, the rowid is inaccessible.
   const rowid = ['rowid', '_rowid_', 'oid'].find((name) => !taken.has(name));
   const writesRowid =
     rowid !== undefined &&
@@ -129,8 +144,10 @@ async function dumpRows(
 async function hasHiddenRowid(source: DumpSource, table: string): Promise<boolean> {
   if (table.startsWith('sqlite_')) return false;
   const name = quotedText(table);
-  // Any other primary key has an index. Only in a table with rowids does that index list the rowid.
-  return holds(
+  // The rowid is hidden if the table has no primary key, or if the key has its own index that
+  // includes the rowid (`cid = -1`). An INTEGER PRIMARY KEY has no such index, and a WITHOUT ROWID
+  // table has no rowid.
+  return queryBoolean(
     source,
     `SELECT NOT EXISTS (SELECT 1 FROM pragma_table_xinfo(${name}, 'main') WHERE pk) OR EXISTS (
        SELECT 1 FROM pragma_index_list(${name}, 'main') AS list, pragma_index_xinfo(list.name, 'main')
@@ -139,16 +156,17 @@ async function hasHiddenRowid(source: DumpSource, table: string): Promise<boolea
 }
 
 /**
- * A full-text index, a view or an application may refer to rowids, and the schema does not always
- * show that. So they are written unless they are 1, 2, 3 and so on, which a load assigns by itself.
+ * Reports whether a table's rowids differ from the sequence 1, 2, 3, ... that a load would assign.
+ * If so, they must be dumped, because a full-text index, a view or an application may refer to them
+ * in ways that the schema does not reveal.
  */
 function wouldBeRenumbered(source: DumpSource, table: string, rowid: string): Promise<boolean> {
   const of = (aggregate: string): string => `(SELECT ${aggregate} FROM main.${quotedName(table)})`;
   const sql = `SELECT ${of(`min(${rowid})`)} <> 1 OR ${of(`max(${rowid})`)} <> ${of('count(*)')}`;
-  return holds(source, sql, true);
+  return queryBoolean(source, sql, true);
 }
 
-async function holds(source: DumpSource, sql: string, isLong = false): Promise<boolean> {
+async function queryBoolean(source: DumpSource, sql: string, isLong = false): Promise<boolean> {
   let answer = '';
   const take = ([value]: readonly Value[]): void => {
     answer = textIn(value);
@@ -161,8 +179,10 @@ const comma = Buffer.from(',');
 const endOfRow = Buffer.from(');\n');
 
 /**
- * SQLite writes the literal, and sends it as a blob, so that bytes that are not UTF-8 stay as they are. A text with a zero byte has no
- * literal, and `sqlite3` would drop a carriage return at the end of a line. A zero is sent as a float, because `quote` drops its sign.
+ * Returns an expression that selects a column as an SQL literal. The literal is sent as a blob to
+ * preserve invalid UTF-8. Strings that contain NUL or CR are written in hex: NUL cannot appear in a
+ * string literal, and `sqlite3` drops a CR at the end of a line. A floating-point zero is sent as a
+ * float, because `quote` drops its sign.
  */
 function literalOf(column: string): string {
   const bytes = `CAST(${column} AS BLOB)`;
@@ -171,7 +191,7 @@ function literalOf(column: string): string {
   return `iif(typeof(${column}) = 'real' AND ${column} = 0, ${column}, CAST(${literal} AS BLOB))`;
 }
 
-/** The bytes for a value that `literalOf` has selected. */
+/** Returns the bytes of the literal for a value selected with `literalOf`. */
 function literalIn(value: Value): Uint8Array {
   if (value.type === 'blob') return value.value;
   return Buffer.from(value.type === 'float' && Object.is(value.value, -0) ? '-0.0' : '0.0');

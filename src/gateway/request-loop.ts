@@ -16,25 +16,31 @@ import { type Client, Session, type SessionEvents } from './sessions/session.ts'
 import type { Shared } from './sessions/shared.ts';
 import type { Steps } from './waiting/task.ts';
 
-/** Requests that one client gets answered in one turn of the event loop. */
+/** The maximum number of requests served for one client in a single event loop turn. */
 const requestsPerTurn = 128;
 
-/** Answers that are longer leave before the next request begins. */
+/** Buffered responses are flushed before the next request once they exceed this size. */
 const flushBytes = 16 * 1024;
 
 /**
- * Serves one client: cuts requests out of its bytes, and has them answered one at a time and in order. The transport calls
- * `receive`, `drained` and `close`.
+ * Serves one client by splitting its byte stream into requests and handling them one at a time, in
+ * order. The transport calls `receive`, `drained` and `close`.
  */
 export class RequestLoop {
   readonly session: Session;
   readonly #output: Output;
   readonly #watch: RequestWatch;
-  /** The database of the request under way. The session drops it when leadership is lost. */
+  /**
+   * The database that the current request uses. The loop keeps its own reference because the
+   * session drops its reference when leadership is lost.
+   */
   #open: OpenDatabase | undefined;
   #working = false;
-  /** No request begins until the next turn of the event loop, or until the client has read its answers. */
-  #resting = false;
+  /**
+   * While true, no new request starts until the next event loop turn, or until the client has read
+   * its responses.
+   */
+  #paused = false;
 
   constructor(
     shared: Shared,
@@ -50,14 +56,14 @@ export class RequestLoop {
     this.#watch = new RequestWatch(shared, this.session.phases, trace);
   }
 
-  /** The request for SQL that is not answered yet, if there is one. */
+  /** The SQL request in flight, if any. */
   get statement(): Omit<RunningStatement, 'id'> | undefined {
     const { task } = this.session;
     const statement = task.busy ? this.#watch.statement : undefined;
     return statement && { client: this.#output.client, waitsFor: task.awaited, ...statement };
   }
 
-  /** The client, and what it does. */
+  /** The client's identity and current activity. */
   get status(): Omit<SessionStatus, 'id'> {
     const { identity, idleMs, open } = this.session;
     const { statement } = this;
@@ -74,38 +80,45 @@ export class RequestLoop {
     };
   }
 
-  /** How far the client has come. A session that has ended counts as silent. */
+  /**
+   * How far the client has progressed since it connected: no request yet, sending requests, or with
+   * an open database (see `ClientStage`). A closed session is reported as `silent`, like one that
+   * has sent no request.
+   */
   get stage(): ClientStage {
     return this.session.ended ? 'silent' : this.session.input.stage;
   }
 
-  /** Takes bytes from the client, in pieces of any size. They must not change afterwards. */
+  /**
+   * Accepts bytes from the client, in chunks of any size. The caller must not modify them
+   * afterwards.
+   */
   receive(bytes: Buffer): void {
     if (this.session.ended) return;
     this.session.input.push(bytes);
     const { onInterrupt } = this.session;
     if (onInterrupt !== undefined && this.session.input.interrupted) onInterrupt();
-    if (this.#resting) this.#waitForMore();
+    if (this.#paused) this.#waitForMore();
     else this.#work();
   }
 
-  /** The network has taken everything that was written. */
+  /** Called when the network has accepted everything that was written. */
   drained(): void {
     this.session.updateMemory();
     this.session.answers.drained();
-    if (!this.#resting) return;
-    this.#resting = false;
+    if (!this.#paused) return;
+    this.#paused = false;
     this.#work();
   }
 
-  /** The client is gone. */
+  /** Called when the client has disconnected. */
   close(): void {
     this.session.close();
   }
 
   #work(): void {
     const { session } = this;
-    if (this.#working || this.#resting || session.ended) return;
+    if (this.#working || this.#paused || session.ended) return;
     this.#working = true;
     try {
       if (session.input.version() !== undefined) this.#answerWaiting();
@@ -126,8 +139,8 @@ export class RequestLoop {
     for (let answered = 0; !this.session.ended && !task.busy; answered++) {
       if (answers.writer.length > flushBytes) answers.flush();
       if (answers.full) {
-        this.#resting = true;
-        trace?.rests(answers.unreadBytes);
+        this.#paused = true;
+        trace?.pausedForClient(answers.unreadBytes);
         return;
       }
       if (answered === requestsPerTurn) return void this.#restForTurn();
@@ -138,15 +151,15 @@ export class RequestLoop {
   }
 
   #restForTurn(): void {
-    this.#resting = true;
+    this.#paused = true;
     this.session.shared.clock.nextTurn(() => {
-      this.#resting = false;
+      this.#paused = false;
       this.#work();
     });
   }
 
   #waitForMore(): void {
-    this.session.input.rest();
+    this.session.input.applyBackpressure();
     this.session.updateMemory();
   }
 
@@ -180,7 +193,7 @@ export class RequestLoop {
     if (session.task.busy) this.#watch.wait();
   }
 
-  /** Carries out the steps of a handler, or of a failure. */
+  /** Runs the remaining steps of a handler or of an error response. */
   *#finish(steps: Steps, isFailure: boolean): Steps {
     let failed = isFailure;
     try {
@@ -201,7 +214,10 @@ export class RequestLoop {
     this.#watch.end(session.open, failed);
   }
 
-  /** Answers with a failure, as soon as what it says is certain. */
+  /**
+   * Sends an error response. An error can reveal data, so this first waits until that data is
+   * committed and known to be fresh.
+   */
   *#fail(error: unknown): Steps {
     const { session } = this;
     if (error instanceof SessionBug) return session.discard(error);
@@ -209,33 +225,42 @@ export class RequestLoop {
     const { open } = session;
     if (open !== undefined && !open.lost) {
       try {
-        if (!tellsOfData(failure)) yield* open.conditions.untilCommitted();
+        if (!revealsData(failure)) yield* open.conditions.untilCommitted();
         else if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
       } catch (unsettled) {
         failure = errorOf(unsettled, session.open, session.shared.engine);
       }
     }
     if (this.#open?.commits.hasProposed === true) failure = afterProposal(failure);
-    // The client looks for the leader next: let it find one.
+    // A client that receives `notLeader` will next ask who the leader is, so delay the error until
+    // a leader is known.
     if (failure.code === 'notLeader') yield* session.untilLeaderKnown();
     session.shared.times.failed(failure.code);
     session.replies.fail(failure, session.open);
     if (!accessErrors.has(failure.code)) return;
     session.login.audit('refused', { reason: failure.message });
-    // What this client sends next makes no sense without the refused right.
+    // Close the connection, since none of the client's later requests can work without the
+    // permission that was denied.
     if (['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code))
       session.end();
   }
 }
 
-/** Clients send a request again that was not executed. So a request that has committed something, or may have, ends in doubt. */
+/**
+ * Adjusts the error of a request that has already proposed a transaction. That transaction may
+ * still commit, so the error must report an unknown outcome. An error that said the request was not
+ * executed would lead the client to run it a second time.
+ */
 function afterProposal(failure: DqliteError): DqliteError {
   const { code, message } = failure;
   if (code === 'notLeader') return DqliteError.of('leadershipLost');
   return code === 'engineRestarted' ? DqliteError.of('leadershipLost', message) : failure;
 }
 
-/** The failure shows something of the data: it has to be as certain as a row. */
-function tellsOfData({ code }: DqliteError): boolean {
+/**
+ * Returns true if the error reveals something about the data, in which case it needs the same
+ * consistency guarantees as a query result.
+ */
+function revealsData({ code }: DqliteError): boolean {
   return code === 'sqlite' || code === 'rowsYielded';
 }

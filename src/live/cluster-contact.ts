@@ -1,15 +1,21 @@
 import type { Shared } from '../gateway/sessions/shared.ts';
 
-/** How often a server with live queries makes sure that it has the newest data. */
+/** How often a server with live queries confirms that it is up to date. */
 const CONFIRM_MS = 1000;
-/** Without a confirmation for this time, silence does not mean any more that nothing has changed. */
-export const DOUBT_MS = 3000;
+/**
+ * If no confirmation arrives within this time, the server may be partitioned, and its results may
+ * be stale.
+ */
+export const STALE_AFTER_MS = 3000;
 
 type ContactDependencies = Pick<Shared, 'followerReads' | 'leaderProof' | 'machine'>;
 
-/** Finds out whether this server hears of all commits. One that is cut off sees no change, and would take its results for current. */
+/**
+ * Verifies that this server is still receiving all commits. A partitioned server sees no changes,
+ * and would otherwise assume that its results are current.
+ */
 export class ClusterContact {
-  /** Everything that was acknowledged before this moment is applied here. */
+  /** Every write acknowledged before this time has been applied on this server. */
   confirmedAt = Number.NEGATIVE_INFINITY;
   readonly #deps: ContactDependencies;
   #timer: NodeJS.Timeout | undefined;
@@ -18,7 +24,11 @@ export class ClusterContact {
     this.#deps = deps;
   }
 
-  /** Confirms again and again until `stop`. @param onDoubt called each time while the last confirmation is too old */
+  /**
+   * Runs `confirm` periodically until `stop` is called.
+   * @param onDoubt called after each failed attempt while the last confirmation is older than
+   * `STALE_AFTER_MS`
+   */
   start(onDoubt: () => void): void {
     const startedAt = performance.now();
     let isAsking = false;
@@ -28,7 +38,7 @@ export class ClusterContact {
       const isConfirmed = await this.confirm();
       isAsking = false;
       const since = Math.max(startedAt, this.confirmedAt);
-      if (!isConfirmed && performance.now() - since > DOUBT_MS) onDoubt();
+      if (!isConfirmed && performance.now() - since > STALE_AFTER_MS) onDoubt();
     };
     this.#timer = setInterval(look, CONFIRM_MS).unref();
     void look();
@@ -38,7 +48,10 @@ export class ClusterContact {
     clearInterval(this.#timer);
   }
 
-  /** Whether everything that was acknowledged before this call is applied here: the proof that a read needs. */
+  /**
+   * Reports whether this server has applied every write acknowledged before the call. This is the
+   * same check that a read performs.
+   */
   async confirm(): Promise<boolean> {
     const { followerReads, leaderProof, machine } = this.#deps;
     const askedAt = performance.now();

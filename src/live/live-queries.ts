@@ -9,7 +9,6 @@ import { PageWatch } from './page-watch.ts';
 import { QueryRunner, type QueryRunnerDependencies } from './query-runner.ts';
 import { type RunCounts, RunQueue } from './run-queue.ts';
 
-/** The dependencies of `LiveQueries`. */
 export interface LiveQueriesDependencies
   extends QueryRunnerDependencies,
     Pick<LiveQueryDependencies, 'checkSize' | 'intervalMs'> {
@@ -27,11 +26,13 @@ interface LiveDatabase {
   readonly queries: Map<string, LiveQuery>;
 }
 
-/** The live queries of this server. Without any, nothing listens to commits, and no timer runs. */
+/**
+ * Manages this server's live queries. While there are none, it has no commit listener and no timer.
+ */
 export class LiveQueries {
   readonly #shared: Shared;
   readonly #deps: LiveQueryDependencies;
-  /** By the names in `SqlStateMachine.replicas`. */
+  /** Keyed by database name, encoded as in `SqlStateMachine.replicas`. */
   readonly #databases = new Map<string, LiveDatabase>();
   #unsubscribe: (() => void) | undefined;
 
@@ -51,7 +52,10 @@ export class LiveQueries {
     };
   }
 
-  /** The query that equal subscriptions share. Call its `follow` at once: it ends with its last client. */
+  /**
+   * Returns the query for `select`. Identical subscriptions share one query. The caller must call
+   * `follow` on it immediately, because a query ends when its last client leaves.
+   */
   queryFor(select: LiveSelect): LiveQuery {
     const name = nameOfText(select.database);
     const { queries, watch } = this.#databases.get(name) ?? this.#add(name);
@@ -78,9 +82,10 @@ export class LiveQueries {
           for (const { watch } of databases.values()) watch.replaced();
         },
       });
-      // The queries then ask the leader, or end because there is none.
+      // If contact with the cluster is lost, invalidate all queries. They then rerun on the leader,
+      // or fail if there is none.
       this.#deps.contact.start(() => {
-        for (const { watch } of databases.values()) watch.changeAll();
+        for (const { watch } of databases.values()) watch.invalidateAll();
       });
     }
     const database = { watch: new PageWatch(name, machine, clock), queries: new Map() };

@@ -3,7 +3,7 @@ import { DqliteError, errorTable } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { isRefusal } from '../sessions/outcomes.ts';
 import type { RowsReader } from '../sessions/wire-session.ts';
-import { type ClusterContact, DOUBT_MS } from './cluster-contact.ts';
+import { type ClusterContact, STALE_AFTER_MS } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, largestShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
 import type { Mark, PageWatch, ReadPages } from './page-watch.ts';
@@ -12,30 +12,29 @@ import { type Recipient, ResultCache, type Update } from './result-cache.ts';
 import { type ResultFormat, ResultLine } from './result-line.ts';
 import type { RunQueue, Slot } from './run-queue.ts';
 
-/** What a client subscribes to. */
+/** The query and result format that a client subscribes to. */
 export interface LiveSelect extends Select {
   readonly format: ResultFormat;
 }
 
-/** One client of a live query. */
+/** A client that subscribes to a live query. */
 export interface LiveClient {
   readonly identity: Identity;
-  /** The client wants `format=patch`. The format of the query must then be `typed`. */
+  /** Whether the client requested `format=patch`. If so, the query's format must be `typed`. */
   readonly takesPatches: boolean;
-  /** Aborted when the client has left. */
+  /** Aborted when the client disconnects. */
   readonly left: AbortSignal;
-  /** Resolves when the line is no longer needed, and there is room for the next one. */
+  /** Resolves once `line` is no longer in use and the client is ready for the next one. */
   send(line: Buffer): Promise<void>;
 }
 
-/** The dependencies of `LiveQuery`. */
 export interface LiveQueryDependencies {
   readonly contact: ClusterContact;
   /** Counts the runs, for the metrics. */
   readonly counts: { runs: number };
   /** The value of --live-interval. */
   readonly intervalMs: number;
-  /** @throws when a result may not have so many bytes */
+  /** @throws if `bytes` exceeds the size limit for a result */
   readonly checkSize: (bytes: number) => void;
   readonly memory: LiveMemory;
   readonly pacer: Pacer;
@@ -43,7 +42,10 @@ export interface LiveQueryDependencies {
   readonly runner: QueryRunner;
 }
 
-/** A result is in memory twice while its pieces are joined. */
+/**
+ * The memory reserved for a running query, as a multiple of its result size. A result briefly
+ * occupies twice its size while its chunks are concatenated.
+ */
 const COPIES_WHILE_RUNNING = 2;
 
 /** The largest result that a query can produce under this value of --max-live-memory. */
@@ -51,30 +53,38 @@ export function largestResultBytes(maxMemoryBytes: number): number {
   return Math.floor(largestShareBytes(maxMemoryBytes) / COPIES_WHILE_RUNNING);
 }
 
-/** A server that cannot run a query itself does not see its pages, and asks the leader again after this time. */
+/**
+ * The polling interval for a query that this server has to forward to the leader, and whose pages
+ * it therefore cannot watch for changes.
+ */
 const POLL_MS = 250;
 
-/** A run is heavy when its result grows beyond this size, or when it takes longer than this. */
+/** A run counts as heavy once it exceeds this result size or this duration. */
 const HEAVY_BYTES = 64 * 1024;
 const HEAVY_MS = 1000;
 
-/** Table-valued functions that show the size of a database. */
+/** Table-valued functions whose results depend on the database's size. */
 const sizeFunctions = /pragma_(page|freelist)_count|dbstat|dbpage/i;
 
-const accessWires: readonly number[] = [errorTable.mayNotOpen.wire, errorTable.mayOnlyRead.wire];
+const accessErrorCodes: readonly number[] = [
+  errorTable.mayNotOpen.wire,
+  errorTable.mayOnlyRead.wire,
+];
 
-/** Tells when a query has to run next: after the rest, and not before `changed` has resolved. */
+/** When to rerun a query: after waiting for `restMs`, and not before `changed` resolves. */
 interface NextRun {
   readonly changed?: Promise<void>;
   readonly restMs: number;
 }
 
-/** The state of one client. */
+/** The delivery state of one client. */
 class Subscriber implements Recipient {
   readonly identity: Identity;
   readonly takesPatches: boolean;
   digest: string | undefined;
-  /** The first run whose result is new enough for this client. */
+  /**
+   * The number of the query's earliest run whose result is recent enough to send to this client.
+   */
   firstRun = Number.POSITIVE_INFINITY;
   failure: { readonly error: unknown } | undefined;
   wake: (() => void) | undefined;
@@ -85,9 +95,9 @@ class Subscriber implements Recipient {
   }
 }
 
-/** One query, which runs again when its pages have changed, and all clients that get its results. */
+/** A query and its subscribers. The query reruns whenever a page that it read changes. */
 export class LiveQuery {
-  /** Aborted when the last client has left, or the query has failed. */
+  /** Aborted when the last client leaves or the query fails. */
   readonly ended: AbortSignal;
   readonly #select: LiveSelect;
   readonly #watch: PageWatch;
@@ -95,15 +105,18 @@ export class LiveQuery {
   readonly #subscribers = new Set<Subscriber>();
   readonly #cache: ResultCache;
   readonly #ending = new AbortController();
-  /** How many runs have begun. */
+  /** The number of runs started so far. */
   #runs = 0;
-  /** Settles at the end of the last run that has begun. */
+  /** Settles when the most recently started run finishes. */
   #running: Promise<unknown> = Promise.resolve();
-  /** Stops the run that is under way. */
+  /** Aborts the run in progress. */
   #stopRun: AbortController | undefined;
   #latest: { readonly digest: string; readonly run: number; readonly at: number } | undefined;
   #isHeavy = false;
-  /** Is set while no page of the latest result is known to have changed. Calling it makes the query run again. */
+  /**
+   * Triggers a rerun. Set only while none of the pages read by the latest run is known to have
+   * changed.
+   */
   #invalidate: (() => void) | undefined;
 
   constructor(select: LiveSelect, watch: PageWatch, deps: LiveQueryDependencies) {
@@ -115,16 +128,20 @@ export class LiveQuery {
     this.#keepCurrent().catch((error: unknown) => this.#end({ error }));
   }
 
-  /** This server would have heard of a change. */
+  /**
+   * Whether the result can be trusted to be up to date. That is the case if, within the last
+   * `STALE_AFTER_MS`, either the query has run or this server has confirmed that it is still
+   * receiving all commits.
+   */
   get isCurrent(): boolean {
-    const at = Math.max(this.#deps.contact.confirmedAt, this.#latest?.at ?? -DOUBT_MS);
-    return performance.now() - at < DOUBT_MS;
+    const at = Math.max(this.#deps.contact.confirmedAt, this.#latest?.at ?? -STALE_AFTER_MS);
+    return performance.now() - at < STALE_AFTER_MS;
   }
 
   /**
-   * Sends the client the present result, and then each other one, until it has left. A slow client
-   * may miss results, but never the last one.
-   * @throws what the query or `send` throws, or LiveMemoryFull
+   * Sends the current result to the client, and then every changed result until the client
+   * disconnects. A slow client may skip intermediate results, but always receives the latest one.
+   * @throws LiveMemoryFull, or any error from the query or from `send`
    */
   async follow(client: LiveClient): Promise<void> {
     const { left } = client;
@@ -135,7 +152,9 @@ export class LiveQuery {
     try {
       void this.#admit(subscriber);
       while (!left.aborted) {
-        // A suspended function keeps its variables alive, so no line may be held in one here.
+        // Send in a separate method, so that no local variable here refers to a result. A suspended
+        // async function keeps its local variables alive, which would pin the result in memory
+        // while the client waits.
         const sending = this.#sendNext(subscriber, client);
         if (sending !== undefined) await sending;
         else if (subscriber.failure !== undefined) throw subscriber.failure.error;
@@ -151,7 +170,7 @@ export class LiveQuery {
     }
   }
 
-  /** Returns undefined if there is nothing to send at present. */
+  /** Sends the subscriber's next line. Returns undefined if there is nothing to send yet. */
   #sendNext(subscriber: Subscriber, client: LiveClient): Promise<void> | undefined {
     const latest = this.#latest;
     if (latest === undefined || latest.run < subscriber.firstRun) return undefined;
@@ -167,7 +186,10 @@ export class LiveQuery {
     return client.send(line).finally(() => share.release());
   }
 
-  /** A new client may have written, or seen a result on another server, just before. Its first result must not be older. */
+  /**
+   * Determines which run may provide a new subscriber's first result. The client may have just
+   * written, or seen a result on another server, and its first result must be at least that recent.
+   */
   async #admit(subscriber: Subscriber): Promise<void> {
     const runs = this.#runs;
     subscriber.firstRun = runs + 1;
@@ -177,7 +199,7 @@ export class LiveQuery {
       if (this.#runs > runs || !this.#subscribers.has(subscriber)) return;
     }
     await this.#running;
-    await this.#watch.look();
+    await this.#watch.checkForChanges();
     if (this.#invalidate === undefined) return;
     subscriber.firstRun = runs;
     subscriber.wake?.();
@@ -186,9 +208,11 @@ export class LiveQuery {
   async #keepCurrent(): Promise<void> {
     const { intervalMs, queue } = this.#deps;
     while (!this.ended.aborted) {
-      // A flood of new queries must delay neither those that are being served, nor other databases.
+      // Queue by database and by whether the query is new, so that a flood of new queries delays
+      // neither established queries nor other databases.
       const group = `${this.#latest === undefined ? 'new' : 'served'} ${this.#select.database}`;
-      const slot = await queue.take({ group, isHeavy: this.#isHeavy, signal: this.ended });
+      const cost = { isHeavy: this.#isHeavy, isUntried: this.#runs === 0 };
+      const slot = await queue.take({ group, ...cost, signal: this.ended });
       const running = this.#runIn(slot).finally(() => slot.release());
       this.#running = running.catch(() => {});
       const next = await running;
@@ -198,7 +222,10 @@ export class LiveQuery {
     }
   }
 
-  /** Returns undefined if the run was given up, because it is heavy and has to wait for its turn. */
+  /**
+   * Runs the query in `slot`. Returns undefined if the run was aborted because it turned out to be
+   * heavy and must be requeued.
+   */
   async #runIn(slot: Slot): Promise<NextRun | undefined> {
     if (this.ended.aborted) return undefined;
     const stop = new AbortController();
@@ -212,7 +239,8 @@ export class LiveQuery {
     try {
       return await this.#run(stop.signal, onHeavy);
     } catch (error) {
-      // Otherwise the queued queries would wait for a leader one after the other.
+      // If the query could not reach a leader, fail the queued queries too. Otherwise each of them
+      // would in turn wait for a leader and time out.
       if (isRefusal(error)) this.#deps.queue.failWaiting(error);
       else if (stop.signal.aborted) return undefined;
       throw error;
@@ -222,7 +250,7 @@ export class LiveQuery {
     }
   }
 
-  /** Runs the query, and tells the clients. */
+  /** Runs the query once and notifies the subscribers. */
   async #run(stop: AbortSignal, onHeavy: () => void): Promise<NextRun> {
     const { checkSize, counts, memory, pacer, runner } = this.#deps;
     const run = ++this.#runs;
@@ -238,8 +266,8 @@ export class LiveQuery {
         stop.throwIfAborted();
         if (!share.resize(COPIES_WHILE_RUNNING * bytes)) throw new LiveMemoryFull();
       });
-      const pages = await runner.here(this.#select, line, stop);
-      if (pages === undefined && !(await this.#runAnywhere(line, stop))) return { restMs: 0 };
+      const pages = await runner.runLocally(this.#select, line, stop);
+      if (pages === undefined && !(await this.#runOnLeader(line, stop))) return { restMs: 0 };
       const result = await line.end();
       share.resize(result.line.length);
       patch = await this.#cache.patchTo(result);
@@ -248,7 +276,7 @@ export class LiveQuery {
       this.#latest = { digest: result.digest, run, at: performance.now() };
       for (const { wake } of this.#subscribers) wake?.();
       if (pages === undefined) return { restMs: POLL_MS };
-      // A long query rests for as long as it has run.
+      // Throttle slow queries by waiting at least as long as the run took.
       return { changed: this.#untilChanged(mark, pages), restMs: performance.now() - startedAt };
     } finally {
       share.release();
@@ -256,17 +284,20 @@ export class LiveQuery {
     }
   }
 
-  /** The leader runs the query for one of the clients. False: it has refused that client, and may take the next one. */
-  async #runAnywhere(reader: RowsReader, stop: AbortSignal): Promise<boolean> {
+  /**
+   * Runs the query on the leader, with the identity of one subscriber. Returns false if the leader
+   * denies that subscriber access, so that the caller can retry with the next one.
+   */
+  async #runOnLeader(reader: RowsReader, stop: AbortSignal): Promise<boolean> {
     const [subscriber] = this.#subscribers;
     stop.throwIfAborted();
     if (subscriber === undefined) return false;
     try {
       reader.restart();
-      await this.#deps.runner.anywhere(this.#select, subscriber.identity, reader, stop);
+      await this.#deps.runner.runOnLeader(this.#select, subscriber.identity, reader, stop);
       return true;
     } catch (error) {
-      if (!(error instanceof DqliteError && accessWires.includes(error.wire))) throw error;
+      if (!(error instanceof DqliteError && accessErrorCodes.includes(error.wire))) throw error;
       subscriber.failure = { error };
       subscriber.wake?.();
       this.#remove(subscriber);
@@ -291,7 +322,8 @@ export class LiveQuery {
     this.#subscribers.delete(subscriber);
     if (this.#subscribers.size > 0) return;
     this.#end(undefined);
-    // The result outlives a failure, because slow clients still get it before the error.
+    // Evict the cached result only here, rather than as soon as the query ends (`#end`). If the
+    // query fails, slow clients must still receive its last result before the error.
     this.#cache.evict();
   }
 

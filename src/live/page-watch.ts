@@ -1,12 +1,12 @@
 import type { Clock } from '../base/clock.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
-import { giveWay } from '../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 import { differBeyondSize } from '../vfs/page-one.ts';
 import { changedPages } from '../vfs/versions/changed-pages.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 
-/** The state of a database before a query runs. The query sees this version, or a newer one. */
+/** The state of a database just before a query runs. The query sees this version or a newer one. */
 export interface Mark {
   readonly epoch: number;
   readonly version: number;
@@ -17,39 +17,49 @@ export interface ReadPages {
   has(page: number): boolean;
 }
 
-/** What the result of a query depends on. */
+/** The pages that a query's result depends on, and the callback that invalidates the result. */
 export interface Dependency {
   readonly mark: Mark;
   readonly pages: ReadPages;
-  /** The query may show the size of the database, which page 1 has. For other queries that page only holds the schema. */
+  /**
+   * Whether the query can observe the database's size, which is stored in page 1. If so, any change
+   * to page 1 invalidates its result. For other queries, a change to page 1 matters only if it
+   * changes the schema.
+   */
   readonly readsSize: boolean;
   /** Called once, when the result may have changed. */
   onChange(): void;
 }
 
-/** Commits that follow each other closely are looked at together, so the work does not grow with their number. */
-const LOOK_MS = 5;
-/** Other work may run after so many changed pages. */
+/**
+ * The minimum interval between checks. Commits within it are checked together, so the cost does not
+ * grow with the commit rate.
+ */
+const CHECK_INTERVAL_MS = 5;
+/** Yield to other work after checking this many changed pages. */
 const STEP_PAGES = 256;
 
-/** Tells the live queries of one database when a page that they have read has changed. */
+/** Notifies the live queries of one database when a page that they read changes. */
 export class PageWatch {
   readonly #name: string;
   readonly #machine: Pick<SqlStateMachine, 'replicas' | 'restoring'>;
   readonly #clock: Clock;
-  /** For each dependency, the newest version that is known to have the pages that it has read. */
+  /** Maps each dependency to the newest version in which its pages are known to be unchanged. */
   readonly #watched = new Map<Dependency, number>();
-  /** Grows when all results may have changed: with the schema, and when the database is replaced. */
+  /**
+   * Incremented whenever all results are invalidated, such as on a schema change or when the
+   * database is replaced.
+   */
   #epoch = 0;
-  /** The database of the last commit, with a copy of its page 1. */
+  /** The database that received the last commit, and a copy of its page 1. */
   #known: { readonly database: Database; readonly pageOne: Uint8Array } | undefined;
   #knownVersion = 0;
-  /** Settles when the last look has ended. */
-  #looked = Promise.resolve();
-  #lookedAt = Number.NEGATIVE_INFINITY;
-  #isPlanned = false;
+  /** Settles when the most recently queued check finishes. */
+  #lastCheck = Promise.resolve();
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #isCheckScheduled = false;
 
-  /** @param name as in `SqlStateMachine.replicas` */
+  /** @param name the database's key in `SqlStateMachine.replicas` */
   constructor(
     name: string,
     machine: Pick<SqlStateMachine, 'replicas' | 'restoring'>,
@@ -62,52 +72,61 @@ export class PageWatch {
     if (database !== undefined) this.#notePageOne(database, database.committed);
   }
 
-  /** Call it before a query runs. */
+  /** Captures the database's current state. Call this before running a query. */
   mark(): Mark {
     return { epoch: this.#epoch, version: this.#database()?.committedVersion ?? 0 };
   }
 
-  /** Calls `onChange` at the first change after the mark, which may have happened already. */
+  /**
+   * Registers a dependency. Its `onChange` is called for the first change after its mark, even if
+   * that change has already happened.
+   */
   add(dependency: Dependency): void {
     this.#watched.set(dependency, dependency.mark.version);
     const { epoch, version } = this.mark();
-    if (epoch !== dependency.mark.epoch) this.#tell(dependency);
-    else if (version !== dependency.mark.version) this.#lookSoon();
+    if (epoch !== dependency.mark.epoch) this.#notify(dependency);
+    else if (version !== dependency.mark.version) this.#scheduleCheck();
   }
 
   delete(dependency: Dependency): void {
     this.#watched.delete(dependency);
   }
 
-  /** Call it for each commit of the database. */
+  /** Must be called for every commit to the database. */
   committed(database: Database, version: Version): void {
-    if (this.#notePageOne(database, version)) this.changeAll();
-    else if (this.#watched.size > 0) this.#lookSoon();
+    if (this.#notePageOne(database, version)) this.invalidateAll();
+    else if (this.#watched.size > 0) this.#scheduleCheck();
   }
 
-  /** No result can be trusted any more. */
-  changeAll(): void {
+  /** Invalidates all results. */
+  invalidateAll(): void {
     this.#epoch++;
-    for (const dependency of this.#watched.keys()) this.#tell(dependency);
+    for (const dependency of this.#watched.keys()) this.#notify(dependency);
   }
 
-  /** A snapshot has replaced the database. */
+  /** Must be called when a snapshot replaces the database. */
   replaced(): void {
     this.#known = undefined;
-    this.changeAll();
+    this.invalidateAll();
   }
 
-  /** Resolves when each dependency has heard of all commits before this call. */
-  look(): Promise<void> {
-    this.#looked = this.#looked.then(() => this.#lookNow());
-    return this.#looked;
+  /**
+   * Resolves once every dependency has been checked against all commits that preceded this call.
+   */
+  checkForChanges(): Promise<void> {
+    this.#lastCheck = this.#lastCheck.then(() => this.#runCheck());
+    return this.#lastCheck;
   }
 
   #database(): Database | undefined {
     return this.#machine.restoring ? undefined : this.#machine.replicas.get(this.#name)?.database;
   }
 
-  /** Returns whether the schema may be another one. A query on another database of the same name has seen other pages, too. */
+  /**
+   * Saves a copy of page 1, and returns true if the schema may have changed. Also returns true if
+   * the database was replaced by another of the same name, because the pages that queries have read
+   * then belong to the old one.
+   */
   #notePageOne(database: Database, version: Version): boolean {
     const known = this.#known?.database === database ? this.#known.pageOne : undefined;
     const since = this.#knownVersion;
@@ -120,27 +139,28 @@ export class PageWatch {
     return true;
   }
 
-  #lookSoon(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled) return;
+    this.#isCheckScheduled = true;
     const look = (): void => {
-      this.#looked = this.#looked.then(() => {
-        this.#isPlanned = false;
-        return this.#lookNow();
+      this.#lastCheck = this.#lastCheck.then(() => {
+        this.#isCheckScheduled = false;
+        return this.#runCheck();
       });
     };
-    const waitMs = this.#lookedAt + LOOK_MS - this.#clock.now();
+    const waitMs = this.#checkedAt + CHECK_INTERVAL_MS - this.#clock.now();
     if (waitMs > 0) this.#clock.after(waitMs, look);
     else this.#clock.nextTurn(look);
   }
 
-  async #lookNow(): Promise<void> {
-    this.#lookedAt = this.#clock.now();
+  async #runCheck(): Promise<void> {
+    this.#checkedAt = this.#clock.now();
     const database = this.#database();
-    if (this.#machine.restoring) this.changeAll();
+    if (this.#machine.restoring) this.invalidateAll();
     if (database === undefined) return;
     const version = database.committed;
-    // Most dependencies were last looked at together, so there are few groups.
+    // Group the dependencies by the version of their last check. Most were checked together, so
+    // there are few groups.
     const groups = new Map<number, Dependency[]>();
     for (const [dependency, since] of this.#watched) {
       if (since >= version.number) continue;
@@ -152,29 +172,29 @@ export class PageWatch {
     database.pin(version);
     try {
       for (const [since, group] of groups) {
-        await this.#tellAffected(group, changedPages(database.store, version, since));
+        await this.#notifyAffected(group, changedPages(database.store, version, since));
       }
     } finally {
       database.unpin(version);
     }
   }
 
-  async #tellAffected(group: readonly Dependency[], changed: Iterable<number>): Promise<void> {
+  async #notifyAffected(group: readonly Dependency[], changed: Iterable<number>): Promise<void> {
     let rest = group;
     for (const pages of inSteps(changed)) {
       for (const dependency of rest) {
         const isRead = (page: number): boolean =>
           page === 1 ? dependency.readsSize : dependency.pages.has(page);
-        if (pages.some(isRead)) this.#tell(dependency);
+        if (pages.some(isRead)) this.#notify(dependency);
       }
       if (pages.length < STEP_PAGES) return;
       rest = rest.filter((dependency) => this.#watched.has(dependency));
       if (rest.length === 0) return;
-      await giveWay(STEP_PAGES * (rest.length + 1));
+      await yieldIfSliceExpired(STEP_PAGES * (rest.length + 1));
     }
   }
 
-  #tell(dependency: Dependency): void {
+  #notify(dependency: Dependency): void {
     if (this.#watched.delete(dependency)) dependency.onChange();
   }
 }

@@ -5,7 +5,7 @@ import { nameOfText } from '../protocol/kinds.ts';
 import { openFlag } from '../protocol/open-flags.ts';
 import type { Parameters } from '../protocol/parameters.ts';
 import { ClientSession } from '../sessions/client-session.ts';
-import { IdleSessions, type Opening } from '../sessions/idle-sessions.ts';
+import { IdleSessions, type SessionTarget } from '../sessions/idle-sessions.ts';
 import type { Links } from '../sessions/links.ts';
 import type { LocalLink } from '../sessions/local-link.ts';
 import { hasLostDatabase, isInDoubt, isRefusal } from '../sessions/outcomes.ts';
@@ -13,21 +13,23 @@ import type { Sessions } from '../sessions/sessions.ts';
 import { type RowsReader, WireSession } from '../sessions/wire-session.ts';
 import type { ReadPages } from './page-watch.ts';
 
-/** A statement that only reads, with its values. */
+/** A read-only statement and its parameters. */
 export interface Select {
   readonly database: string;
   readonly sql: string;
   readonly parameters: Parameters;
 }
 
-/** The dependencies of `QueryRunner`. */
 export interface QueryRunnerDependencies {
   readonly links: Links;
   readonly sessions: Sessions;
   readonly shared: Pick<Shared, 'consensus' | 'machine' | 'server'>;
 }
 
-/** Runs live queries as ordinary reads, which see everything that was acknowledged before. So no result is older than one that any server has sent. */
+/**
+ * Runs live queries as ordinary reads, which see every previously acknowledged write. A result is
+ * therefore never older than one that any server has already sent.
+ */
 export class QueryRunner {
   readonly #deps: QueryRunnerDependencies;
   readonly #idle = new IdleSessions();
@@ -38,10 +40,11 @@ export class QueryRunner {
   }
 
   /**
-   * Runs a query on this server, and returns the pages that it has read. Undefined: this server cannot answer now.
-   * @throws DqliteError, or the error of the reader
+   * Runs a query on this server, and returns the pages that it read. Returns undefined if this
+   * server cannot currently serve the query.
+   * @throws DqliteError, or any error from `reader`
    */
-  async here(
+  async runLocally(
     select: Select,
     reader: RowsReader,
     stop: AbortSignal,
@@ -54,11 +57,13 @@ export class QueryRunner {
     try {
       session = this.#takeIdle(opening) ?? (await this.#open(opening));
       stop.throwIfAborted();
-      const pages = this.#links.get(session)?.session.open?.notePages();
+      const pages = this.#links.get(session)?.session.open?.trackPages();
       await session.run(select.sql, select.parameters, reader);
       return pages;
     } catch (error) {
-      // A statement is interrupted after --statement-timeout, but also when this server changes its role.
+      // A query is interrupted both when --statement-timeout expires and when this server gains or
+      // loses leadership. Only the latter closes the session's database, which is how the two are
+      // told apart.
       const isInterrupt =
         error instanceof DqliteError && error.wire === errorTable.interrupted.wire;
       const isLoss = isInterrupt && session !== undefined && !this.#isOpen(session);
@@ -71,8 +76,11 @@ export class QueryRunner {
     }
   }
 
-  /** Runs a query as `POST /app` would for this client: on the leader, for which it waits. @throws as `ClientSession.run` */
-  async anywhere(select: Select, identity: Identity, reader: RowsReader, stop: AbortSignal) {
+  /**
+   * Runs a query on the leader, waiting for one if necessary, as `POST /app` would for this client.
+   * @throws the same errors as `ClientSession.run`
+   */
+  async runOnLeader(select: Select, identity: Identity, reader: RowsReader, stop: AbortSignal) {
     const session = new ClientSession(this.#deps.sessions, { database: select.database, identity });
     const abort = (): void => session.abort();
     stop.addEventListener('abort', abort);
@@ -84,19 +92,25 @@ export class QueryRunner {
     }
   }
 
-  /** A spare gets no entries of the log. */
+  /**
+   * Returns true if this server is a spare, which receives no log entries and therefore cannot
+   * serve queries.
+   */
   #isSpare(): boolean {
     const { consensus, server } = this.#deps.shared;
     const { servers } = consensus.latest.configuration;
     return servers.some(({ id, role }) => id === server.id && role === 'spare');
   }
 
-  /** A session loses its database when this server begins or ends to lead. */
+  /**
+   * Returns true if the session still has its database open. The database is closed when this
+   * server gains or loses leadership.
+   */
   #isOpen(session: WireSession): boolean {
     return this.#links.get(session)?.session.open !== undefined;
   }
 
-  #takeIdle(opening: Opening): WireSession | undefined {
+  #takeIdle(opening: SessionTarget): WireSession | undefined {
     for (;;) {
       const session = this.#idle.take(opening);
       if (session === undefined || this.#isOpen(session)) return session;
@@ -104,16 +118,18 @@ export class QueryRunner {
     }
   }
 
-  async #open({ database, identity }: Opening): Promise<WireSession> {
+  async #open({ database, identity }: SessionTarget): Promise<WireSession> {
     const { links, shared } = this.#deps;
     if (shared.machine.restoring) throw DqliteError.of('notLeader');
-    // Followers and readers open only databases that the server has. A live query may wait for the first write.
+    // Open the database's replica first, which creates an empty one if it doesn't exist yet.
+    // Followers and read-only clients can only open existing databases, but a live query must be
+    // able to wait for a database's first write.
     const replica = shared.machine.open(nameOfText(database));
     try {
       let link: LocalLink | undefined;
       const session = await WireSession.open(
         (user) => {
-          link = links.toHere(identity)(user);
+          link = links.toLocal(identity)(user);
           return link;
         },
         database,
@@ -128,8 +144,10 @@ export class QueryRunner {
 }
 
 /**
- * The client as which the live queries of a database run. SQLite refuses it every write, and SQL threads give it the share of one client. A
- * result is the same for all who may read the database, and each subscription checks that right for each line.
+ * Returns the identity under which a database's live queries run. SQLite rejects all writes under
+ * this identity, and the SQL threads schedule it as a single client. Sharing it is safe because
+ * results are the same for everyone with read access, and each subscription checks its own client's
+ * access before sending each line.
  */
 function readerOf(database: string): Identity {
   const name = nameOfText(database);

@@ -1,21 +1,30 @@
 import type { Pacer } from './pacer.ts';
 
-/** Heavy runs may take this part of all slots. */
+/** The fraction of slots that heavy runs may occupy. */
 const HEAVY_SHARE = 1 / 4;
 
 /** A request to run a live query once. */
 export interface RunRequest {
-  /** Groups take turns, so a thousand requests of one group do not delay those of another. */
+  /** Groups are served round-robin, so that a backlog in one group does not delay the others. */
   readonly group: string;
-  /** The query is known to have a large result, or to take long. */
+  /** Whether the query is known to be slow or to have a large result. */
   readonly isHeavy: boolean;
-  /** Withdraws the request. */
+  /**
+   * Whether the query has never run, so that its cost is unknown. Such requests are served from the
+   * back of their group's queue as well as from the front, so that a small query that arrives after
+   * a flood of others doesn't have to wait for all of them.
+   */
+  readonly isUntried: boolean;
+  /** Cancels the request. */
   readonly signal: AbortSignal;
 }
 
-/** The permission to run. */
+/** A permit for one run. */
 export interface Slot {
-  /** Call this when the run turns out to be heavy. If it returns false, the run must stop and queue again as a heavy one. */
+  /**
+   * Call this when the run turns out to be heavy. If it returns false, the run must stop and queue
+   * again as a heavy one.
+   */
   becomeHeavy(): boolean;
   release(): void;
 }
@@ -33,8 +42,8 @@ interface Waiter {
 }
 
 /**
- * Bounds how many live queries run at once. Only a quarter of the slots is open to heavy runs, so
- * small queries stay prompt while large ones wait.
+ * Limits how many live queries run concurrently. Heavy runs may use only a quarter of the slots, so
+ * that small queries stay responsive while large ones wait.
  */
 export class RunQueue {
   readonly #maxRuns: number;
@@ -54,7 +63,10 @@ export class RunQueue {
     this.#counts = counts;
   }
 
-  /** Waits for a slot. @throws the reason of the signal, or the error of `failWaiting` */
+  /**
+   * Waits for a slot.
+   * @throws the signal's abort reason, or the error passed to `failWaiting`
+   */
   take(request: RunRequest): Promise<Slot> {
     const { isHeavy, signal } = request;
     const lane = isHeavy ? this.#heavy : this.#light;
@@ -84,7 +96,7 @@ export class RunQueue {
     });
   }
 
-  /** Fails all requests that wait. */
+  /** Rejects all queued requests. */
   failWaiting(error: unknown): void {
     for (const lane of [this.#heavy, this.#light]) {
       for (let waiter = lane.next(); waiter !== undefined; waiter = lane.next()) waiter.fail(error);
@@ -94,10 +106,11 @@ export class RunQueue {
   async #dispatch(): Promise<void> {
     if (this.#isDispatching) return;
     this.#isDispatching = true;
-    // The caller may be in the middle of a commit.
+    // Yield first, because the caller may be in the middle of a commit.
     await new Promise(setImmediate);
     while (this.#laneToServe() !== undefined) {
-      // Awaiting also lets the previous run take its first step, which the pacer has to see.
+      // Besides pacing, this await lets the run that was started last take its first step. The
+      // pacer then counts the time of that step before it allows another run to start.
       await this.#pacer.beforeStep();
       const waiter = this.#laneToServe()?.next();
       waiter?.start(this.#occupy(waiter.request.isHeavy));
@@ -132,10 +145,10 @@ export class RunQueue {
   }
 }
 
-/** Waiters in their order of arrival within each group. */
+/** A queue that serves groups round-robin, and the waiters within each group in FIFO order. */
 class RoundRobin {
-  /** The group whose turn is next comes first. */
-  readonly #groups = new Map<string, Set<Waiter>>();
+  /** Ordered so that the next group to serve comes first. */
+  readonly #groups = new Map<string, { waiters: Waiter[]; turns: number }>();
 
   get isEmpty(): boolean {
     return this.#groups.size === 0;
@@ -143,22 +156,26 @@ class RoundRobin {
 
   add(waiter: Waiter): void {
     const { group } = waiter.request;
-    this.#groups.set(group, (this.#groups.get(group) ?? new Set<Waiter>()).add(waiter));
+    const line = this.#groups.get(group) ?? { waiters: [], turns: 0 };
+    line.waiters.push(waiter);
+    this.#groups.set(group, line);
   }
 
   delete(waiter: Waiter): void {
     const { group } = waiter.request;
-    const waiters = this.#groups.get(group);
-    waiters?.delete(waiter);
-    if (waiters?.size === 0) this.#groups.delete(group);
+    const waiters = this.#groups.get(group)?.waiters ?? [];
+    const at = waiters.indexOf(waiter);
+    if (at >= 0) waiters.splice(at, 1);
+    if (waiters.length === 0) this.#groups.delete(group);
   }
 
   /** Returns the waiter whose turn it is, and moves its group to the back. */
   next(): Waiter | undefined {
-    for (const [group, waiters] of this.#groups) {
+    for (const [group, line] of this.#groups) {
       this.#groups.delete(group);
-      this.#groups.set(group, waiters);
-      return waiters.values().next().value;
+      this.#groups.set(group, line);
+      const newest = line.waiters.at(-1);
+      return line.turns++ % 2 === 1 && newest?.request.isUntried ? newest : line.waiters[0];
     }
     return undefined;
   }

@@ -1,33 +1,51 @@
 import { WireError } from '../base/errors.ts';
-import { highestPage, type PartPlace, partPlaceOf, timeAt } from '../protocol/commands.ts';
+import { highestPage, type PartPosition, partPositionOf, timeAt } from '../protocol/commands.ts';
 import { wordBytes } from '../protocol/words.ts';
 import type { RestInLog } from '../raft/released-entry.ts';
 
-/** Only parts with up to so many pages can leave them in the log. Servers make smaller ones. */
+/**
+ * A large transaction is split into several log entries, called parts. If a part has at most this
+ * many pages, their contents can be left in the on-disk log instead of being loaded into memory.
+ * The parts that servers produce are always below this limit.
+ */
 export const mostPagesInLog = 256;
 
-/** Where the log of this server has the pages of a part, one behind the other. The head of the part comes before them. */
+/**
+ * The location in this server's on-disk log of the pages of one transaction part (one of the log
+ * entries of a large transaction). The pages are contiguous and follow the part's metadata
+ * (`PartHead`).
+ */
 export type PagesInLog = RestInLog;
 
-/** What a part of a transaction says beside the contents of its pages. */
-export interface PartHead extends PartPlace {
-  /** In milliseconds since 1970. 0: unknown. */
+/** The metadata of a transaction part: everything except the page contents. */
+export interface PartHead extends PartPosition {
+  /**
+   * The timestamp recorded in the log entry, in milliseconds since the Unix epoch, or 0 if it is
+   * unknown.
+   */
   readonly timeMs: number;
-  /** The numbers of its pages. */
+  /** The page numbers. */
   readonly numbers: readonly number[];
 }
 
-/** How long the head of an encoded part is, from its first bytes. Undefined: the pages of this command cannot stay in the log. */
+/**
+ * Returns the length of the metadata (`PartHead`) at the start of an encoded transaction part,
+ * given its first bytes. Returns undefined if this command's pages cannot be left in the on-disk
+ * log.
+ */
 export function headBytesOf(command: Buffer): number | undefined {
-  const at = partPlaceOf(command) && timeAt(command);
+  const at = partPositionOf(command) && timeAt(command);
   if (at === undefined || command.length < at + 3 * wordBytes) return undefined;
   const pages = command.readUInt32LE(at + 2 * wordBytes);
   return pages > mostPagesInLog ? undefined : at + (3 + pages) * wordBytes;
 }
 
-/** Reads the head of a part. @throws WireError */
+/**
+ * Decodes the metadata at the start of a transaction part.
+ * @throws WireError
+ */
 export function decodePartHead(head: Buffer): PartHead {
-  const place = partPlaceOf(head);
+  const place = partPositionOf(head);
   const at = timeAt(head);
   if (place === undefined || at === undefined || headBytesOf(head) !== head.length) {
     throw new WireError('this is no beginning of a part');

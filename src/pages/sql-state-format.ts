@@ -1,26 +1,31 @@
-import { partPlaceOf } from '../protocol/commands.ts';
+import { partPositionOf } from '../protocol/commands.ts';
 import { headOf } from '../protocol/snapshot-content.ts';
 import type { SnapshotGate, StateFormat } from '../raft/state-format.ts';
 import type { Entry, Term } from '../raft/types.ts';
 
-/** The log entries and snapshots of the databases, for Raft. C servers and older releases cannot read parts of transactions. */
+/**
+ * Tells Raft what it needs to know about the format of the databases' log entries and snapshots. An
+ * entry that holds one part of a large transaction is flagged as an extension, because C dqlite and
+ * older dqlited releases cannot decode it.
+ */
 export const sqlStateFormat: StateFormat = {
   emptySnapshot: headOf(0),
   isExtension: isPart,
   createGate: () => new UnfinishedTransactions(),
 };
 
-/** Whether the entry has a part of a transaction. */
+/** Returns whether the entry holds one part of a multi-part transaction. */
 export function isPart({ data, type }: Entry): boolean {
-  return type === 'command' && partPlaceOf(data) !== undefined;
+  return type === 'command' && partPositionOf(data) !== undefined;
 }
 
 /**
- * The transactions of which the state machine has some parts, but not the last one. A snapshot cannot hold half a transaction, so it
- * waits until there is none: the log has all parts as long as they are needed.
+ * Tracks multi-part transactions for which the state machine has received some log entries, but not
+ * the last one. A snapshot cannot contain half a transaction, so snapshots are postponed while any
+ * such transaction exists. This also keeps all parts in the log for as long as they are needed.
  */
 class UnfinishedTransactions implements SnapshotGate {
-  /** The names of their databases. A database has one at a time. */
+  /** The databases with an unfinished transaction. Each has at most one at a time. */
   readonly #databases = new Set<string>();
   #term = 0 as Term;
 
@@ -29,10 +34,11 @@ class UnfinishedTransactions implements SnapshotGate {
   }
 
   applied({ data, term, type }: Entry): void {
-    // The next leader does not complete the transactions of the last one. The state machine drops them at the same entry.
+    // A new leader never completes its predecessor's transactions, so forget them when the term
+    // changes. The state machine discards them at the same entry.
     if (term !== this.#term) this.#databases.clear();
     this.#term = term;
-    const part = type === 'command' ? partPlaceOf(data) : undefined;
+    const part = type === 'command' ? partPositionOf(data) : undefined;
     if (part === undefined) return;
     if (part.last) this.#databases.delete(part.name);
     else this.#databases.add(part.name);

@@ -1,19 +1,30 @@
-import { addTime, encodePart, type Page, type PartPlace, pageBytes } from '../protocol/commands.ts';
+import {
+  addTime,
+  encodePart,
+  type Page,
+  type PartPosition,
+  pageBytes,
+} from '../protocol/commands.ts';
 import type { PageRun } from './page-slice.ts';
 
 /**
- * A part of a transaction before it is encoded. Its pages stay as they are until the transaction is committed or dropped, so another thread can
- * encode it.
+ * One part of a large transaction, not yet encoded as a log entry. Its pages are immutable until
+ * the transaction is committed or discarded, so another thread can safely encode it.
  */
-export interface UnencodedPart extends PartPlace {
-  /** See `addTime`. */
+export interface UnencodedPart extends PartPosition {
+  /**
+   * The timestamp to record in the log entry, in milliseconds since the Unix epoch (see `addTime`).
+   */
   readonly timeMs: number;
-  /** The numbers of the pages. `runs` has their contents in the same order. */
+  /** The page numbers. `runs` holds their contents in the same order. */
   readonly numbers: readonly number[];
   readonly runs: readonly PageRun[];
 }
 
-/** Encodes a command if it is not encoded yet. The pages are copied. */
+/**
+ * Returns the bytes of a command's log entry. A `Buffer` is already encoded and is returned as is.
+ * An `UnencodedPart` is encoded into a new buffer, which copies its pages.
+ */
 export function encoded(command: Buffer | UnencodedPart): Buffer {
   if (command instanceof Uint8Array) return command;
   const { last, name, number, numbers, runs, timeMs } = command;

@@ -1,24 +1,27 @@
 import { assert } from '../base/assert.ts';
 
 /**
- * Chunks smaller than this are copied into shared memory, the *tail*. Otherwise a sender that sends single bytes would
- * cost one Buffer object for each byte.
+ * Chunks smaller than this are coalesced into one buffer, the *tail*. Otherwise a sender that
+ * trickles single bytes would cost one Buffer object per byte.
  */
 const smallChunkBytes = 4096;
-/** The first tail of a queue is small, because many connections may hold a few bytes each. */
+/**
+ * The tail, the buffer in which small chunks are coalesced, starts at this size. It is small
+ * because many connections may each be buffering a few bytes.
+ */
 const smallestTailBytes = 256;
 const largestTailBytes = 32 * 1024;
 
 /**
- * Collects the bytes that arrive on a connection, until there are enough for a whole message. Each byte is copied at most
- * twice.
+ * Buffers the bytes received on a connection until they form a complete message. Each byte is
+ * copied at most twice.
  */
 export class ByteQueue {
   readonly #chunks: Buffer[] = [];
-  /** How many bytes of the first chunk have been removed. */
+  /** The number of bytes already consumed from the first chunk. */
   #offset = 0;
   #length = 0;
-  /** The memory of the last chunk, if small chunks are copied there. */
+  /** The buffer that backs the last chunk, while small chunks are being coalesced. */
   #tail: Buffer | undefined;
   #tailEnd = 0;
 
@@ -27,7 +30,7 @@ export class ByteQueue {
     return this.#length;
   }
 
-  /** Adds bytes at the end. The caller must not change them afterwards. */
+  /** Appends a chunk. The caller must not modify it afterwards. */
   push(chunk: Buffer): void {
     if (chunk.length === 0) return;
     if (this.#length > 0 && chunk.length < smallChunkBytes) this.#appendSmall(chunk);
@@ -36,10 +39,10 @@ export class ByteQueue {
   }
 
   /**
-   * Call this when the queue has to wait for more bytes. It copies the bytes if they are few. Otherwise they would keep the
-   * whole buffer in memory that they were received into.
+   * If only a few bytes are left in the queue, copies them so that they do not keep the whole
+   * receive buffer in memory. Call this before waiting for more data.
    */
-  settle(): void {
+  compact(): void {
     const [first] = this.#chunks;
     if (first === undefined || this.#chunks.length > 1) return;
     if (this.#tail !== undefined || this.#length >= smallChunkBytes) return;
@@ -48,7 +51,6 @@ export class ByteQueue {
     this.#offset = 0;
   }
 
-  /** Removes everything. */
   clear(): void {
     this.#chunks.length = 0;
     this.#tail = undefined;
@@ -56,7 +58,9 @@ export class ByteQueue {
     this.#length = 0;
   }
 
-  /** Returns the next `size` bytes without removing them; undefined when the queue has fewer. */
+  /**
+   * Returns the next `size` bytes without consuming them, or undefined if the queue holds fewer.
+   */
   peek(size: number): Buffer | undefined {
     if (this.#length < size) return undefined;
     const first = this.#chunks[0];
@@ -68,7 +72,9 @@ export class ByteQueue {
     return joined;
   }
 
-  /** Reads a 32-bit number `offset` bytes after the start, without removing it; undefined when it has not arrived. */
+  /**
+   * Returns the uint32 at `offset` without consuming it, or undefined if it has not arrived yet.
+   */
   peekUint32(offset: number): number | undefined {
     if (this.#length < offset + 4) return undefined;
     const first = this.#chunks[0];
@@ -77,7 +83,7 @@ export class ByteQueue {
     return this.peek(offset + 4)?.readUInt32LE(offset);
   }
 
-  /** Removes the next `size` bytes. The queue must have so many. */
+  /** Discards the next `size` bytes, which must already be in the queue. */
   skip(size: number): void {
     const first = this.#chunks[0];
     if (first === undefined || first.length - this.#offset < size) this.take(size);
@@ -85,8 +91,8 @@ export class ByteQueue {
   }
 
   /**
-   * Removes and returns the next `size` bytes. The queue must have so many. Bytes that arrived in one chunk are not
-   * copied.
+   * Consumes and returns the next `size` bytes, which must already be in the queue. Copies them
+   * only if they span several chunks.
    */
   take(size: number): Buffer {
     assert(size <= this.#length, 'the queue has enough bytes');
@@ -97,7 +103,7 @@ export class ByteQueue {
     return bytes;
   }
 
-  /** Removes and returns at most `size` bytes, without copying them: those that are in the first chunk. */
+  /** Consumes and returns up to `size` bytes from the first chunk, without copying. */
   takeSome(size: number): Buffer {
     const first = this.#chunks[0];
     return first === undefined

@@ -7,18 +7,21 @@ import { padded, type Reader, Writer, wordBytes } from './words.ts';
 /** The page size of every database. */
 export const pageBytes = 4096;
 
-/** The highest page number. SQLite stores page numbers in a signed 32-bit integer. */
+/** The largest valid page number. SQLite stores page numbers as signed 32-bit integers. */
 export const highestPage = 0x7fff_ffff;
 
 /** One page of a database. */
 export interface Page {
-  /** The first page has the number 1. */
+  /** The page number, starting at 1. */
   readonly number: number;
   /** Always `pageBytes` long. */
   readonly content: Uint8Array;
 }
 
-/** Whether a command ends its transaction. Only the lowest byte counts. */
+/**
+ * The encoding of the flag that says whether a command completes its transaction. It is a uint32 of
+ * which only the low byte is significant.
+ */
 const commitFlag: Kind<boolean> = {
   name: 'uint32',
   write(to, value) {
@@ -28,7 +31,10 @@ const commitFlag: Kind<boolean> = {
   sample: (random) => random.int(0, 1) === 1,
 };
 
-/** A command with at most this many pages copies them one by one. To look for neighbours in memory would take longer. */
+/**
+ * If a command has no more pages than this, they are copied one by one, which is faster than
+ * searching for runs that are contiguous in memory.
+ */
 const fewPages = 8;
 
 const pages: Kind<readonly Page[]> = {
@@ -41,7 +47,7 @@ const pages: Kind<readonly Page[]> = {
       to.bytes.writeUInt32LE(number, numbersAt + i * wordBytes);
       to.bytes.writeUInt32LE(0, numbersAt + i * wordBytes + 4);
     }
-    const runs = values.length > fewPages ? neighbours(values) : values.map(contentOf);
+    const runs = values.length > fewPages ? contiguousRuns(values) : values.map(contentOf);
     for (const run of runs) {
       const at = to.take(run.length);
       to.bytes.set(run, at);
@@ -60,8 +66,11 @@ function contentOf({ content }: Page): Uint8Array {
   return content;
 }
 
-/** The contents of the pages. Those that follow each other in memory are one piece: to copy it costs less than to copy each page. */
-function* neighbours(values: readonly Page[]): Generator<Uint8Array> {
+/**
+ * Yields the page contents, merging pages that are contiguous in memory. One large copy is cheaper
+ * than a copy per page.
+ */
+function* contiguousRuns(values: readonly Page[]): Generator<Uint8Array> {
   for (let at = 0; at < values.length; ) {
     const { buffer, byteOffset } = (values[at] as Page).content;
     let length = 0;
@@ -74,7 +83,10 @@ function* neighbours(values: readonly Page[]): Generator<Uint8Array> {
   }
 }
 
-/** The commands in the log: the data of entries of type `command`. The state machine applies them to the databases. */
+/**
+ * The commands that log entries of type `command` carry. The state machine applies them to the
+ * databases.
+ */
 export const commandTable = {
   open: {
     type: 1,
@@ -85,13 +97,13 @@ export const commandTable = {
   frames: {
     type: 2,
     schemas: [0],
-    doc: 'The pages that one transaction has changed, in the order of its writes. If the database does not exist, it is created. `time` is the time at which the leader has proposed the transaction, in milliseconds since 1970; C servers write 0, and ignore the field. `truncate` is 0, `commit` is 1.',
+    doc: 'The pages that one transaction changed, in the order in which it wrote them. The database is created if it does not exist. `time` is when the leader proposed the transaction, in milliseconds since 1970; C servers write 0 and ignore the field. `truncate` is always 0 and `commit` is always 1.',
     fields: { name: nameText, time: uint64, truncate: uint32, commit: commitFlag, pages },
   },
   undo: {
     type: 3,
     schemas: [0],
-    doc: 'Drops the pages of `frames` commands without `commit`. This command has no effect, because such `frames` commands are not accepted.',
+    doc: 'Discards the pages of `frames` commands that lack `commit`. It has no effect, because dqlited does not accept such commands.',
     fields: { transaction: uint64 },
   },
   checkpoint: {
@@ -103,26 +115,29 @@ export const commandTable = {
   part: {
     type: 5,
     schemas: [0],
-    doc: 'Some of the pages that a large transaction has changed. `number` counts its parts from 0 on. Nothing of the transaction is visible before its last part, for which `last` is 1. Entries of other databases may stand between the parts. When an entry of another term comes before the last part, the transaction has not happened. C servers do not know this command: a leader uses it only if all members do.',
+    doc: 'Some of the pages that a large transaction changed. `number` counts the parts from 0, and `last` is 1 in the final part. None of the transaction is visible before that part. Entries of other databases may come between the parts. If an entry of another term comes before the final part, the transaction is discarded. C servers do not support this command, so a leader uses it only if all members do.',
     fields: { name: nameText, time: uint64, number: uint32, last: commitFlag, pages },
   },
 } as const;
 
-/** Any command. Its pages are not copied: they are views of the memory of the log entry. */
+/** A decoded command. Its pages are views into the log entry's buffer, not copies. */
 export type Command = AnyMessageOf<typeof commandTable>;
 
-/** A command of one kind. */
+/** The command of kind `K`. */
 export type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
-/** Writes, reads and documents commands. */
+/** The codec for commands. */
 export const commands = codecOf(commandTable);
 
 const format = 1;
 
-/** Allocates memory that nothing else uses. */
+/** Allocates a buffer that does not share its underlying ArrayBuffer with any other buffer. */
 export type Allocate = (size: number) => Buffer;
 
-/** Encodes the command that replicates one transaction, without a time: see `addTime`. The pages are copied into it. */
+/**
+ * Encodes the command that replicates one transaction, copying the pages into it. The timestamp is
+ * left at zero for `addTime` to fill in.
+ */
 export function encodeFrames(
   name: string,
   transactionPages: readonly Page[],
@@ -135,27 +150,36 @@ export function encodeFrames(
   );
 }
 
-/** Which part of a transaction a command has. */
-export interface PartPlace {
+/**
+ * A large transaction is split across several log entries, each holding one `part` command. This is
+ * the position of such a command within its transaction.
+ */
+export interface PartPosition {
   /** The name of the database. */
   readonly name: string;
-  /** Counts from 0. */
+  /** The sequence number of the part, starting at 0. */
   readonly number: number;
-  /** The transaction ends with this part. */
+  /** Whether this part completes the transaction. */
   readonly last: boolean;
 }
 
-/** Encodes a part of a transaction, without a time: see `addTime`. The pages are copied into it. */
+/**
+ * Encodes one part of a transaction, copying the pages into it. The timestamp is left at zero for
+ * `addTime` to fill in.
+ */
 export function encodePart(
-  place: PartPlace,
+  place: PartPosition,
   pages: readonly Page[],
   allocate: Allocate = Buffer.allocUnsafeSlow,
 ): Buffer {
   return encodeCommand({ kind: 'part', time: 0n, ...place, pages }, allocate);
 }
 
-/** Which part of a transaction an encoded command has. Undefined: it is another command. Does not read the pages. */
-export function partPlaceOf(command: Buffer): PartPlace | undefined {
+/**
+ * Returns the position of an encoded `part` command without decoding its pages, or undefined for
+ * any other command.
+ */
+export function partPositionOf(command: Buffer): PartPosition | undefined {
   if (command[0] !== format || command[1] !== commands.typeOf('part')) return undefined;
   const at = timeAt(command) ?? 0;
   if (command.length < at + 2 * wordBytes) return undefined;
@@ -166,7 +190,10 @@ export function partPlaceOf(command: Buffer): PartPlace | undefined {
   };
 }
 
-/** Writes the time into an encoded command with pages that has none yet. Leaves other commands as they are. */
+/**
+ * Sets the timestamp of an encoded `frames` or `part` command, unless it already has one. Other
+ * commands are left unchanged.
+ */
 export function addTime(command: Buffer, timeMs: number): void {
   const at = timeAt(command);
   if (at !== undefined && command.readBigUInt64LE(at) === 0n) {
@@ -174,13 +201,19 @@ export function addTime(command: Buffer, timeMs: number): void {
   }
 }
 
-/** The time in an encoded command with pages. Undefined: it has none, or is another command. */
+/**
+ * Returns the timestamp of an encoded `frames` or `part` command, or undefined if it has none or is
+ * another command.
+ */
 export function timeOf(command: Buffer): number | undefined {
   const at = timeAt(command);
   return at === undefined ? undefined : Number(command.readBigUInt64LE(at)) || undefined;
 }
 
-/** Where an encoded command with pages has its time. Undefined: it is another command. */
+/**
+ * Returns the offset of the timestamp in an encoded `frames` or `part` command, or undefined for
+ * any other command.
+ */
 export function timeAt(command: Buffer): number | undefined {
   const type = command[1];
   if (type !== commands.typeOf('frames') && type !== commands.typeOf('part')) return undefined;
@@ -203,7 +236,7 @@ export function encodeCommand(
 
 /**
  * Decodes the data of a log entry.
- * @throws WireError when the data is not a command, or has pages that no database can have
+ * @throws WireError if the data is not a valid command or contains invalid pages
  */
 export function decodeCommand(data: Buffer): Command {
   if (data.length < wordBytes) throw new WireError('the command is incomplete');

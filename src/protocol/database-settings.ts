@@ -1,22 +1,25 @@
-/** The database whose rows are the settings of all others. No client can open, list or dump it. */
+/**
+ * The internal database that stores the settings of all other databases. Clients cannot open, list
+ * or dump it.
+ */
 export const settingsDatabase = '.dqlited-settings';
 
-/** The only table of that database. */
+/** The only table in the settings database. */
 export const settingsSchema = 'CREATE TABLE settings(database TEXT, name TEXT, value TEXT)';
 
 /** The offset of `user_version` in the header of a database. */
 const USER_VERSION_OFFSET = 60;
 
 /**
- * Whether a database with the name `settingsDatabase` holds settings. Releases before 0.2.0 did not
- * reserve the name, so it may be a user's database instead.
+ * Checks, from its first page, whether the database named `settingsDatabase` really holds settings.
+ * Releases before 0.2.0 did not reserve the name, so it may be a user's database.
  */
 export function isSettingsFile({ buffer, byteOffset, length }: Uint8Array): boolean {
   const pageOne = Buffer.from(buffer, byteOffset, length);
   return pageOne.readUInt32BE(USER_VERSION_OFFSET) > 0 && pageOne.includes(settingsSchema);
 }
 
-/** The settings that a database has, with their values. The first value is the default. */
+/** The per-database settings and their allowed values. The first value is the default. */
 export const databaseSettingTable = {
   transactions: {
     values: ['locking', 'concurrent'],
@@ -26,18 +29,25 @@ export const databaseSettingTable = {
     values: ['off', 'on'],
     doc: 'on: servers keep a feed of the changed rows',
   },
+  ids: {
+    values: ['ordered', 'reserved'],
+    doc: 'reserved: concurrent INSERTs take no lock, and ids may have gaps',
+  },
 } as const;
 
 export type DatabaseSettingName = keyof typeof databaseSettingTable;
 
 const databaseSettingNames = Object.keys(databaseSettingTable) as DatabaseSettingName[];
 
-/** The value of each setting of one database, as an operator writes it. */
+/** The settings of one database, spelled as an operator would write them. */
 export type DatabaseSettingValues = {
   readonly [Name in DatabaseSettingName]: (typeof databaseSettingTable)[Name]['values'][number];
 };
 
-/** Completes stored settings with the defaults. A value that only a later release knows counts as the default. */
+/**
+ * Fills in defaults for missing settings. An unknown value, such as one stored by a later release,
+ * also falls back to the default.
+ */
 export function withDefaults(stored: ReadonlyMap<string, string>): DatabaseSettingValues {
   const entries = databaseSettingNames.map((name) => {
     const { values } = databaseSettingTable[name];
@@ -46,11 +56,15 @@ export function withDefaults(stored: ReadonlyMap<string, string>): DatabaseSetti
   return Object.fromEntries(entries);
 }
 
-/** Why a database cannot have this setting with this value. Undefined: it can. */
+/** Returns the error message for a setting that is not one of `names`. */
+export function unknownSetting(names: readonly string[]): string {
+  return `a database has the settings ${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+}
+
+/** Validates a setting. Returns an error message, or undefined if the name and value are valid. */
 export function problemOfSetting(name: string, value: string): string | undefined {
   const known = databaseSettingNames.find((one) => one === name);
-  if (known === undefined)
-    return `a database has the settings ${databaseSettingNames.join(' and ')}`;
+  if (known === undefined) return unknownSetting(databaseSettingNames);
   const { values } = databaseSettingTable[known];
   return values.some((one) => one === value) ? undefined : `${known} is ${values.join(' or ')}`;
 }

@@ -2,16 +2,22 @@ import { WireError } from '../base/errors.ts';
 import { ByteQueue } from './byte-queue.ts';
 import { wordBytes } from './words.ts';
 
-/** The first word that a client sends on a connection. It names the version of the protocol. */
+/** The handshake word that a client sends first, which selects the protocol version. */
 const protocolWords = { v1: 1n, legacy: 0x86104dd760433fe5n } as const;
 
-/** The version of the protocol that a client speaks. `legacy` clients get the older form of the SERVER answer. */
+/**
+ * The protocol version that a client speaks. `legacy` clients receive the older form of the SERVER
+ * response.
+ */
 export type ProtocolVersion = keyof typeof protocolWords;
 
-/** The default limit for a message. A server holds the whole message in memory. */
+/** The default message size limit. A server buffers each message in full. */
 const defaultMaxMessageBytes = 64 * 1024 * 1024;
 
-/** A message is longer than the limit. The connection has to be closed, because the next message cannot be found. */
+/**
+ * Thrown when a message exceeds the size limit. The connection must be closed, because framing is
+ * lost.
+ */
 export class MessageTooLarge extends WireError {
   readonly sizeBytes: number;
 
@@ -21,17 +27,20 @@ export class MessageTooLarge extends WireError {
   }
 }
 
-/** One message that is not decoded yet. */
+/** A complete message that has not been decoded yet. */
 export interface Frame {
   readonly type: number;
   readonly schema: number;
-  /** Not copied if the whole message arrived in one chunk. */
+  /**
+   * The message body. If the whole message arrived in one chunk, this is a view into that chunk
+   * rather than a copy.
+   */
   readonly body: Buffer;
 }
 
-/** Splits the bytes of a connection into messages. It works for requests and for answers. */
+/** Splits a byte stream into messages. Used for both requests and responses. */
 export class Framer {
-  /** The longest message that is allowed, with its header. */
+  /** The maximum message size, including the header. */
   maxMessageBytes: number;
   readonly #queue = new ByteQueue();
 
@@ -39,20 +48,25 @@ export class Framer {
     this.maxMessageBytes = maxMessageBytes;
   }
 
-  /** How many bytes have arrived and are not returned yet. */
+  /** The number of bytes received but not yet consumed. */
   get bufferedBytes(): number {
     return this.#queue.length;
   }
 
-  /** Adds bytes that have arrived. The caller must not change them afterwards. */
+  /** The size of the next message's body, or 0 if its header has not arrived yet. */
+  get nextBodyBytes(): number {
+    return (this.#queue.peekUint32(0) ?? 0) * wordBytes;
+  }
+
+  /** Appends received bytes. The caller must not modify them afterwards. */
   push(chunk: Buffer): void {
     this.#queue.push(chunk);
   }
 
   /**
-   * Reads the first word of the connection. Returns undefined while the word has not arrived: call again when more
-   * bytes have.
-   * @throws WireError when the word is not one of `protocolWords`
+   * Consumes the handshake word. Returns undefined if it has not arrived yet, in which case call
+   * again after the next `push`.
+   * @throws WireError if the word is not one of `protocolWords`
    */
   handshake(): ProtocolVersion | undefined {
     if (this.#queue.length < wordBytes) return undefined;
@@ -63,9 +77,9 @@ export class Framer {
   }
 
   /**
-   * Removes and returns the next message; undefined while it has not arrived completely.
+   * Consumes and returns the next message, or undefined if it is still incomplete.
    * @throws MessageTooLarge as soon as the header has arrived
-   * @throws WireError when the message has no body
+   * @throws WireError if the message has no body
    */
   next(): Frame | undefined {
     const bodyBytes = this.#completeBody();
@@ -76,30 +90,34 @@ export class Framer {
   }
 
   /**
-   * Returns the type of the next message without removing it; undefined while the message has not arrived completely. A
-   * session that sends rows uses this to see whether the client has sent INTERRUPT. Throws the same errors as `next`.
+   * Returns the type of the next message without consuming it, or undefined if the message is still
+   * incomplete. A session uses this to check for INTERRUPT while it streams rows. Throws the same
+   * errors as `next`.
    */
   peekType(): number | undefined {
     if (this.#completeBody() === undefined) return undefined;
     return (this.#queue.peekUint32(4) ?? 0) & 0xff;
   }
 
-  /** Call this when `next` has returned undefined. The rest of the bytes is then kept in as little memory as possible. */
-  settle(): void {
-    this.#queue.settle();
+  /** Compacts the buffered bytes to save memory. Call this after `next` returns undefined. */
+  compact(): void {
+    this.#queue.compact();
   }
 
-  /** Drops all bytes that have arrived. */
+  /** Discards all buffered bytes. */
   clear(): void {
     this.#queue.clear();
   }
 
-  /** Removes and returns the remaining bytes. After the request CONNECT these are messages between servers, not requests. */
+  /**
+   * Consumes and returns all buffered bytes. This is used after a CONNECT request, when the bytes
+   * that follow are server-to-server Raft messages rather than client requests.
+   */
   takeRest(): Buffer {
     return this.#queue.take(this.#queue.length);
   }
 
-  /** The length of the next body; undefined while the message has not arrived completely. */
+  /** Returns the body size of the next message, or undefined if the message is still incomplete. */
   #completeBody(): number | undefined {
     const words = this.#queue.peekUint32(0);
     if (words === undefined || this.#queue.length < wordBytes) return undefined;

@@ -1,11 +1,17 @@
 interface OpenFlagRow {
-  /** The number of the bit, from 0. Old clients may set bits below 32: these are the flags of `sqlite3_open_v2`. */
+  /**
+   * The flag's zero-based bit position. Bits below 32 are not available, because old clients may
+   * pass the flags of `sqlite3_open_v2` in them.
+   */
   readonly bit: number;
-  /** Printed into docs/wire-protocol.md. */
+  /** The description shown in docs/wire-protocol.md. */
   readonly doc: string;
 }
 
-/** The flags that a client can set in the request OPEN. C servers and older versions of dqlited ignore them. */
+/**
+ * The flags that a client can set in an OPEN request. C servers and older versions of dqlited
+ * ignore them.
+ */
 const openFlagTable = {
   plainValues: {
     bit: 32,
@@ -13,19 +19,19 @@ const openFlagTable = {
   },
   describedRows: {
     bit: 33,
-    doc: 'Rows are answered with `describedRows`, and failures with `locatedFailure`. Values have the types of `plainValues`, and also the type 12.',
+    doc: 'The server sends rows as `describedRows` and failures as `locatedFailure`. Values have the same types as with `plainValues`, plus type 12.',
   },
   readsAnywhere: {
     bit: 34,
-    doc: 'A server that follows opens the database, too, and answers reads. A read sees every write that was acknowledged before the read began. Everything else is refused with error 10250.',
+    doc: 'A follower also opens the database and serves reads. A read sees every write that was acknowledged before the read began. All other requests are rejected with error 10250.',
   },
   toldState: {
     bit: 35,
-    doc: 'When the counts or the settings of the session have changed, the message `sessionState` comes before `ran`, `statementDetails` and `locatedFailure`. Only together with `describedRows`.',
+    doc: "When the session's counts or settings have changed, the server sends `sessionState` before `ran`, `statementDetails` or `locatedFailure`. This flag requires `describedRows`.",
   },
 } as const satisfies Record<string, OpenFlagRow>;
 
-/** The flags as numbers. Combine them with `|`. */
+/** The flags as bit masks. Combine them with `|`. */
 export const openFlag = {
   plainValues: 1n << BigInt(openFlagTable.plainValues.bit),
   describedRows: 1n << BigInt(openFlagTable.describedRows.bit),
@@ -33,10 +39,13 @@ export const openFlag = {
   toldState: 1n << BigInt(openFlagTable.toldState.bit),
 } as const;
 
-/** The bits of `described` in the answer to OPEN: the flags that the server heeds. */
+/**
+ * The bits of the `described` field in the OPEN response. They tell the client which of its flags
+ * the server honors.
+ */
 export const heededFlag = { describedRows: 1, toldState: 2 } as const;
 
-/** The flags as a Markdown table, for docs/wire-protocol.md. */
+/** Renders the flags as a Markdown table for docs/wire-protocol.md. */
 export function describeOpenFlags(): string {
   const lines = Object.entries(openFlagTable).map(
     ([name, { bit, doc }]) => `| ${bit} | \`${name}\` | ${doc} |`,

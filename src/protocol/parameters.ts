@@ -12,40 +12,57 @@ import {
 } from './values.ts';
 import { padded, Reader, Writer } from './words.ts';
 
-/** The parameters of a request. The values are not decoded yet, and may be wrong. */
+/** The parameters of a request, not yet decoded or validated. */
 export interface Parameters {
-  /** The type of each parameter: a code of `valueTable`. */
+  /** The type code of each parameter (see `valueTable`). */
   readonly types: Uint8Array;
-  /** The values, one after the other. Words without a meaning may follow. */
+  /** The concatenated values, possibly followed by unused words. */
   readonly values: Uint8Array;
 }
 
-/** A compiled statement that gets the values of its parameters. The first parameter has the index 1. */
+/** A prepared statement to which parameters can be bound. Indexes start at 1. */
 export interface ParameterSink {
   bindInteger(index: number, value: bigint): void;
   bindFloat(index: number, value: number): void;
-  /** `value` should be UTF-8, but this is not checked. It is valid only during the call. */
+  /**
+   * Binds a string. `value` should be UTF-8, but this is not checked. Its bytes may be overwritten
+   * once this call returns.
+   */
   bindText(index: number, value: Uint8Array): void;
-  /** `value` is valid only during the call. */
+  /** Binds a blob. The bytes of `value` may be overwritten once this call returns. */
   bindBlob(index: number, value: Uint8Array): void;
   bindNull(index: number): void;
 }
 
-/** How many parameters a request of schema 0 can have. */
+/** A sink that discards the values, for validating or skipping parameters. */
+export const nowhere: ParameterSink = {
+  bindInteger() {},
+  bindFloat() {},
+  bindText() {},
+  bindBlob() {},
+  bindNull() {},
+};
+
+/**
+ * The maximum number of parameters in a request with schema number 0, which encodes the count in
+ * one byte.
+ */
 export const maxParametersOfSchema0 = 255;
 
 export const noParameters: Parameters = { types: new Uint8Array(0), values: new Uint8Array(0) };
 
 /** The types that are allowed for parameters. */
 const parameterTypes: readonly ValueType[] = (Object.keys(valueTable) as ValueType[]).filter(
-  (type) => valueTable[type].parameter !== 'refused',
+  (type) => type !== 'unixTime',
 );
 
 /**
- * The last field of EXEC, QUERY, EXEC_SQL and QUERY_SQL, which may be missing. It has the number of parameters (one byte in
- * schema 0, four bytes in schema 1), one byte for the type of each, padding with any content, and the values.
+ * The optional last field of EXEC, QUERY, EXEC_SQL and QUERY_SQL. It consists of the parameter
+ * count (one byte in schema 0, four in schema 1), one type byte per parameter, arbitrary padding,
+ * and the values.
  *
- * `read` does not look at the values. A wrong value is an error of the request, while a wrong message ends the connection.
+ * `read` does not validate the values, because a bad value should fail only the request, whereas a
+ * malformed message closes the connection.
  */
 export const parameters: Kind<Parameters> = {
   name: '[parameters]',
@@ -74,13 +91,19 @@ export const parameters: Kind<Parameters> = {
     ),
 };
 
-/** Gives the parameters of a request to its statements, in order. Each statement gets as many as it needs. */
+/**
+ * Hands out a request's parameters to its statements in order. Each statement consumes as many as
+ * it needs.
+ */
 export class ParameterCursor {
   readonly #source: Parameters;
   readonly #types: Uint8Array;
   readonly #values: Reader;
   #next = 0;
-  /** Where the parameters of the last `bind` begin. */
+  /**
+   * Where the parameters consumed by the last `bind` start: `#firstType` is an offset into the type
+   * codes, and `#firstValue` into the values.
+   */
   #firstType = 0;
   #firstValue = 0;
 
@@ -90,24 +113,24 @@ export class ParameterCursor {
     this.#values = new Reader(asBuffer(source.values));
   }
 
-  /** How many parameters are left. */
+  /** The number of unconsumed parameters. */
   get remaining(): number {
     return this.#types.length - this.#next;
   }
 
-  /** The size of the values that are left. */
+  /** The encoded size of the unconsumed values. */
   get remainingBytes(): number {
     return this.#values.remaining;
   }
 
-  /** The parameters that no statement has taken. */
+  /** The parameters that no statement has consumed yet. */
   get rest(): Parameters {
     const { types, values } = this.#source;
     const at = values.length - this.#values.remaining;
     return { types: types.subarray(this.#next), values: values.subarray(at) };
   }
 
-  /** The parameters of the last `bind`. */
+  /** The parameters consumed by the last `bind`. */
   get bound(): Parameters {
     const { types, values } = this.#source;
     const end = values.length - this.#values.remaining;
@@ -117,16 +140,18 @@ export class ParameterCursor {
     };
   }
 
-  /** Passes over parameters that were bound elsewhere. */
+  /** Skips parameters that were bound elsewhere. */
   skip(count: number, valueBytes: number): void {
     this.#next += count;
     this.#values.take(valueBytes);
   }
 
   /**
-   * Binds the next `count` parameters to `sink`. If `isLast` is true, no other statement follows, and it is an error when
-   * parameters are left. Errors of `sink` are not caught.
-   * @throws DqliteError `wrongParameters` or `textWithNul`; some parameters may already be bound then
+   * Binds the next `count` parameters to `sink`. `isLast` marks the final statement, for which
+   * leftover parameters are an error. If `sink` throws, all `count` parameters are still consumed
+   * before the error propagates, so that the caller can get them from `bound` and retry the
+   * statement on another thread.
+   * @throws DqliteError `wrongParameters` or `textWithNul`, possibly after binding some parameters
    */
   bind(sink: ParameterSink, count: number, isLast: boolean): void {
     const { remaining } = this;
@@ -135,13 +160,30 @@ export class ParameterCursor {
     if (remaining < count || (isLast && remaining > count)) {
       throw wrongParameters(count, `got ${remaining}`);
     }
-    for (let index = 1; index <= count; index++) {
+    const end = this.#next + count;
+    try {
+      this.#bindUpTo(sink, end);
+    } catch (error) {
+      // If the sink threw, consume the statement's remaining parameters without binding them. That
+      // is safe because a sink is called only after its value has been read, so the cursor is at a
+      // value boundary.
+      const isMalformed = error instanceof DqliteError && error.code === 'wrongParameters';
+      if (!isMalformed) this.#bindUpTo(nowhere, end);
+      throw error;
+    }
+  }
+
+  #bindUpTo(sink: ParameterSink, end: number): void {
+    const count = end - this.#firstType;
+    while (this.#next < end) {
       const code = this.#types[this.#next++] ?? 0;
+      const index = this.#next - this.#firstType;
       if (!bindOne(sink, index, code, this.#values)) {
         throw wrongParameters(count, `number ${index} has no value of its type (${code})`);
       }
     }
-    // If a text holds a NUL character, the bytes after it were read as the next value, and bytes are left at the end.
+    // Leftover bytes indicate a string with an embedded NUL, whose remainder was misread as the
+    // next value.
     if (count > 0 && this.remaining === 0 && this.#values.remaining > 0) {
       throw DqliteError.of('textWithNul');
     }
@@ -153,8 +195,10 @@ function wrongParameters(expected: number, found: string): DqliteError {
 }
 
 /**
- * Encodes parameters for a request. If there are more than 255, the request must have schema 1.
- * @param to gets the values. The default has memory of its own. A new `Writer()` shares memory, and is cheaper for what is sent at once
+ * Encodes the parameters of a request. A request with more than 255 parameters must use schema 1.
+ * @param to the writer that receives the values. The default one allocates its own buffer. Passing
+ * `new Writer()` uses the buffer that all writers on the thread share, which is cheaper if the
+ * request is sent immediately
  */
 export function encodeParameters(
   values: readonly Value[],
@@ -169,7 +213,10 @@ export function encodeParameters(
   return { types, values: to.takeBytes() };
 }
 
-/** Returns the code of the value's type. The usual types come without a search in the table, which is slow in a statement with many values. */
+/**
+ * Writes a value and returns its type code. The common types bypass the table lookup, which is slow
+ * for statements with many parameters.
+ */
 function writeParameter(to: Writer, value: Value): number {
   switch (value.type) {
     case 'text':
@@ -188,16 +235,16 @@ function writeParameter(to: Writer, value: Value): number {
 }
 
 /**
- * Decodes the values of parameters, for tools and tests. It also accepts the type `unixTime`, which `ParameterCursor`
- * refuses.
- * @throws WireError when a type is unknown or a value is incomplete
+ * Decodes parameter values, for tools and tests. Unlike `ParameterCursor`, it accepts the type
+ * `unixTime`.
+ * @throws WireError if a type is unknown or a value is truncated
  */
 export function decodeParameters({ types, values }: Parameters): Value[] {
   const from = new Reader(asBuffer(values));
   return Array.from(types, (code) => readValue(from, code));
 }
 
-/** Binds one parameter. Returns false when its type is not allowed, or its value is incomplete. */
+/** Binds one parameter. Returns false if its type is not allowed or its value is truncated. */
 function bindOne(sink: ParameterSink, index: number, code: number, from: Reader): boolean {
   try {
     return bindValue(sink, index, code, from);
@@ -237,11 +284,17 @@ function bindValue(sink: ParameterSink, index: number, code: number, from: Reade
   }
 }
 
-/** Memory for a short text, with a view for each length. A new view for each text would take longer than the copy. */
+/**
+ * A scratch buffer for short strings, with a preallocated view for each length. Creating a view per
+ * string would cost more than the copy.
+ */
 const shortText = new Uint8Array(32);
 const shortViews = Array.from(shortText, (_, length) => shortText.subarray(0, length));
 
-/** Like `takeWholeText`, into memory that the next call overwrites. Undefined: the text is long or malformed, and nothing was taken. */
+/**
+ * Like `takeWholeText`, but copies into a scratch buffer that the next call overwrites. Returns
+ * undefined, without consuming anything, if the string is too long or malformed.
+ */
 function takeShortText(from: Reader): Uint8Array | undefined {
   const { bytes, remaining } = from;
   const start = bytes.length - remaining;

@@ -10,25 +10,25 @@ import { type AnyMessageOf, codecOf } from './table.ts';
 import { Reader, Writer, wordBytes } from './words.ts';
 
 /**
- * A message between servers has three parts: a *preamble* with the type and the length of the header, the *header* with
- * all fields, and the *payload*. The payload is the data of the entries, or a snapshot. Most messages have none.
+ * A peer message has three parts: a *preamble* with the type and header length, a *header* with the
+ * fields, and a *payload* with entry data or a snapshot. Most messages have no payload.
  */
 export const peerPreambleBytes = 2 * wordBytes;
 
-/** The longest header that is allowed. */
+/** The maximum size of a header. */
 export const maxPeerHeaderBytes = 4 * 1024 * 1024;
 
-/** The most data that the entries of one message may have. There is no limit for snapshots here. */
+/** The maximum total size of the entries in one message. It does not apply to snapshots. */
 export const maxPeerPayloadBytes = 500 * 1024 * 1024;
 
-/** The part of an entry that is in the header. Its data is in the payload. */
+/** The metadata of an entry, which is sent in the header. The entry's data is in the payload. */
 interface EntryHead {
   readonly term: number;
   readonly type: Entry['type'];
   readonly sizeBytes: number;
 }
 
-/** The numbers of the entry types, in messages and in files. */
+/** The codes of the entry types, both on the wire and on disk. */
 export const entryTypeNumbers: { readonly [type in Entry['type']]: number } = {
   command: 1,
   barrier: 2,
@@ -37,7 +37,7 @@ export const entryTypeNumbers: { readonly [type in Entry['type']]: number } = {
 
 const entryTypes = Object.keys(entryTypeNumbers) as Entry['type'][];
 
-/** The entry type that has this number; undefined when there is none. */
+/** Returns the entry type with this code, or undefined if the code is unknown. */
 export function entryTypeOf(value: number): Entry['type'] | undefined {
   return entryTypes.find((type) => entryTypeNumbers[type] === value);
 }
@@ -69,28 +69,43 @@ const entryHead: Kind<EntryHead> = {
 };
 
 /**
- * A round is sent in a word that C servers do not use. C servers write anything into this word, so the upper 16 bits of
- * a round are this number. The lower 48 bits are the round.
+ * The leader's round number (see `AppendEntries.round`) is sent in a word that C servers do not use
+ * and may fill with garbage. This magic number in the upper 16 bits indicates that the lower 48
+ * bits hold a valid round number.
  */
 const roundMagic = 0x6471;
-/** A leader with a short lease adds this to its rounds. */
+/** The bit of the round field that encodes `AppendEntries.hasShortLease`. */
 const shortLeaseMark = 2 ** 47;
-/** In an answer the same bit means `hasReaders`. Followers of older versions repeat the leader's bit, and get each entry at once. */
+/**
+ * In the round field of a response, the bit that a request uses for `shortLeaseMark` encodes
+ * `hasReaders` instead. Followers that run an older release simply echo the leader's bit, so they
+ * appear to have readers. That is harmless, since it only makes the leader send them every entry
+ * immediately.
+ */
 const hasReadersMark = shortLeaseMark;
-/** The three bits below `shortLeaseMark` hold the `timeoutStep`. Releases before 0.3.0 repeat them as part of the round. */
+/**
+ * `AppendEntries.timeoutStep` is stored in bits 44 to 46 of the round field, just below
+ * `shortLeaseMark`. Followers that run a release before 0.3.0 treat these bits as part of the round
+ * number, and echo them.
+ */
 const timeoutStepUnit = 2 ** 44;
 const maxRound = 2 ** 48 - 1;
-/** A follower whose disk is full adds this to the round in its answer. The upper 16 bits are then `roundMagic` + 1. */
+/**
+ * A follower signals that its disk is full by adding this value to the round number in its
+ * response. The addition carries into the upper 16 bits of the word, which then hold `roundMagic` +
+ * 1 instead of `roundMagic`.
+ */
 const lacksSpaceMark = 2 ** 48;
 
-/** The round in AppendEntries. */
+/** The round field of AppendEntries. */
 const roundWord = numberWithMagic(maxRound);
-/** The round in the answer, perhaps with `hasReadersMark` and `lacksSpaceMark`. */
+/** The round field of the response, which may include `hasReadersMark` and `lacksSpaceMark`. */
 const answerWord = numberWithMagic(lacksSpaceMark + maxRound);
 
 /**
- * A word whose upper 16 bits are `roundMagic`. Any other word is read as 0. The two halves are read and written as
- * numbers, because a BigInt would be slower, and every message with entries has such a word.
+ * Returns the encoding for a number of at most `largest`, sent in a word whose upper 16 bits are
+ * tagged with `roundMagic`. An untagged word decodes as 0. Every AppendEntries has such a word, so
+ * for speed it is handled as two 32-bit halves rather than as a BigInt.
  */
 function numberWithMagic(largest: number): Kind<number> {
   const most = Math.floor(largest / 0x1_0000_0000);
@@ -112,12 +127,12 @@ function numberWithMagic(largest: number): Kind<number> {
   };
 }
 
-/** The headers of the messages between servers. */
+/** The header layouts of the peer messages. */
 export const peerTable = {
   requestVote: {
     type: 3,
     schemas: [0],
-    doc: 'A candidate asks for a vote. Flags: 1 = the leader has asked for this election, 2 = pre-vote. The upper 32 bits are the number of an inquiry (see below), or 0. Old servers send no flags.',
+    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old servers send no flags.',
     fields: {
       term: count64,
       candidate: uint64,
@@ -129,13 +144,13 @@ export const peerTable = {
   requestVoteResult: {
     type: 4,
     schemas: [0],
-    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote. The upper 32 bits repeat the inquiry, if the sender does not lead; 0 from C servers.',
+    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote. If the sender is not the leader, the upper 32 bits echo the number of the leader probe. C servers send 0 there.',
     fields: { term: count64, granted: uint64, flags: optional(uint64) },
   },
   appendEntries: {
     type: 1,
     schemas: [0],
-    doc: 'The leader sends entries. A message without entries is a heartbeat. The data of the entries follows the header. The last word holds the round (see below); C servers write anything there.',
+    doc: 'The leader sends entries, whose data follows the header. A message without entries is a heartbeat. The last word holds the [round](#rounds); C servers leave arbitrary bytes in it.',
     fields: {
       term: count64,
       prevIndex: count64,
@@ -148,7 +163,7 @@ export const peerTable = {
   appendEntriesResult: {
     type: 2,
     schemas: [0],
-    doc: 'Answers AppendEntries and InstallSnapshot. `rejected` is 0 for success, else the index that was refused. The last word holds the round (see below). C servers call it features, and do not use it.',
+    doc: 'Answers AppendEntries and InstallSnapshot. `rejected` is 0 on success, and otherwise the index that was rejected. The last word holds the [round](#rounds); C servers call it `features` and do not use it.',
     fields: {
       term: count64,
       rejected: count64,
@@ -181,17 +196,22 @@ export const peerTable = {
 
 type PeerHeader = AnyMessageOf<typeof peerTable>;
 
-/** Writes, reads and documents the headers. */
+/** The codec for peer message headers. */
 export const peerHeaders = codecOf(peerTable);
 
 const voteFlags = { disruptLeader: 1n, preVote: 2n };
 const voteResultFlags = { preVote: 1n };
-/** The upper half of the flags has the number of an inquiry, or of its denial. */
+/**
+ * The upper 32 bits of the vote flags hold `RequestVote.inquiry`, the id with which a candidate
+ * asks whether the receiver is the leader. A receiver that is not the leader echoes it in the same
+ * bits, as `RequestVoteResult.denial`.
+ */
 const inquiryShift = 32n;
 
 /**
- * Encodes a message. The first buffer of the result has the preamble and the header. For AppendEntries the data of each entry
- * follows, and is not copied. For InstallSnapshot the caller has to send the snapshot itself.
+ * Encodes a message as a list of buffers. The first holds the preamble and header. For
+ * AppendEntries, the data of each entry follows without being copied. For InstallSnapshot, the
+ * caller must send the snapshot itself.
  */
 export function encodePeerMessage(message: WirePeerMessage): Buffer[] {
   const header = headerOf(message);
@@ -199,7 +219,8 @@ export function encodePeerMessage(message: WirePeerMessage): Buffer[] {
   const at = to.take(peerPreambleBytes);
   to.bytes.fill(0, at, at + peerPreambleBytes);
   peerHeaders.writeBody(to, header);
-  // Use positions and not the offset `at`, because the writer may have moved to other memory.
+  // Fill in the preamble. Use `patchUint32`, whose positions are relative to the start of the
+  // message, because the offset `at` is stale if the writer has reallocated its buffer.
   to.patchUint32(0, peerHeaders.typeOf(header.kind));
   to.patchUint32(wordBytes, to.length - peerPreambleBytes);
   const pieces = [to.takeBytes()];
@@ -211,14 +232,14 @@ export function encodePeerMessage(message: WirePeerMessage): Buffer[] {
 
 export interface DecodedPeerHeader {
   readonly header: PeerHeader;
-  /** The size of the entries' data, which follows the header. */
+  /** The total size of the entry data that follows the header. */
   readonly payloadBytes: number;
 }
 
 /**
  * Decodes the header of a message.
- * @param type The lower 16 bits of the first word of the preamble.
- * @throws WireError when the bytes are not such a header
+ * @param type the lower 16 bits of the first word of the preamble
+ * @throws WireError if the header is malformed
  */
 export function decodePeerHeader(type: number, bytes: Buffer): DecodedPeerHeader {
   const from = new Reader(bytes);
@@ -237,7 +258,7 @@ export function decodePeerHeader(type: number, bytes: Buffer): DecodedPeerHeader
   return { header, payloadBytes };
 }
 
-/** Builds the message from its header and the data of its entries, which is not copied. */
+/** Assembles a message from its header and payload. The entry data is not copied. */
 export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage {
   switch (header.kind) {
     case 'requestVote':
@@ -360,7 +381,10 @@ function headerOf(message: WirePeerMessage): PeerHeader {
   }
 }
 
-/** Copies field by field, because `...message` is slow in V8, and this runs for every message with entries. */
+/**
+ * Copies the fields explicitly, because object spread is slow in V8 and this runs for every
+ * AppendEntries.
+ */
 function appendEntriesHeaderOf(message: AppendEntries): HeaderOf<'appendEntries'> {
   const { kind, term, prevIndex, prevTerm, leaderCommit, hasShortLease, round } = message;
   const entries = message.entries.map(({ term, type, data }) => {

@@ -18,7 +18,10 @@ import {
 import { parameters } from './parameters.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
 
-/** The longest name of a database. C servers allow a path of 512 bytes with directory and suffix. */
+/**
+ * The maximum length of a database name. C servers allow 512 bytes for the path, including
+ * directory and suffix.
+ */
 const maxNameBytes = 504;
 
 const openedName: Kind<string> = {
@@ -38,37 +41,48 @@ const dumpedName: Kind<string> = {
 
 const onlySql: Kind<Uint8Array> = { ...textBytes, read: takeLastText };
 
-/** CLIENT has another request that only dqlited has. */
+/** The schema number that turns a CLIENT message into dqlited's own `logIn` request. */
 const loginSchema = extensionSchema + 1;
-/** The same for PREPARE. */
+/** The schema number that turns a PREPARE message into dqlited's own `script` request. */
 const scriptSchema = extensionSchema + 1;
-/** The same for DUMP. */
+/**
+ * The schema numbers that turn a DUMP message into dqlited's own `list` and `checkedDump` requests.
+ */
 const listSchema = extensionSchema + 1;
 const checkedDumpSchema = extensionSchema + 2;
-/** The same for DESCRIBE. */
+/**
+ * The schema numbers that turn a DESCRIBE message into one of dqlited's own requests: for a page,
+ * for a database's settings, or for change feed records.
+ */
 const pageSchema = extensionSchema + 1;
 const settingsSchema = extensionSchema + 2;
 const changesSchema = extensionSchema + 4;
 
-/** What a server adds to CONNECT. Older versions send only the name of the cluster, or that and the id. */
-interface MeantServer {
-  /** Empty: the cluster has no name. */
+/**
+ * The fields that dqlited appends to CONNECT. Older versions send only the cluster name, or the
+ * name and the id.
+ */
+interface ConnectTarget {
+  /** The cluster name, or empty if the cluster is unnamed. */
   readonly cluster: string;
-  /** The server that it wants to reach. */
+  /** The id of the server that the sender intends to reach. */
   readonly id?: bigint | undefined;
-  /** What it can do: see `peerAbilities`. */
+  /** The sender's capabilities, as a bit set of `peerAbilities`. */
   readonly abilities?: bigint | undefined;
 }
 
-/** What a server can do beyond C servers, as other servers need to know it. Each is one bit. */
+/** The capability bits that a server advertises to its peers. C servers have none of them. */
 export const peerAbilities = {
-  /** The server can say which pages of a snapshot it lacks. */
+  /** The server can report which pages of a snapshot it is missing. */
   comparesPages: 1n,
-  /** The server is a witness: it takes over no leadership. */
+  /**
+   * The server is a witness (it votes but serves no clients), so it does not accept a leadership
+   * transfer.
+   */
   isWitness: 2n,
 };
 
-const meantServer: Kind<MeantServer> = {
+const connectTarget: Kind<ConnectTarget> = {
   name: 'text cluster; [uint64] id; [uint64] abilities',
   write(to, { abilities, cluster, id }, schema) {
     text.write(to, cluster, schema);
@@ -89,8 +103,8 @@ const meantServer: Kind<MeantServer> = {
 };
 
 /**
- * The requests of clients. Fields such as a format or a role are numbers here: the handler of the request checks them,
- * so that the client gets an error and keeps its connection.
+ * The client requests. Fields such as formats and roles are decoded as plain numbers and validated
+ * by the request handler, so that a bad value returns an error instead of closing the connection.
  */
 export const requestTable = {
   leader: {
@@ -102,26 +116,26 @@ export const requestTable = {
   newestEntry: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'A follower asks this before it answers reads: the leader proves that it leads, and tells the entry that it has applied last. Unless `after` is 0, it waits up to a second for a later one.',
+    doc: 'Sent by a follower before it answers reads. The leader confirms its leadership and returns the last entry that it has applied. If `after` is not 0, the leader waits up to a second for an entry later than `after`.',
     fields: { after: count64 },
   },
   client: { type: 1, schemas: [0], doc: 'Registers a client id.', fields: { id: uint64 } },
   actFor: {
     type: 1,
     schemas: [extensionSchema],
-    doc: 'Sent by another server, before OPEN: the requests that follow are those of this user, whose name it has checked.',
+    doc: 'Sent by another server before OPEN. The requests that follow are made on behalf of `user`, whom that server has authenticated.',
     fields: { user: text },
   },
   actForToken: {
     type: 1,
     schemas: [loginSchema + 1],
-    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. Older servers refuse it, so the client gets no rights there.',
+    doc: "Like `actFor`, but for a client with a signed token. `grant` is JSON with the client's rights and their expiry. Older servers reject this request, so the client has no rights there.",
     fields: { grant: text },
   },
   logIn: {
     type: 1,
     schemas: [loginSchema],
-    doc: 'Sent before OPEN by a client without a certificate: the name and the password of a user, or an empty name and a signed token.',
+    doc: "Sent before OPEN by a client that has no certificate. It carries either a user's name and password, or an empty name and a signed token.",
     fields: { user: text, password: text },
   },
   open: {
@@ -133,31 +147,31 @@ export const requestTable = {
   accept: {
     type: 3,
     schemas: [extensionSchema],
-    doc: 'Later reads on a follower see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. Both are 0 at first.',
+    doc: 'Sets how fresh later reads on a follower must be. They see every write that was acknowledged more than `maxStalenessMs` milliseconds ago, and the log at least up to entry `atLeast`. Both values are initially 0.',
     fields: { maxStalenessMs: count64, atLeast: count64 },
   },
   setCounts: {
     type: 3,
     schemas: [extensionSchema + 1],
-    doc: 'Sets what `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it gives a session to another client.',
+    doc: 'Sets the values that `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it reuses a session for another client.',
     fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
   prepare: {
     type: 4,
     schemas: [0, 1],
-    doc: 'Compiles the first statement of a text. Only with schema 1 may more statements follow; the answer says where they start.',
+    doc: 'Compiles the first statement in `sql`. Further statements may follow only with schema 1, and the response then says where they start.',
     fields: { database: uint64, sql: onlySql },
   },
   inspect: {
     type: 4,
     schemas: [extensionSchema],
-    doc: 'Compiles the first statement of a text, and tells its parameters and columns. Keeps nothing.',
+    doc: 'Compiles the first statement in `sql` and returns its parameters and columns, without keeping the statement.',
     fields: { database: uint64, sql: onlySql },
   },
   script: {
     type: 4,
     schemas: [scriptSchema],
-    doc: 'Runs the statements of a text in order, until one fails or some time has passed. They return no rows and have no parameters. With two statements C servers refuse it, whatever their version.',
+    doc: 'Runs the statements in `sql` in order, until one fails or a time limit is reached. They take no parameters and return no rows. C servers of every version reject this request if it has two or more statements.',
     fields: { database: uint64, sql: onlySql },
   },
   exec: {
@@ -181,19 +195,19 @@ export const requestTable = {
   execSql: {
     type: 8,
     schemas: [0, 1],
-    doc: 'Runs all statements of a text. Each statement takes as many of the parameters as it needs, in order.',
+    doc: 'Runs all statements in `sql`. Each statement consumes as many of the parameters as it needs, in order.',
     fields: { database: uint64, sql: textBytes, parameters },
   },
   querySql: {
     type: 9,
     schemas: [0, 1],
-    doc: 'Runs the only statement of a text and returns its rows.',
+    doc: 'Runs `sql`, which must be a single statement, and returns its rows.',
     fields: { database: uint64, sql: textBytes, parameters },
   },
   run: {
     type: 9,
     schemas: [extensionSchema],
-    doc: 'The same, followed by its counts and the state of the session.',
+    doc: "Like `querySql`, but the rows are followed by the statement's counts and the state of the session.",
     fields: { database: uint64, sql: textBytes, parameters },
   },
   interrupt: {
@@ -205,8 +219,8 @@ export const requestTable = {
   connect: {
     type: 11,
     schemas: [0],
-    doc: 'Sent by another server, with its own id and address. Messages between servers follow on this connection. dqlited adds the name of its cluster, the id of the server that it means, and what it can do (1: it compares the pages of snapshots; 2: it is a witness). C servers ignore all three.',
-    fields: { id: uint64, address: text, meant: optional(meantServer) },
+    doc: 'Sent by another server, with its own id and address. From then on, the connection carries messages between servers. dqlited appends the name of its cluster, the id of the intended recipient, and a bit mask of abilities (1: it compares the pages of snapshots; 2: it is a witness). C servers ignore these three fields.',
+    fields: { id: uint64, address: text, meant: optional(connectTarget) },
   },
   add: {
     type: 12,
@@ -217,7 +231,7 @@ export const requestTable = {
   join: {
     type: 12,
     schemas: [extensionSchema],
-    doc: 'Sent by a server that wants to be a member with this id and address. A member that had the address before, and has lost its data, is replaced. A member with this id gets the new address.',
+    doc: 'Sent by a server that wants to become a member with this id and address. If a member that has lost its data had this address, the new server replaces it. If a member already has this id, its address is updated.',
     fields: { id: uint64, address: text },
   },
   assign: {
@@ -229,7 +243,7 @@ export const requestTable = {
   forceAssign: {
     type: 13,
     schemas: [extensionSchema],
-    doc: 'The same, even if too few voters would be left to commit writes.',
+    doc: 'Like `assign`, even if too few voters would remain to commit writes.',
     fields: { id: uint64, role: uint64 },
   },
   remove: {
@@ -241,19 +255,19 @@ export const requestTable = {
   forceRemove: {
     type: 14,
     schemas: [extensionSchema],
-    doc: 'The same, even if too few voters would be left to commit writes.',
+    doc: 'Like `remove`, even if too few voters would remain to commit writes.',
     fields: { id: uint64 },
   },
   dump: {
     type: 15,
     schemas: [0],
-    doc: 'Returns the whole database as files, as this server has it.',
+    doc: "Returns this server's copy of the whole database, as files.",
     fields: { filename: dumpedName },
   },
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Sends pages of an SQLite file, from page `first` on. With the last of its `pageCount` pages, the file replaces the content of the database, in one transaction. `digest` is that of all pages so far (`src/protocol/pages-digest.ts`): the server refuses pages with another one. With `onlyNew` 1 it refuses a database that exists.',
+    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists.',
     fields: {
       database: uint64,
       first: count64,
@@ -265,25 +279,25 @@ export const requestTable = {
   checkedDump: {
     type: 15,
     schemas: [checkedDumpSchema],
-    doc: 'Like DUMP, with a digest of the pages.',
+    doc: 'Like `dump`, but also returns a digest of the pages.',
     fields: { filename: dumpedName },
   },
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases that this server has and the client may read: with the number of their tables for format 2, without it for format 1.',
+    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not.',
     fields: { format: uint64 },
   },
   cluster: {
     type: 16,
     schemas: [0],
-    doc: 'Lists the members: with their roles for format 1, without them for format 0.',
+    doc: 'Lists the members. Format 1 includes their roles, and format 0 does not.',
     fields: { format: uint64 },
   },
   logs: {
     type: 16,
     schemas: [extensionSchema],
-    doc: 'Asks the leader how far the log of each member is behind. The format is 1.',
+    doc: "Asks the leader how far behind each member's log is. The format is 1.",
     fields: { format: uint64 },
   },
   transfer: {
@@ -301,13 +315,13 @@ export const requestTable = {
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server who it is, and to which cluster it belongs. The format is 0, so that a C server, which ignores the schema, answers it like DESCRIBE. `proposal` is empty, or proposes to found a cluster: see `src/protocol/report.ts`.',
+    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   page: {
     type: 18,
     schemas: [pageSchema],
-    doc: 'Asks for a page as the server has it at present. The asking server has lost it on its disk, and knows the right one by its checksum. The format is 0, as in INQUIRE.',
+    doc: "Asks for the server's current copy of a page. The sender's own copy is damaged, and it recognizes the right content by its checksum. The format is 0, as in INQUIRE.",
     fields: { format: uint64, filename: nameText, number: count64 },
   },
   settings: {
@@ -319,13 +333,13 @@ export const requestTable = {
   changeSetting: {
     type: 18,
     schemas: [settingsSchema + 1],
-    doc: 'The same, after it has changed one of them.',
+    doc: 'Changes one setting of a database, and then responds like `settings`.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
   },
   changes: {
     type: 18,
     schemas: [changesSchema],
-    doc: 'A server asks for records of a change feed that it lacks: of the segment with the entry `index`, from `offset` on if that is `segment`. `format` is 2 if both servers know format 2 of the records, and otherwise 0.',
+    doc: 'Sent by a server to fetch change-feed records that it lacks. It asks for the segment that contains entry `index`, starting at `offset` if that segment is `segment`. `format` is 2 if both servers support format 2 of the records, and 0 otherwise.',
     fields: {
       format: uint64,
       filename: nameText,
@@ -343,29 +357,32 @@ export const requestTable = {
   },
 } as const;
 
-/** Requests that are not supported any more. A server answers them like an unknown type. */
+/** Requests that are no longer supported. A server treats them as an unknown type. */
 const retiredRequestTable = {
   heartbeat: {
     type: 2,
     schemas: [0],
-    doc: 'Kept a connection alive. Clients have not sent it since version 1.0.',
+    doc: 'Kept a connection alive. Clients of version 1.0 and later do not send it.',
     fields: { timestamp: uint64 },
   },
 } as const;
 
-/** Only for the documentation. */
+/** Used only to generate documentation. */
 export const retiredRequests = codecOf(retiredRequestTable);
 
-/** Any request. Its `kind` says which. */
+/** The union of all requests, discriminated by `kind`. */
 export type Request = AnyMessageOf<typeof requestTable>;
 
-/** The request of one kind. */
+/** The request of kind `K`. */
 export type RequestOf<K extends Request['kind']> = MessageOf<typeof requestTable, K>;
 
-/** Writes, reads and documents requests. */
+/** The codec for requests. */
 export const requests = codecOf(requestTable);
 
-/** A request with an unknown type or schema. The client gets this error and can go on to use the connection. */
+/**
+ * A request with an unknown type or schema. The client receives `error`, and the connection remains
+ * usable.
+ */
 export interface UnrecognizedRequest {
   readonly kind: 'unrecognized';
   readonly error: ErrorName;
@@ -381,7 +398,10 @@ const unrecognizedSqlSchema: UnrecognizedRequest = {
   error: 'unrecognizedSqlSchema',
 };
 
-/** The types that have several schemas. For them the error about an unknown schema has another code. */
+/**
+ * The request types that accept several schema numbers. For these, an unknown schema is reported as
+ * `unrecognizedSqlSchema` rather than `unrecognizedSchema`.
+ */
 const typesWithSchemas: ReadonlySet<number> = new Set(
   Object.values(requestTable)
     .filter((row) => row.schemas.length > 1)
@@ -389,9 +409,10 @@ const typesWithSchemas: ReadonlySet<number> = new Set(
 );
 
 /**
- * Decodes a request. Fields with bytes are not copied: they are views of the message.
- * @throws WireError when the body does not fit the type; the connection has to be closed
- * @throws DqliteError `textWithNul`, `databaseNameTooLong`; the client gets this error and can go on to use the connection
+ * Decodes a request. Binary fields are views into the message, not copies.
+ * @throws WireError if the body is malformed, in which case the connection must be closed
+ * @throws DqliteError `textWithNul` or `databaseNameTooLong`, which is returned to the client and
+ * leaves the connection usable
  */
 export function decodeRequest(frame: Frame): Request | UnrecognizedRequest {
   const request = requests.decode(frame.type, frame.schema, frame.body);

@@ -15,18 +15,18 @@ import { clientRole } from './roles.ts';
 import { describedColumn, describedRowBatch, rowBatch, rowsType } from './rows.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
 
-/** The answers of servers to clients. In the code they are called responses. */
+/** The responses that servers send to clients. */
 export const responseTable = {
   failure: {
     type: 0,
     schemas: [0],
-    doc: 'The request failed (docs/errors.md).',
+    doc: 'The request failed. See [Errors](errors.md).',
     fields: { code: count64, message: text },
   },
   locatedFailure: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'The same, after OPEN with the flag `describedRows`. `position` is the offset in the SQL text at which SQLite found the mistake, or -1. The state of the session is as in `ran`.',
+    doc: 'Replaces `failure` after an OPEN with the `describedRows` flag. `position` is the offset in the SQL at which SQLite found the error, or -1. `inTransaction` and `bound` are as in `ran`.',
     fields: {
       code: count64,
       position: int64,
@@ -62,7 +62,7 @@ export const responseTable = {
   logs: {
     type: 3,
     schemas: [extensionSchema],
-    doc: 'Answers LOGS, with all voters and standbys. `lastIndex` is the newest entry on its disk, and `lag` the number that it lacks. The times are since its last answer, and since its log was complete or grew. `problem` says why it does not grow, or is empty.',
+    doc: "Answers LOGS, with one item for each voter and standby. `lastIndex` is the newest entry on the member's disk, and `lag` is the number of entries that it lacks. `answeredMs` is the time since it last responded, and `followedMs` the time since its log last grew or was complete. `problem` explains why its log is not growing, or is empty.",
     fields: {
       logs: listOf(
         structOf({
@@ -79,7 +79,7 @@ export const responseTable = {
   database: {
     type: 4,
     schemas: [0],
-    doc: 'Answers OPEN. The id is always 0. `described` tells which of the given flags the server heeds: 1 for `describedRows`, plus 2 for `toldState`.',
+    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`.',
     fields: { database: uint32, described: uint32 },
   },
   statement: {
@@ -97,7 +97,7 @@ export const responseTable = {
   statementDetails: {
     type: 5,
     schemas: [extensionSchema],
-    doc: 'Answers INSPECT. A parameter without a name has an empty one. `explains` is 1 for EXPLAIN. `tail` is as in `statementWithTail`.',
+    doc: 'Answers INSPECT. An unnamed parameter has an empty name. `explains` is 1 for EXPLAIN. `tail` is as in `statementWithTail`.',
     fields: {
       tail: count64,
       readOnly: uint32,
@@ -115,7 +115,7 @@ export const responseTable = {
   ran: {
     type: 6,
     schemas: [extensionSchema],
-    doc: 'Answers RUN behind the rows. `rowsAffected` counts the rows that this statement has changed. `inTransaction` is 1 while an explicit transaction is open, or aborted and not yet ended by the client. `bound` is 1 when the session has settings or temporary tables of its own, which another one would lack. A server that has applied the entry `index` of the log shows what this statement has seen and done.',
+    doc: 'Answers RUN, after the rows. `rowsAffected` is the number of rows that this statement changed. `inTransaction` is 1 while an explicit transaction is open, or is aborted and the client has not ended it yet. `bound` is 1 if the session has settings or temporary tables that another session would lack. Any server that has applied log entry `index` reflects everything that this statement read and wrote.',
     fields: {
       lastInsertId: int64,
       rowsAffected: uint64,
@@ -127,13 +127,13 @@ export const responseTable = {
   scriptRan: {
     type: 6,
     schemas: [extensionSchema + 1],
-    doc: 'Answers SCRIPT. The first `taken` bytes of the text have run. `code` and `message` say why the next statement has failed, as in `failure`. With `code` 0 none has, and the client sends the rest of the text, if there is any.',
+    doc: 'Answers SCRIPT. The first `taken` bytes of the SQL have been executed. If the next statement failed, `code` and `message` describe the error, as in `failure`. If `code` is 0, nothing failed, and the client should send the remaining SQL, if any.',
     fields: { taken: count64, code: count64, message: text },
   },
   sessionState: {
     type: 6,
     schemas: [extensionSchema + 2],
-    doc: 'Comes before another answer, after OPEN with the flag `toldState`: what another session needs to take the place of this one. The counts are those of `changes()`, `total_changes()` and `last_insert_rowid()`. `settings` are PRAGMA statements. `irreplaceable` is 1 when the session has more than that, such as temporary tables.',
+    doc: 'Precedes another response, after an OPEN with the `toldState` flag. It contains what another session would need to replace this one. The counts are the values of `changes()`, `total_changes()` and `last_insert_rowid()`, and `settings` is a list of PRAGMA statements. `irreplaceable` is 1 if the session has further state, such as temporary tables.',
     fields: {
       changes: int64,
       totalChanges: int64,
@@ -145,25 +145,25 @@ export const responseTable = {
   rows: {
     type: rowsType,
     schemas: [0],
-    doc: 'Answers QUERY and QUERY_SQL with a part of the rows.',
+    doc: 'Answers QUERY and QUERY_SQL with one batch of rows.',
     fields: { batch: rowBatch },
   },
   describedRows: {
     type: rowsType,
     schemas: [extensionSchema],
-    doc: 'The same with the declared types of the columns, after OPEN with the flag `describedRows`. The declared type of an expression is empty.',
+    doc: 'Replaces `rows` after an OPEN with the `describedRows` flag, and adds the declared type of each column. The declared type of an expression is empty.',
     fields: { batch: describedRowBatch },
   },
   empty: {
     type: 8,
     schemas: [0],
-    doc: 'Done, without a result.',
+    doc: 'The request succeeded and has no result.',
     fields: { unused: uint64 },
   },
   loaded: {
     type: 8,
     schemas: [extensionSchema],
-    doc: 'Answers a LOAD that has a digest, with what has arrived.',
+    doc: 'Answers a LOAD that included a digest, with the count and digest of the pages received.',
     fields: { pageCount: count64, digest: uint64 },
   },
   files: {
@@ -175,7 +175,7 @@ export const responseTable = {
   databases: {
     type: 9,
     schemas: [extensionSchema],
-    doc: 'Answers LIST. `writtenMs` is the time of the last write, in milliseconds since 1970; 0: it was before this server started.',
+    doc: 'Answers LIST. `writtenMs` is the time of the last write in milliseconds since 1970, or 0 if that was before this server started.',
     fields: {
       databases: listOf(structOf({ name: nameText, sizeBytes: count64, writtenMs: count64 })),
     },
@@ -211,7 +211,7 @@ export const responseTable = {
   page: {
     type: 10,
     schemas: [extensionSchema + 1],
-    doc: 'Answers PAGE. Without content: this server does not have the page.',
+    doc: 'Answers PAGE. The content is empty if this server does not have the page.',
     fields: { content: blob },
   },
   settings: {
@@ -223,14 +223,14 @@ export const responseTable = {
   changes: {
     type: 10,
     schemas: [extensionSchema + 3],
-    doc: 'Answers CHANGES with `found`, `expired`, `lacking` or `behind`. A request without a filename gets `ready` from a server that knows format 2, and `upgraded` from one that writes it.',
+    doc: 'Answers CHANGES. `outcome` is `found`, `expired`, `lacking` or `behind`. For a request with an empty filename, it is `ready` if the server supports format 2, and `upgraded` if it already writes that format.',
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
 } as const;
 
 /**
- * The older forms of two answers. They have the same types as the current forms, so only the client that sent the
- * request can know which form it gets.
+ * The legacy forms of two responses. They share their type codes with the current forms, so only
+ * the client that sent the request knows which form to expect.
  */
 export const olderResponseTable = {
   serverAddress: {
@@ -247,24 +247,24 @@ export const olderResponseTable = {
   },
 } as const;
 
-/** Any answer in its current form. Its `kind` says which. */
+/** The union of all responses in their current form, discriminated by `kind`. */
 export type Response = AnyMessageOf<typeof responseTable>;
 
-/** The answer of one kind. */
+/** The response of kind `K`. */
 export type ResponseOf<K extends Response['kind']> = MessageOf<typeof responseTable, K>;
 
-/** What the leader knows about the log of one member. */
+/** The leader's view of one member's replication progress. */
 export type MemberLog = ResponseOf<'logs'>['logs'][number];
 
-/** Writes, reads and documents answers in their current form. */
+/** The codec for responses in their current form. */
 export const responses = codecOf(responseTable);
 
-/** Writes, reads and documents answers in their older form. */
+/** The codec for the legacy responses. */
 export const olderResponses = codecOf(olderResponseTable);
 
 /**
- * Decodes an answer; undefined when its type or schema is unknown.
- * @throws WireError when the body does not fit the type
+ * Decodes a response. Returns undefined if its type or schema is unknown.
+ * @throws WireError if the body is malformed
  */
 export function decodeResponse(frame: Frame): Response | undefined {
   return responses.decode(frame.type, frame.schema, frame.body);

@@ -4,18 +4,24 @@ import { blob, count64, nameText, uint64 } from './kinds.ts';
 import type { Configuration } from './log.ts';
 import type { AnyMessageOf } from './table.ts';
 
-/** The most pages in one `pageHashes`: each has one bit in the answer. */
+/**
+ * The maximum number of pages per `pageHashes` message. The response is a 64-bit mask with one bit
+ * per page.
+ */
 export const pagesInChunk = 64;
 
-/** The length of the hash of a page. */
+/** The size of a page hash. */
 export const pageHashBytes = 16;
 
-/** The messages by which a follower gets only the pages of a snapshot that it lacks. C servers do not have them. */
+/**
+ * The messages for incremental snapshot transfer, in which a follower receives only the pages that
+ * it is missing. C servers do not support them.
+ */
 export const snapshotRows = {
   offerSnapshot: {
     type: 101,
     schemas: [0],
-    doc: 'Begins a snapshot, like installSnapshot, for a follower that compares pages (see CONNECT). The answers repeat `offer`.',
+    doc: "Starts a snapshot transfer, like `installSnapshot`, to a follower that compares pages (see CONNECT). The follower's responses echo `offer`.",
     fields: {
       term: count64,
       lastIndex: count64,
@@ -29,7 +35,7 @@ export const snapshotRows = {
   pageHashes: {
     type: 102,
     schemas: [0],
-    doc: 'The next chunk of the snapshot: the bytes `before`, then at most 64 pages of a database. `hashes` has 16 bytes for each page: the beginning of its SHA-256.',
+    doc: 'Describes the next chunk of the snapshot, which consists of the bytes in `before` followed by up to 64 pages of one database. `hashes` holds the first 16 bytes of the SHA-256 of each page.',
     fields: {
       term: count64,
       chunk: count64,
@@ -42,13 +48,13 @@ export const snapshotRows = {
   lackingPages: {
     type: 103,
     schemas: [0],
-    doc: 'The follower answers pageHashes. Bit n of `lacking` is 1 if it does not have page n of the chunk.',
+    doc: "The follower's response to `pageHashes`. Bit n of `lacking` is set if the follower does not have page n of the chunk.",
     fields: { term: count64, offer: count64, chunk: count64, lacking: uint64 },
   },
   pageContents: {
     type: 104,
     schemas: [0],
-    doc: 'The pages that the follower lacks, in their order. It follows each lackingPages that is not 0.',
+    doc: 'The pages that the follower lacks, in order. The leader sends one for every `lackingPages` in which `lacking` is not 0.',
     fields: { term: count64, chunk: count64, contents: blob },
   },
   endSnapshot: {
@@ -61,23 +67,28 @@ export const snapshotRows = {
 
 type SnapshotRow = AnyMessageOf<typeof snapshotRows>;
 
-/** The header of a snapshot. The next `dataSize` bytes on the connection are the snapshot itself. */
+/**
+ * The header of a snapshot. The next `dataSize` bytes on the connection are the snapshot itself.
+ */
 export interface InstallSnapshotHeader {
   readonly kind: 'installSnapshot';
   readonly term: Term;
-  /** The last entry that the snapshot covers. */
+  /** The index of the last entry that the snapshot covers. */
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The entry that holds `configuration`. */
+  /** The index of the entry that holds `configuration`. */
   readonly configurationIndex: Index;
   readonly configuration: Configuration;
   readonly dataSize: number;
 }
 
-/** The leader begins a snapshot. `PageHashes`, `PageContents` and `EndSnapshot` follow. */
+/**
+ * Starts an incremental snapshot transfer. The leader then sends `PageHashes`, `PageContents` and
+ * `EndSnapshot`.
+ */
 export interface OfferSnapshot extends Omit<InstallSnapshotHeader, 'kind'> {
   readonly kind: 'offerSnapshot';
-  /** Tells the answers apart from those to an earlier offer. */
+  /** Identifies this offer, so that stale responses to an earlier one can be recognized. */
   readonly offer: number;
 }
 
@@ -85,25 +96,26 @@ type With<K extends SnapshotRow['kind']> = Omit<Extract<SnapshotRow, { kind: K }
   readonly term: Term;
 };
 
-/** Says which pages come next in the snapshot. */
+/** The hashes of the next chunk of pages in the snapshot. */
 export type PageHashes = With<'pageHashes'>;
-/** The follower says which of them it lacks. */
+/** The follower's response to `PageHashes`, listing the pages that it is missing. */
 export type LackingPages = With<'lackingPages'>;
 /**
- * A `lackingPages` with this number in `offer` is a keepalive. No real offer has the number, so
- * older leaders ignore the message.
+ * A follower sends a keepalive as a `lackingPages` message whose `offer` field has this value. No
+ * real snapshot offer uses the number, so leaders that do not support keepalives ignore the
+ * message.
  */
 export const keepaliveOffer = 0;
-/** The pages that the follower lacks. */
+/** The contents of the pages that the follower is missing. */
 export type PageContents = With<'pageContents'>;
-/** Everything was sent. */
+/** Marks the end of the transfer. */
 export type EndSnapshot = With<'endSnapshot'>;
 
-/** A message about the pages of a snapshot. */
+/** Any message of an incremental snapshot transfer. */
 export type SnapshotMessage =
   OfferSnapshot | PageHashes | LackingPages | PageContents | EndSnapshot;
 
-/** The message in a header. */
+/** Converts a decoded header to a message. */
 export function snapshotMessageOf(header: SnapshotRow): SnapshotMessage {
   if (header.kind !== 'offerSnapshot') return header as SnapshotMessage;
   return {

@@ -3,11 +3,11 @@ import type { Random } from '../base/random.ts';
 import { blob, countedText, float64, int64, type Kind, text, uint64 } from './kinds.ts';
 import type { Reader, Writer } from './words.ts';
 
-/** A NULL takes one word. Its content is ignored. */
+/** A NULL occupies one word, whose content is ignored. */
 const nullWord: Kind<bigint> = { ...uint64, name: 'one word, zero' };
 
 interface ValueRow {
-  /** Stands for the type in a message. */
+  /** The type code on the wire. */
   readonly code: number;
   readonly payload: Kind<bigint> | Kind<number> | Kind<string> | Kind<Uint8Array>;
   /** For the documentation: how a parameter of this type is bound. */
@@ -16,7 +16,7 @@ interface ValueRow {
   readonly row: string;
 }
 
-/** The types of values. Parameters of requests and rows of answers use the same types. */
+/** The value types, shared by request parameters and result rows. */
 export const valueTable = {
   integer: {
     code: 1,
@@ -43,7 +43,7 @@ export const valueTable = {
     code: 10,
     payload: text,
     parameter: 'text',
-    row: 'TEXT in a column declared DATE, DATETIME or TIMESTAMP; also NULL, as an empty text',
+    row: 'TEXT in a column declared DATE, DATETIME or TIMESTAMP; also NULL, as an empty string',
   },
   boolean: {
     code: 11,
@@ -55,19 +55,19 @@ export const valueTable = {
     code: 12,
     payload: countedText,
     parameter: 'text, which may hold NUL characters',
-    row: 'TEXT with a NUL character, only in `describedRows`; elsewhere such a text has type 4',
+    row: 'TEXT with a NUL character, only in `describedRows`; elsewhere such a value has type 4',
   },
 } as const satisfies Record<string, ValueRow>;
 
-/** Names one type of value. */
+/** The name of a value type. */
 export type ValueType = keyof typeof valueTable;
 
 type PayloadOf<N extends ValueType> =
   (typeof valueTable)[N]['payload'] extends Kind<infer T> ? T : never;
 
 /**
- * A value in a message. `unixTime` is the number of seconds since 1970. `boolean` in a row can be any integer, because
- * SQLite does not check the type of a column.
+ * A value in a message. `unixTime` is in seconds since the Unix epoch. A `boolean` in a row can be
+ * any integer, because SQLite does not enforce column types.
  */
 export type Value =
   | { readonly type: 'null' }
@@ -77,7 +77,7 @@ export type Value =
 
 const typeOfCode: readonly (ValueType | undefined)[] = byCode();
 
-/** The code of each type. For code that has to be fast, and writes values without creating `Value` objects. */
+/** The type codes, for hot paths that write values without allocating `Value` objects. */
 export const valueCode = {
   integer: valueTable.integer.code,
   float: valueTable.float.code,
@@ -90,7 +90,7 @@ export const valueCode = {
   textWithNul: valueTable.textWithNul.code,
 } as const;
 
-/** Appends the payload of a value. The caller writes the code of its type. */
+/** Appends the payload of a value. The caller is responsible for writing its type code. */
 export function writeValue(to: Writer, value: Value): void {
   const payload: Kind<unknown> = valueTable[value.type].payload as Kind<unknown>;
   payload.write(to, value.type === 'null' ? 0n : value.value, 0);
@@ -98,7 +98,7 @@ export function writeValue(to: Writer, value: Value): void {
 
 /**
  * Reads the payload of a value of type `code`.
- * @throws WireError when the code is unknown or the payload is incomplete
+ * @throws WireError if the code is unknown or the payload is truncated
  */
 export function readValue(from: Reader, code: number): Value {
   const type = typeOfCode[code];
@@ -114,7 +114,7 @@ export function sampleValue(random: Random, types: readonly ValueType[]): Value 
   return type === 'null' ? { type } : ({ type, value } as Value);
 }
 
-/** The types as a Markdown table, for docs/wire-protocol.md. */
+/** Renders the value types as a Markdown table for docs/wire-protocol.md. */
 export function describeValues(): string {
   const lines = Object.entries(valueTable).map(
     ([name, { code, payload, parameter, row }]) =>

@@ -1,30 +1,46 @@
 import { type Core, findServer, servers } from './core.ts';
-import type { Entry, Index, Instant, Role } from './types.ts';
+import type { Entry, Index, Instant, Role, ServerId } from './types.ts';
 
-/** A range of the committed log, and how new this server's knowledge of the log is. */
+/** A range of the committed log, along with how up to date this server's view of the log is. */
 export interface CommittedRange {
-  /** In their order, without gaps. Empty: there are no such entries yet. Undefined: the log begins later. */
+  /**
+   * Consecutive entries in log order. Empty if the requested entries are not committed yet, and
+   * undefined if the log starts after them.
+   */
   readonly entries: readonly Entry[] | undefined;
-  /** Everything that the cluster had committed at `knownAt` has at most this index. */
+  /** An upper bound on the cluster's commit index as of `knownAt`. */
   readonly commitIndex: Index;
-  /** On a follower this is when the message has arrived that told it. -Infinity: no leader was heard yet. */
+  /**
+   * The latest time at which `commitIndex` is known to have been current. On a follower, this is
+   * when the message that carried it arrived, or -Infinity if the follower has not heard from a
+   * leader yet.
+   */
   readonly knownAt: Instant;
   readonly leads: boolean;
-  /** The disk of this server is full. As a follower it then stops taking entries. */
+  /** Whether this server's disk is full. A follower with a full disk stops accepting entries. */
   readonly lacksSpace: boolean;
-  /** The role of this server. Undefined: it is no member. */
+  /** This server's role, or undefined if it is not a member. */
   readonly role: Role | undefined;
-  /** How many other members hold the data. */
+  /** The number of other members that hold a copy of the data. */
   readonly others: number;
+  /** The ids of all members, including this server. */
+  readonly members: readonly ServerId[];
 }
 
-/** The same before the disk is read. `onDisk`: the entries are only there, and `entries` is empty. */
+/**
+ * The result of looking up a `CommittedRange` in memory only. If `onDisk` is true, the requested
+ * entries have been evicted from memory, so `entries` is empty and the caller must read them from
+ * disk.
+ */
 export type CommittedRangeInMemory = CommittedRange & { readonly onDisk: boolean };
 
-/** How many entries a range has at most. */
+/** The maximum number of entries in a range. */
 const maxEntries = 4096;
 
-/** Committed entries from `from` on. They have `maxBytes` of data at most, or there is only one. */
+/**
+ * Returns committed entries starting at `from`, up to `maxBytes` of data. The first entry is
+ * returned even if it is larger.
+ */
 export function committedFrom(
   core: Core,
   from: Index,
@@ -46,10 +62,15 @@ export function committedFrom(
     lacksSpace: core.lacksSpace,
     role: findServer(core, options.id)?.role,
     others: servers(core).filter(({ id, role }) => id !== options.id && role !== 'spare').length,
+    members: servers(core).map(({ id }) => id),
   };
 }
 
-/** While the leader's lease lasts, no other leader can commit anything. */
+/**
+ * Returns the latest time at which this server's commit index is known to have been current. On a
+ * leader, that is now or the end of its lease, whichever is earlier, because no other leader can
+ * commit anything during the lease.
+ */
 function knownAt(state: Core['state'], now: Instant): Instant {
   if (state.kind === 'leader') return Math.min(now, state.leaseUntil) as Instant;
   return state.kind === 'follower' ? state.heardAt : (Number.NEGATIVE_INFINITY as Instant);

@@ -6,14 +6,18 @@ export function noContact(): Contact {
 }
 
 /**
- * The longest normal time between two messages of a leader. Heartbeats come far more often. A longer gap means that the
- * network was cut, or that this process did not run.
+ * Returns the longest gap between two messages from the leader that still counts as normal.
+ * Heartbeats are far more frequent, so a longer gap indicates a network partition or a pause of
+ * this process.
  */
 export function longestGapMs(core: Core): number {
   return core.options.electionTimeoutMs / 2;
 }
 
-/** Must be called for each message of the leader of `term`. */
+/**
+ * Records that a message has arrived from `leader`, the leader of `term`. Call it for every such
+ * message, so that gaps in contact are measured correctly.
+ */
 export function noteContact(core: Core, leader: ServerId, term: Term): void {
   const { contact, now } = core;
   if (contact.term !== term) {
@@ -28,10 +32,11 @@ export function noteContact(core: Core, leader: ServerId, term: Term): void {
 }
 
 /**
- * Whether messages of the leader arrive without delay. This is false for a while after a long gap: the first messages
- * after the gap may be old, because they waited in a buffer while the network was cut or this process did not run.
+ * Returns whether messages from the leader are arriving promptly. This stays false for a while
+ * after a long gap, because the first messages may be stale: they may have sat in a buffer during
+ * the partition or pause.
  */
-export function isInTouch(core: Core): boolean {
+export function hasFreshContact(core: Core): boolean {
   const { contact, now } = core;
   const gapMs = longestGapMs(core);
   return now <= after(contact.heardAt, gapMs) && now >= after(contact.resumedAt, gapMs);

@@ -9,7 +9,10 @@ import type { SnapshotGate } from './state-format.ts';
 import type { Timing } from './timing.ts';
 import type { Entry, EntryName, Index, Instant, Server, ServerId, Term, Vote } from './types.ts';
 
-/** The whole state of one Raft server. The other files of this folder have functions that change it. */
+/**
+ * The complete state of one Raft server. The functions in the other files of this directory mutate
+ * it.
+ */
 export interface Core {
   readonly options: RaftOptions;
   readonly random: Random;
@@ -17,47 +20,67 @@ export interface Core {
   readonly outbox: Outbox;
   /** The time of the current event. */
   now: Instant;
-  /** The current term and the vote in it. They may still be on their way to the disk. */
+  /** The current term and this server's vote in it, which may not be durable yet. */
   vote: Vote;
   state: Follower | Candidate | Leader;
-  /** Whether this server has let another candidate go first since it last heard a leader (`giveWay` in election.ts). */
-  gaveWay: boolean;
+  /**
+   * Whether this server has already let a competing candidate go first since it last heard from a
+   * leader (see `yieldToCandidate` in election.ts).
+   */
+  hasYielded: boolean;
   contact: Contact;
   readonly timing: Timing;
-  /** The leader that had fallen silent when the current term began. One that handed over had not. */
+  /**
+   * The leader of the previous term, if this server had stopped hearing from it by the time the
+   * current term began. Undefined otherwise, for example after a leadership transfer.
+   */
   silentLeader: ServerId | undefined;
-  /** The newest leader that this server has been, or has followed. */
+  /** The most recent leader known to this server: either itself or one that it followed. */
   lastLeader: { readonly id: ServerId; readonly term: Term } | undefined;
   contradiction: Contradiction | undefined;
-  /** From the start of this server until it hears a leader, or knows that there is none. */
+  /**
+   * The state of the startup poll that asks the voters whether there is a leader. Cleared once this
+   * server hears from a leader or establishes that there is none.
+   */
   inquiry: Inquiry | undefined;
-  /** Limits how far messages can raise the term. */
+  /** Rate-limits term increases caused by incoming messages. */
   termRise: TermRise;
-  /** What the last leader that this server heard has committed. This server may not have all of it yet. */
+  /** The commit index last reported by a leader. It may be ahead of this server's log. */
   leaderCommit: Index;
   /** All entries up to this index are committed. */
   commitIndex: Index;
-  /** This entry is committed, too, but this server may not have it yet. */
+  /**
+   * An entry beyond `commitIndex` that is known to be committed, but that this server may not have
+   * received yet.
+   */
   heardCommitted: EntryName | undefined;
-  /** Until this instant a follower asks for each entry at once, because a read has waited for one. */
+  /**
+   * Until this time, a follower asks the leader to send it entries immediately rather than in
+   * batches, because a local read recently had to wait for an entry.
+   */
   hasReadersUntil: Instant;
-  /** All entries up to this index were given to the state machine. */
+  /** All entries up to this index have been passed to the state machine. */
   appliedIndex: Index;
-  /** The data size of the entries after `appliedIndex`. */
+  /** The total payload size of the entries after `appliedIndex`. */
   unappliedBytes: number;
   /**
-   * Entries that come from the disk for the state machine. `entries` is undefined while they are being read. Only a start with a long log needs
-   * them: later, entries leave the memory when they are applied.
+   * Entries read back from disk for the state machine. `entries` is undefined while the read is in
+   * flight. This is only needed to replay a long log at startup; after that, entries are not
+   * evicted until they have been applied.
    */
   fromDisk: { readonly from: Index; readonly entries: readonly Entry[] | undefined } | undefined;
-  /** The disk of this server is full. */
+  /** Whether this server's disk is full. */
   lacksSpace: boolean;
-  /** All writes up to this number are on the disk. */
+  /** All writes up to this sequence number are durable. */
   durableWrite: number;
   /**
-   * The snapshots that this server takes. `taking`: one is being written. `retryAt`: the next one may start when this
-   * index is applied. `sizeBytes`: the size of the last one. `wanted`: the next one is due now. `replaces`: it is
-   * due even if nothing was applied since the last one, because files on the disk are damaged. None is taken while the `gate` is closed.
+   * The state of local snapshotting. No snapshot is taken while `gate` is closed.
+   * - `taking`: a snapshot is being written.
+   * - `retryAt`: the next one must wait until this index has been applied.
+   * - `sizeBytes`: the size of the last one.
+   * - `wanted`: the next one has been requested ahead of schedule.
+   * - `replaces`: files on disk are corrupt, so the next one is due even if nothing has been
+   *   applied since the last.
    */
   readonly snapshots: {
     taking: boolean;
@@ -69,142 +92,194 @@ export interface Core {
   };
 }
 
-/** When this server has heard the newest leader. `isInTouch` needs it. */
+/** Tracks when this server heard from the most recent leader, for `hasFreshContact`. */
 export interface Contact {
-  /** The term of the newest leader; 0 before this server has heard any leader. */
+  /** The term of the most recent leader, or 0 if this server has not heard from any. */
   readonly term: Term;
   readonly leader: ServerId | undefined;
   heardAt: Instant;
-  /** When the leader was heard again after the last long gap; -Infinity if there was no long gap. */
+  /**
+   * When contact with the leader resumed after the last long gap, or -Infinity if there has been no
+   * such gap.
+   */
   resumedAt: Instant;
 }
 
-/** Where the present interval of `riseMs` began: see terms.ts. */
+/**
+ * The state of the rate limit on term increases: when the current time window began, and what the
+ * term was then. The length of a window is `riseMs` in terms.ts.
+ */
 interface TermRise {
-  /** The term at `since`; 0 if the server had no term yet. */
+  /** The term at `since`, or 0 if the server had no term yet. */
   readonly from: Term;
   readonly since: Instant;
 }
 
-/** The question of a server that has started, whether another one leads: see inquiry.ts. */
+/**
+ * The poll with which a restarted server finds out whether the cluster has a leader. See
+ * inquiry.ts.
+ */
 export interface Inquiry {
-  /** Other servers repeat it, so that an answer to an earlier question, before this server started, does not count. */
+  /**
+   * A nonce that the voters echo in their responses, so that a response to a poll from before the
+   * restart is not counted.
+   */
   readonly number: number;
-  /** The servers that do not lead. */
+  /** The servers that have replied that they are not the leader. */
   readonly denied: Set<ServerId>;
   askAt: Instant;
 }
 
 interface Follower {
   readonly kind: 'follower';
-  /** The server that has sent the newest AppendEntries of this term. */
+  /** The sender of the latest AppendEntries in this term. */
   leader: Sender | undefined;
-  /** The connection from the leader has broken. Until the leader is heard again, clients are told that there is no leader. */
+  /**
+   * Set when the connection from the leader breaks. Until the leader is heard from again, this
+   * server reports to clients that there is no leader.
+   */
   suspected: boolean;
-  /** When a leader was last heard. For `promiseMs` after that, this server does not vote for another server. */
+  /**
+   * When this server last heard from a leader. It refuses to vote for other servers for `promiseMs`
+   * afterwards.
+   */
   heardAt: Instant;
-  /** An election timeout, or `leasePromiseMs` when the connection from the leader has broken. */
+  /**
+   * How long after `heardAt` this server refuses to vote for other servers. It is normally one
+   * election timeout, and drops to `leasePromiseMs` when the connection from the leader breaks.
+   */
   promiseMs: number;
-  /** The lease of the leader relies on a promise of this length. */
+  /**
+   * The minimum time after `heardAt` during which this server must not vote for another server,
+   * because the leader's lease relies on it.
+   */
   leasePromiseMs: number;
-  /** A number in [0, 1) that spreads the followers' election timeouts. It is drawn at each change of state. */
+  /**
+   * A random number in [0, 1) that staggers the followers' election timeouts. It is redrawn on
+   * every state change.
+   */
   jitter: number;
-  /** The election was postponed because this process did not run, and the leader has not been heard since. */
+  /**
+   * Whether the election was postponed because this process was paused. Cleared on the next message
+   * from the leader.
+   */
   postponed: boolean;
-  /** When this server starts an election, if it does not hear the leader before. */
+  /** When this server will start an election, unless it hears from the leader first. */
   electionAt: Instant;
 }
 
 export interface Candidate {
-  /** A pre-candidate asks whether it would get the votes, before it starts a new term. */
+  /** A pre-candidate checks that it could win before it increments its term. */
   readonly kind: 'preCandidate' | 'candidate';
-  /** The term of the election. In a pre-vote: the term that would be started. */
+  /**
+   * The term of the election. During a pre-vote, this is the term that the candidate would start.
+   */
   readonly term: Term;
   /** The servers that have granted their vote. */
   readonly granted: Set<ServerId>;
-  /** The leader has asked for this election, to transfer its leadership. */
+  /** Whether the leader requested this election as part of a leadership transfer. */
   readonly disruptLeader: boolean;
-  /** The write with this server's own vote. The vote counts when this write is on the disk. */
+  /**
+   * The sequence number of the write that holds this server's own vote. The vote only counts once
+   * that write is durable.
+   */
   readonly voteWrite: number;
-  /** When the election has failed and the next one starts. */
+  /** When this election times out and the next one starts. */
   readonly electionAt: Instant;
-  /** How often this server has sent requests for votes. */
+  /** The number of times that this server has sent out its vote requests. */
   asked: number;
-  /** When it sends them again to the voters that have not granted their vote. */
+  /** When to resend the requests to the voters that have not granted their vote. */
   askAgainAt: Instant;
 }
 
 export interface Leader {
   readonly kind: 'leader';
-  /** This server. When a leader removes itself, the configuration does not have its address any more. */
+  /**
+   * This server's identity. It is kept here because a leader that removes itself can no longer find
+   * its address in the configuration.
+   */
   self: Sender;
-  /** What the leader knows about each other member, and about the server in `parting`. */
+  /** The replication progress of every other member, and of the departing server in `parting`. */
   readonly progress: Map<ServerId, Progress>;
   readonly rounds: Rounds;
-  /** The first entry of this term. When it is committed, all entries before it are committed too. */
+  /** The index of this term's first entry. Committing it also commits all earlier entries. */
   readonly barrierIndex: Index;
-  /** The tickets of the proposals that are not committed yet, by the index of their entry. */
+  /**
+   * The tickets that identify uncommitted proposals to their callers, keyed by the log index of
+   * each proposal.
+   */
   readonly tickets: Map<Index, Ticket>;
   readonly reads: Reads;
   change: PendingChange | undefined;
   parting: Parting | undefined;
   transfer: Transfer | undefined;
   /**
-   * A TimeoutNow that the server `to` may still receive. The server obeys only if its log ends at `lastIndex`, so the
-   * message is harmless when that log has grown.
+   * A TimeoutNow message that may still be in flight to server `to`. The target acts on it only if
+   * its log ends at `lastIndex`, so the message becomes harmless once the target's log grows.
    */
-  looseTimeoutNow: { readonly to: ServerId; readonly lastIndex: Index } | undefined;
-  /** A follower has said during this leadership that its disk is full. */
+  inFlightTimeoutNow: { readonly to: ServerId; readonly lastIndex: Index } | undefined;
+  /** Whether any follower has reported a full disk to this leader. */
   heardOfFullDisk: boolean;
   /** When to send the next heartbeats. */
   beatAt: Instant;
-  /** When a follower gets the next batch of entries that wait for it (batching.ts). */
+  /** When the next batch of held-back entries is due for any follower. See batching.ts. */
   batchAt: Instant;
-  /** Since when entries wait for the next commit; Infinity when all are committed (batching.ts). */
+  /**
+   * When the current wait for a commit began, or Infinity if all entries are committed. Used to
+   * detect stalled commits (see batching.ts).
+   */
   waitsSince: Instant;
-  /** Until this instant no other server can be elected, and this server can answer reads from its own state. */
+  /** Until this time, no other server can be elected, so this server can serve reads locally. */
   leaseUntil: Instant;
 }
 
 /**
- * Reads that wait until the leader has proved that it is still the leader (ReadIndex). One round of messages proves it
- * for all reads in `inRound`. Reads that come during the round are in `waiting`, and get the next round.
+ * Reads waiting for the leader to confirm that it is still the leader (ReadIndex). One round of
+ * messages confirms all reads in `inRound`. Reads that arrive during a round are queued in
+ * `waiting` for the next one.
  */
 interface Reads {
   waiting: Ticket[];
   round: number;
   inRound: Ticket[];
-  /** The commit index at the start of the round. The state machine must have applied it before the reads are answered. */
+  /**
+   * The commit index when the current round of leadership confirmation began. The state machine
+   * must have applied all entries up to this index before the reads in `inRound` are served.
+   */
   index: Index;
 }
 
-/** A membership change that is not finished. */
+/** A membership change in progress. */
 export interface PendingChange {
   readonly ticket: Ticket;
   readonly change: Change;
   /**
-   * - `held`: the change waits until the first entry of this term is committed, and until it is clear that the
-   *   remaining voters can commit (remaining-voters.ts).
-   * - `catchUp`: the server that is to become a voter gets the entries that it does not have.
-   * - `appended`: the new configuration is in the log, and waits for its commit.
+   * - `held`: waiting until this term's first entry is committed, and until the remaining voters
+   *   are known to form a working quorum (see remaining-voters.ts).
+   * - `catchUp`: the server being promoted to voter is receiving the entries that it is missing.
+   * - `appended`: the new configuration is in the log, but not committed yet.
    */
   phase: 'held' | 'catchUp' | 'appended';
   /** When the change was requested. */
   readonly askedAt: Instant;
-  /** The last entry of the log at that time. */
+  /** The last log index at the time of the request. */
   readonly askedIndex: Index;
-  /** Only for `catchUp`: the index that the server must reach in this round, the number of the round, and when it began. */
+  /**
+   * In the `catchUp` phase, the server being promoted receives its missing entries in rounds.
+   * `target` is the log index that it must reach in the current round, `round` is that round's
+   * number, and `roundAt` is its start time.
+   */
   target: Index;
   round: number;
   roundAt: Instant;
-  /** Only for `appended`: the entry with the new configuration. */
+  /** In the `appended` phase: the index of the new configuration entry. */
   index: Index;
 }
 
 /**
- * A server that was removed or made a spare. Such a server gets no entries, so it would never learn of the change, and
- * would go on starting elections. So the leader still sends it entries until it has the one with the change, or until
- * `deadline`.
+ * A server that has been removed or demoted to spare. Such a server normally receives no entries,
+ * so it would never learn of the change and would keep starting elections. The leader therefore
+ * continues to replicate to it until it has the configuration entry, or until `deadline`.
  */
 interface Parting {
   readonly server: Server;
@@ -212,21 +287,24 @@ interface Parting {
   readonly deadline: Instant;
 }
 
-/** A transfer of leadership that is not finished. */
+/** A leadership transfer in progress. */
 interface Transfer {
-  /** Undefined: nobody has asked for the transfer, because this server is a witness. */
+  /**
+   * Identifies the request for this transfer. Undefined if there was no request, because the leader
+   * is a witness (a server that serves no clients) and is giving up leadership on its own.
+   */
   readonly ticket: Ticket | undefined;
-  /** The server that is to become the leader: the target. */
+  /** The target of the transfer. */
   readonly to: ServerId;
-  /** After this instant the leader sends no TimeoutNow any more. */
-  readonly orderUntil: Instant;
-  /** When the leader gives up the transfer. */
+  /** The leader stops sending TimeoutNow after this time. */
+  readonly sendTimeoutNowUntil: Instant;
+  /** When the leader aborts the transfer. */
   deadline: Instant;
-  /** The `lastIndex` of the newest TimeoutNow; undefined before the first. */
+  /** The `lastIndex` of the latest TimeoutNow, or undefined if none has been sent. */
   sentIndex: Index | undefined;
   /**
-   * Whether the target has answered since the transfer began, or since the newest TimeoutNow. If so, its process is
-   * running.
+   * Whether the target has responded since the transfer began or, if later, since the last
+   * TimeoutNow. A response shows that its process is running.
    */
   answered: boolean;
 }
@@ -234,7 +312,7 @@ interface Transfer {
 export const never = Number.NEGATIVE_INFINITY as Instant;
 export const forever = Number.POSITIVE_INFINITY as Instant;
 
-/** The instant that is `durationMs` after `at`. */
+/** Returns the instant `durationMs` after `at`. */
 export function after(at: Instant, durationMs: number): Instant {
   return (at + durationMs) as Instant;
 }
@@ -243,7 +321,7 @@ export function currentTerm(core: Core): Term {
   return core.vote.term;
 }
 
-/** The members in the newest configuration of the log. */
+/** Returns the members of the latest configuration in the log. */
 export function servers(core: Core): readonly Server[] {
   return core.log.configuration.configuration.servers;
 }
@@ -260,7 +338,11 @@ export function isVoter(core: Core): boolean {
   return findServer(core, core.options.id)?.role === 'voter';
 }
 
-/** Whether a member is known to be a witness. The leader learns it from the first answer of the member. */
+/**
+ * Returns whether a member is known to be a witness, a server that votes but serves no clients.
+ * Only the leader knows this about other members, and it learns it from each member's first
+ * response.
+ */
 export function isWitness({ options, state }: Core, id: ServerId): boolean {
   if (id === options.id) return options.isWitness;
   return state.kind === 'leader' && state.progress.get(id)?.isWitness === true;
@@ -271,10 +353,11 @@ export function isSoleVoter(core: Core): boolean {
 }
 
 /**
- * Whether this server may start an election. Normally only a voter may. But as long as its removal or demotion is not
- * committed, a former voter may too: "a server that is not part of its own latest configuration should still start new
- * elections, as it might still be needed until the Cnew entry is committed" (Raft dissertation, section 4.2.2). It may
- * be the only server that has this entry.
+ * Returns whether this server may start an election. Normally only voters may, but so may a former
+ * voter whose removal or demotion is not committed yet, since it may be the only server that has
+ * the entry: "a server that is not part of its own latest configuration should still start new
+ * elections, as it might still be needed until the Cnew entry is committed" (Raft dissertation,
+ * section 4.2.2).
  */
 export function mayCampaign(core: Core): boolean {
   const { commitIndex, log, options } = core;
@@ -284,31 +367,31 @@ export function mayCampaign(core: Core): boolean {
   return formerServer(core, options.id)?.role === 'voter';
 }
 
-/** Finds a member in the configuration before the newest one. */
+/** Looks up a member in the previous configuration. */
 export function formerServer(core: Core, id: ServerId): Server | undefined {
   return formerServers(core).find((server) => server.id === id);
 }
 
-/** The members in the configuration before the newest one. */
+/** Returns the members of the previous configuration. */
 export function formerServers({ log }: Core): readonly Server[] {
   return log.configurationAt((log.configuration.index - 1) as Index).configuration.servers;
 }
 
 /**
- * A random duration between one and two election timeouts (Raft paper, section 5.2: "election timeouts are chosen
- * randomly").
+ * Returns a random duration between one and two election timeouts (Raft paper, section 5.2:
+ * "election timeouts are chosen randomly").
  */
 export function drawElectionMs(core: Core): number {
-  return core.timing.electionTimeoutMs(core.now) * (1 + chance(core));
+  return core.timing.electionTimeoutMs(core.now) * (1 + randomFraction(core));
 }
 
-/** A random number in [0, 1). */
-export function chance(core: Core): number {
+/** Returns a random number in [0, 1). */
+export function randomFraction(core: Core): number {
   const steps = 1 << 20;
   return core.random.int(0, steps - 1) / steps;
 }
 
-/** Sets term and vote, and has them written to the disk. */
+/** Sets the term and vote, and queues them to be persisted. */
 export function setVote(core: Core, vote: Vote): void {
   if (vote.term > core.vote.term && core.contact.term === core.vote.term) {
     const silentFrom = after(core.contact.heardAt, core.timing.connectedPromiseMs / 2);
@@ -319,13 +402,15 @@ export function setVote(core: Core, vote: Vote): void {
 }
 
 /**
- * Makes this server a follower in `term`, which must not be below the current term. If the server was the leader, its
- * waiting reads and changes are refused. Proposals get no refusal: the transition says that their outcome is unknown.
+ * Makes this server a follower in `term`, which must be at least the current term. If it was the
+ * leader, its pending reads and membership change are rejected. Pending proposals get no individual
+ * response: their callers learn from the loss of leadership that the outcome is unknown.
  */
 export function becomeFollower(core: Core, term: Term, leader: Sender | undefined): void {
   if (core.state.kind === 'leader') abandon(core, core.state);
   if (term > currentTerm(core)) setVote(core, { term, votedFor: undefined });
-  // Keep the promise also when the term rises. The old leader relies on it for its lease.
+  // Remember when the old leader was last heard from, even across a term change. Its lease relies
+  // on this server not voting for anyone else for a while afterwards.
   const before = core.state.kind === 'follower' ? core.state : undefined;
   const heardAt = leader === undefined ? (before?.heardAt ?? never) : core.now;
   core.state = {
@@ -342,14 +427,14 @@ export function becomeFollower(core: Core, term: Term, leader: Sender | undefine
   restartTimer(core);
 }
 
-/** Starts the time after which a follower starts an election, with a new random duration. */
+/** Resets a follower's election timer with a fresh random timeout. */
 export function restartTimer(core: Core): void {
   if (core.state.kind !== 'follower') return;
-  core.state.jitter = chance(core);
+  core.state.jitter = randomFraction(core);
   core.state.electionAt = after(core.now, core.timing.silenceMs(core.state.jitter, core.now));
 }
 
-/** Ends the reads, the change and the transfer of a leader that steps down. */
+/** Settles the pending reads, membership change and transfer of a leader that is stepping down. */
 function abandon(core: Core, leader: Leader): void {
   const { reads, change, transfer } = leader;
   for (const ticket of [...reads.inRound, ...reads.waiting]) {

@@ -33,7 +33,6 @@ import type {
   Term,
 } from './types.ts';
 
-/** Everything that a driver needs from outside. */
 export interface DriverDependencies {
   readonly options: RaftOptions;
   readonly store: RaftStore;
@@ -44,37 +43,49 @@ export interface DriverDependencies {
   readonly random: Random;
   readonly logger: Logger;
   /**
-   * Called with the outcome of each read, change and transfer, and of each refused proposal. The entries that the
-   * outcome depends on were given to the state machine before.
+   * Called with the outcome of every read, membership change and leadership transfer, and of every
+   * rejected proposal. Any entries that the outcome depends on have already been passed to the
+   * state machine.
    */
   readonly onSettle: (settlement: Settlement) => void;
   /**
-   * Called when the lease of the leader was extended or has ended. `term` is the term of the leader. The call comes
-   * before the messages of the same step are sent, so that local reads stop before another server can be elected.
+   * Called when the leader's lease is extended or revoked. `term` is the leader's term. The driver
+   * makes this call before it sends any messages that result from the same event, so that on
+   * revocation, local reads stop before those messages can get another server elected.
    */
   readonly onLease: (until: Instant, term: Term) => void;
-  /** Called before the machine hears of a transition. */
+  /**
+   * Called when this server's Raft state (role, term, leader, membership and so on) changes, just
+   * before the state machine is told.
+   */
   readonly onTransition?: (transition: Transition) => void;
   /**
-   * Resolves when the machine has applied most of what it was given. A start waits for it before it reads more of a long log. Absent: the machine
-   * applies at once.
+   * Resolves once the state machine has applied most of its backlog. This provides backpressure
+   * while a long log is replayed at startup. Omit it if the state machine applies entries
+   * synchronously.
    */
   readonly machineHasCapacity?: (() => Promise<void>) | undefined;
-  /** Called when the disk has failed. The process must end, because later writes to this disk cannot be trusted. */
+  /**
+   * Called on a disk failure. The process must exit, because later writes to this disk cannot be
+   * trusted.
+   */
   readonly fatal: (error: unknown) => void;
-  /** Called with the newest committed entry when the machine has got it. */
+  /** Called with the latest committed entry after it has been passed to the state machine. */
   readonly onApplied?: ((entry: EntryName) => void) | undefined;
-  /** Called for each event, before its effects are carried out. For the trace. */
+  /** Called for each event before its effects are executed. Used for tracing. */
   readonly onStep?: ((event: Event, effects: Effects) => void) | undefined;
 }
 
-/** The log gets at most one line about ignored messages in this time, because a faulty peer may send very many. */
+/**
+ * The minimum interval between warnings about peer messages that Raft ignored. Without it, a faulty
+ * peer could flood the server's log output.
+ */
 const IGNORED_INTERVAL_MS = 10_000;
 
 /**
- * Connects Raft to the disk, the network, the state machine and the clock. It gives events to Raft, one after the
- * other, and carries out the effects that Raft returns. The driver itself makes no decisions. It works on the main
- * thread and in a worker.
+ * Connects Raft to the disk, the network, the state machine and the clock. The driver feeds events
+ * to Raft one at a time and executes the resulting effects, but makes no decisions of its own. It
+ * can run on the main thread or in a worker.
  */
 export class Driver implements TransportEvents {
   readonly #deps: DriverDependencies;
@@ -82,12 +93,15 @@ export class Driver implements TransportEvents {
   readonly #inbox: Event[] = [];
   #stepping = false;
   #stopped = false;
-  /** What the state machine knows: this server is the leader. */
+  /**
+   * Whether this server was the leader in the last transition that was reported to the state
+   * machine.
+   */
   #leads = false;
   #writesUnderWay = 0;
-  /** How many snapshots the state machine is loading. */
+  /** The number of snapshot restores in progress. */
   #restoring = 0;
-  /** Called when `stop` waits and the last write is done. */
+  /** Resolves a pending `stop` once the last write completes. */
   #idle: (() => void) | undefined;
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
@@ -99,7 +113,7 @@ export class Driver implements TransportEvents {
     this.#deps = deps;
   }
 
-  /** Loads the log and the newest snapshot from the disk, and then takes part in the cluster. */
+  /** Loads the log and the latest snapshot from disk, then starts participating in the cluster. */
   async start(): Promise<void> {
     const { clock, format, machine, options, random, store } = this.#deps;
     const loaded = await loadInto(machine, store, format);
@@ -111,7 +125,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'tick' });
   }
 
-  /** Stops taking part in the cluster. Resolves when all started writes are done. The store stays open. */
+  /**
+   * Stops participating in the cluster. Resolves once all in-flight writes have completed. Leaves
+   * the store open.
+   */
   stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -123,9 +140,12 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Takes a request. The outcome of a proposal is one of these: the state machine gets it with its ticket (`apply`), `onSettle`
-   * gets a refusal, or a transition says that the leadership has ended. In the last case the outcome is unknown. `onSettle`
-   * gets the outcome of all other requests.
+   * Submits a request to Raft. A proposal ends in one of three ways:
+   * - It is committed, and reaches the state machine's `apply` with its ticket.
+   * - It is rejected, which `onSettle` reports.
+   * - A transition reports that leadership was lost, in which case its outcome is unknown.
+   *
+   * All other requests complete through `onSettle`.
    */
   request(event: RequestEvent): void {
     this.#handle(event);
@@ -155,37 +175,46 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'snapshotKeepalive', peer, term });
   }
 
-  /** Files of the log or a snapshot are damaged: a new snapshot takes their place as soon as possible. */
+  /**
+   * Reports that log or snapshot files are corrupt. A new snapshot replaces them as soon as
+   * possible.
+   */
   filesDamaged(): void {
     this.#handle({ type: 'filesDamaged' });
   }
 
-  /** Asks for a snapshot before it is due: it frees the space of deleted data, or makes the next start shorter. */
+  /**
+   * Requests a snapshot ahead of schedule, to reclaim the space of deleted data or to speed up the
+   * next startup.
+   */
   wantSnapshot(): void {
     this.#handle({ type: 'snapshotWanted' });
   }
 
-  /** This server has little to do: the log gives its memory back. */
+  /** Reports that this server is mostly idle, so that the log can free its cached entries. */
   rest(): void {
     this.#handle({ type: 'idle' });
   }
 
-  /** Before this instant the leader can answer reads from its own state; -Infinity if it cannot. */
+  /** The time until which the leader can serve reads locally, or -Infinity if it holds no lease. */
   get leaseUntil(): Instant {
     return this.#lease;
   }
 
-  /** The data size of all entries that were given to the state machine. */
+  /** The total payload size of all entries passed to the state machine. */
   get appliedBytes(): number {
     return this.#appliedBytes;
   }
 
-  /** Undefined until `start` has loaded the log. */
+  /** Returns Raft's current status, or undefined until `start` has loaded the log. */
   status(): RaftStatus | undefined {
     return this.#raft?.status();
   }
 
-  /** Committed entries, for readers outside of Raft: see `committedFrom`. Undefined until `start` has loaded the log. */
+  /**
+   * Returns committed entries to readers outside Raft (see `committedFrom`), or undefined until
+   * `start` has loaded the log.
+   */
   async committed(from: Index, maxBytes: number): Promise<CommittedRange | undefined> {
     const range = this.#raft?.committed(from, maxBytes, this.#deps.clock.now());
     if (range?.onDisk !== true) return range;
@@ -195,13 +224,16 @@ export class Driver implements TransportEvents {
     return { ...range, entries: committed.length > 0 ? committed : undefined };
   }
 
-  /** Opens the newest snapshot on the disk. The caller releases it. Undefined: there is none. */
+  /**
+   * Opens the latest snapshot on disk, or returns undefined if there is none. The caller must
+   * release it.
+   */
   async openSnapshot(): Promise<Snapshot | undefined> {
     const meta = this.#raft?.snapshot;
     return meta && { meta, data: await this.#deps.store.openSnapshot(meta) };
   }
 
-  /** The state of this server in the cluster; undefined until `start` has loaded the log. */
+  /** This server's state in the cluster, or undefined until `start` has loaded the log. */
   get transition(): Transition | undefined {
     return this.#raft?.transition;
   }
@@ -214,7 +246,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'space', lacking: this.#lacksSpace() });
   }
 
-  /** Gives an event to Raft and carries out the effects. Events that occur meanwhile wait in the inbox. */
+  /**
+   * Feeds an event to Raft and executes the effects. Events raised in the meantime are queued in
+   * the inbox.
+   */
   #handle(event: Event): void {
     const raft = this.#raft;
     if (raft === undefined || this.#stopped) {
@@ -228,14 +263,17 @@ export class Driver implements TransportEvents {
     while (next !== undefined && !this.#stopped) {
       const effects = raft.step(next, this.#deps.clock.now());
       this.#deps.onStep?.(next, effects);
-      this.#carryOut(effects, raft);
+      this.#executeEffects(effects, raft);
       next = this.#inbox.shift();
     }
     this.#stepping = false;
     this.#armTimer(raft);
   }
 
-  /** Answers an event before the start or after the stop. This server is no leader then. */
+  /**
+   * Rejects an event that arrives before `start` or after `stop`, when this server cannot be the
+   * leader.
+   */
   #refuse(event: Event): void {
     const { onSettle } = this.#deps;
     switch (event.type) {
@@ -257,22 +295,26 @@ export class Driver implements TransportEvents {
     }
   }
 
-  /** Carries out the effects in the order that `Effects` promises. */
-  #carryOut(effects: Effects, raft: Raft): void {
+  /** Executes the effects in the order that `Effects` specifies. */
+  #executeEffects(effects: Effects, raft: Raft): void {
     const { machine, onLease, onSettle, transport } = this.#deps;
     const { leaseUntil } = raft;
     if (leaseUntil !== this.#lease) {
       this.#lease = leaseUntil;
       onLease(leaseUntil, raft.term);
     }
-    // Send before writing to the disk. These messages do not depend on the write, and the other servers need more time.
+    // Send before writing to disk. These messages do not depend on the write, and sending them
+    // first lets replication overlap with it.
     for (const outbound of effects.send) transport.send(outbound);
     if (effects.send.length > 0 && effects.persist !== undefined) transport.flush();
     const persisted = effects.persist === undefined ? undefined : this.#persist(effects.persist);
     if (effects.restore !== undefined) void this.#restore(effects.restore, persisted);
     effects.discard?.data.release();
     const { apply, transition } = effects;
-    // A leader that gives way must drop its transactions before the next leader commits entries. These have no tickets.
+    // When this server has just lost leadership, tell the state machine before applying any
+    // entries. It must first discard the transactions that it proposed and is still waiting on.
+    // Entries committed by the new leader carry no tickets, so it could not match them to those
+    // transactions.
     const givesWay = this.#leads && transition !== undefined && transition.state !== 'leader';
     const hearsFirst =
       givesWay && apply.length > 0 && apply.every(({ ticket }) => ticket === undefined);
@@ -289,7 +331,8 @@ export class Driver implements TransportEvents {
     if (!hearsFirst) for (const settlement of effects.settle) onSettle(settlement);
     if (effects.takeSnapshot !== undefined) {
       void this.#takeSnapshot(effects.takeSnapshot);
-      // Entries may wait for this moment.
+      // Raft pauses the delivery of committed entries at the snapshot's index. Now that the
+      // snapshot has been started, queue a tick so that delivery resumes.
       this.#inbox.push({ type: 'tick' });
     }
     if (effects.shipSnapshot !== undefined) void this.#shipSnapshot(effects.shipSnapshot);
@@ -309,7 +352,7 @@ export class Driver implements TransportEvents {
     const now = clock.now();
     if (now - this.#loggedIgnoredAt < IGNORED_INTERVAL_MS) return;
     this.#loggedIgnoredAt = now;
-    logger.warn({ peer: from.id, address: from.address, why }, 'message of a peer ignored');
+    logger.warn({ peer: from.id, address: from.address, why }, 'ignored a message from a peer');
   }
 
   async #persist(write: Persist): Promise<void> {
@@ -318,7 +361,8 @@ export class Driver implements TransportEvents {
     try {
       await store.persist(write);
     } catch (error) {
-      // A write that waits for space on a full disk fails when the driver stops. That is no failure of the disk.
+      // Stopping the driver deliberately fails any write that is still waiting for disk space. Do
+      // not report that as a fatal disk error.
       const wasGivenUp = this.#stopped && this.#lacksSpace();
       this.#stopped = true;
       if (!wasGivenUp) fatal(error);
@@ -333,7 +377,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'persisted', write: write.write });
   }
 
-  /** Loads a snapshot of the leader into the state machine. Releases it when the disk has it too. */
+  /**
+   * Restores the state machine from the leader's snapshot, and releases the snapshot once it has
+   * also been persisted.
+   */
   async #restore(snapshot: Snapshot, persisted: Promise<void> | undefined): Promise<void> {
     this.#restoring++;
     try {
@@ -346,11 +393,15 @@ export class Driver implements TransportEvents {
     snapshot.data.release();
   }
 
-  /** Writes a snapshot of the state machine. If this fails, the log stays long, and Raft asks for a snapshot again later. */
+  /**
+   * Writes a snapshot of the state machine. On failure, the log is not compacted and Raft retries
+   * later.
+   */
   async #takeSnapshot(meta: SnapshotMeta): Promise<void> {
     const { logger, machine, store } = this.#deps;
     if (this.#restoring > 0) {
-      // The state machine is loading a snapshot of the leader, so it has no state to write.
+      // The state machine is in the middle of restoring a snapshot from the leader, so it has no
+      // consistent state to capture. Report this attempt as failed.
       this.#handle({ type: 'snapshotTaken', meta: undefined });
       return;
     }
@@ -386,7 +437,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'snapshotShipped', to: to.id, whole });
   }
 
-  /** If this fails for a follower, Raft gets no entries, and sends a snapshot instead. */
+  /**
+   * Reads evicted entries back from disk. If a read on behalf of a follower fails, Raft receives no
+   * entries and falls back to sending a snapshot.
+   */
   async #readEntries({ bytes, from, to }: EntriesWanted): Promise<void> {
     const { fatal, logger, machineHasCapacity, options, store } = this.#deps;
     const isOwn = to === options.id;
@@ -396,7 +450,7 @@ export class Driver implements TransportEvents {
       entries = await store.readEntries(from, bytes);
     } catch (error) {
       if (this.#stopped) return;
-      logger.error({ err: error, index: from }, 'the log on the disk cannot be read');
+      logger.error({ err: error, index: from }, 'cannot read log entries from disk');
     }
     if (isOwn && entries.length === 0 && !this.#stopped) {
       this.#stopped = true;
@@ -406,8 +460,8 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Sets the timer for the next deadline of Raft. If the deadline moves to a later time, the timer is not changed: it
-   * sets itself again when it fires.
+   * Arms the timer for Raft's next deadline. If the deadline moves later, the timer is left alone
+   * and rearms itself when it fires.
    */
   #armTimer(raft: Raft): void {
     const { clock } = this.#deps;

@@ -1,16 +1,16 @@
-import { isInTouch } from './contact.ts';
+import { hasFreshContact } from './contact.ts';
 import {
   after,
   becomeFollower,
   type Candidate,
   type Core,
-  chance,
   currentTerm,
   drawElectionMs,
   isSoleVoter,
   isVoter,
   mayCampaign,
   never,
+  randomFraction,
   restartTimer,
   setVote,
   voters,
@@ -21,7 +21,10 @@ import type { RequestVote, RequestVoteResult, TimeoutNow } from './messages.ts';
 import { majority } from './quorum.ts';
 import type { Index, ServerId, Term } from './types.ts';
 
-/** Starts an election when the leader has been silent for too long, and sends the requests for votes again. */
+/**
+ * Starts an election if the leader has been silent for too long, and retries outstanding vote
+ * requests.
+ */
 export function tickElection(core: Core): void {
   const { state } = core;
   if (state.kind === 'leader') return;
@@ -31,14 +34,15 @@ export function tickElection(core: Core): void {
     if (mayCampaign(core)) startPreVote(core);
     else becomeFollower(core, currentTerm(core), undefined);
   } else if (state.kind !== 'follower' && core.now >= state.askAgainAt) {
-    ask(core, state);
+    requestVotes(core, state);
   }
 }
 
 /**
- * A timer that fires late means that this process did not run, so the leader's messages may be
- * waiting in the socket, or the leader may have been paused together with this server. The election
- * is postponed only once, so that a server whose timers are always late still starts one.
+ * Postpones the election if its timer fired late, which means that this process was paused. The
+ * leader may well be alive: its messages may be waiting in the socket, or it may have been paused
+ * too. The election is postponed only once, so that a server whose timers are always late can still
+ * campaign. Returns whether it was postponed.
  */
 function postponeAfterStall({ now, state, timing }: Core): boolean {
   if (state.kind !== 'follower' || state.suspected || state.postponed) return false;
@@ -49,11 +53,11 @@ function postponeAfterStall({ now, state, timing }: Core): boolean {
 }
 
 /**
- * The connection from `peer` has broken. If `peer` is the leader, its process may have ended. The next election then
- * starts when the promise to the leader ends. This is the earliest time at which a vote is allowed, and earlier than the
- * usual random time. To avoid split votes, the voters start one after the other, in the order of
- * their ids, with one heartbeat interval between them. If the leader has only lost a connection, it connects again long
- * before that.
+ * Handles a broken connection from `peer`. If `peer` is the leader, its process may have died, so
+ * this server does not wait for the usual randomized timeout. It schedules the election for the
+ * earliest time at which the leader's lease allows voting. To avoid split votes, voters start in id
+ * order, one heartbeat interval apart. A leader that has merely lost a connection reconnects long
+ * before then.
  */
 export function suspectLeader(core: Core, peer: ServerId): void {
   const { options, state, timing } = core;
@@ -62,7 +66,7 @@ export function suspectLeader(core: Core, peer: ServerId): void {
   state.promiseMs = state.leasePromiseMs;
   if (!mayCampaign(core)) return;
   const before = voters(core).filter(({ id }) => id < options.id && id !== peer);
-  const spreadMs = (before.length + chance(core) / 2) * timing.heartbeatMs;
+  const spreadMs = (before.length + randomFraction(core) / 2) * timing.heartbeatMs;
   state.electionAt = after(
     state.heardAt,
     state.promiseMs + timing.reconnectMs(core.now) + spreadMs,
@@ -70,8 +74,8 @@ export function suspectLeader(core: Core, peer: ServerId): void {
 }
 
 /**
- * Asks the voters whether this server would win an election, without changing their terms (Raft dissertation, section
- * 9.6). A server that is the only voter starts the election at once.
+ * Asks the voters whether this server would win an election, without affecting their terms (Raft
+ * dissertation, section 9.6). A sole voter skips the pre-vote.
  */
 function startPreVote(core: Core): void {
   if (isSoleVoter(core)) {
@@ -89,19 +93,23 @@ function startPreVote(core: Core): void {
     askAgainAt: core.now,
   };
   core.state = candidate;
-  ask(core, candidate);
+  requestVotes(core, candidate);
 }
 
 /**
- * When to ask again. A voter refuses a pre-vote for a while after it has heard the leader. It may have
- * heard the leader up to one heartbeat later than this server, so the first requests follow each other quickly.
+ * Returns the delay before vote requests are retried. The first few retries are quick, because a
+ * rejection is often short-lived: a voter rejects pre-votes for a while after hearing from the
+ * leader, and it may have heard from the leader up to one heartbeat later than this server did.
  */
 function askAgainMs(core: Core, { asked, kind }: Candidate): number {
   const { heartbeatMs } = core.timing;
   return kind === 'preCandidate' && asked <= 4 ? heartbeatMs / 4 : heartbeatMs;
 }
 
-/** Starts a new term, votes for this server, and asks the other voters (Raft paper, section 5.2). */
+/**
+ * Starts a new term, votes for this server, and requests the other voters' votes (Raft paper,
+ * section 5.2).
+ */
 function startElection(core: Core, disruptLeader: boolean): void {
   const term = (currentTerm(core) + 1) as Term;
   setVote(core, { term, votedFor: core.options.id });
@@ -116,10 +124,12 @@ function startElection(core: Core, disruptLeader: boolean): void {
     askAgainAt: core.now,
   };
   core.state = candidate;
-  ask(core, candidate);
+  requestVotes(core, candidate);
 }
 
-/** Whether this server has won an election. Its own vote counts only when the vote is on the disk. */
+/**
+ * Returns whether this server has won the election. Its own vote only counts once it is durable.
+ */
 export function hasWon(core: Core): boolean {
   const { state } = core;
   if (state.kind !== 'candidate') return false;
@@ -133,7 +143,7 @@ function hasMajority(core: Core, candidate: Candidate): boolean {
   return granted.length >= majority(all.length) && all.length > 0;
 }
 
-function ask(core: Core, candidate: Candidate): void {
+function requestVotes(core: Core, candidate: Candidate): void {
   candidate.asked++;
   candidate.askAgainAt = after(core.now, askAgainMs(core, candidate));
   const { log, options, outbox } = core;
@@ -155,23 +165,24 @@ function ask(core: Core, candidate: Candidate): void {
 }
 
 /**
- * Answers a candidate that asks for a vote (Raft paper, sections 5.2 and 5.4.1). This server answers even if its own
- * configuration says that it is no voter. The entry that makes it a voter may not have arrived yet, and without its
- * vote the entry might never arrive (Raft dissertation, section 4.1: "servers process incoming RPC requests without
- * consulting their current configurations"). The candidate counts only the votes of voters.
+ * Handles a vote request (Raft paper, sections 5.2 and 5.4.1). This server responds even if it is
+ * not a voter in its own configuration: the entry that promotes it may not have arrived yet, and
+ * might never arrive without its vote (Raft dissertation, section 4.1: "servers process incoming
+ * RPC requests without consulting their current configurations"). The candidate only counts votes
+ * from voters.
  */
 export function onRequestVote(core: Core, from: Sender, message: RequestVote): void {
   if (!message.disruptLeader && followsLeader(core)) {
-    // Do not adopt the term of the candidate. A server that cannot hear the leader must not depose it (Raft dissertation,
-    // section 4.2.3). The lease of the leader relies on this refusal too.
+    // Do not adopt the candidate's term: a server that is cut off from the leader must not depose
+    // it (Raft dissertation, section 4.2.3). The leader's lease also relies on this rejection.
     answer(core, from, message, false);
     return;
   }
   if (message.preVote) {
     const granted = message.term >= currentTerm(core) && isUpToDate(core, message);
     answer(core, from, message, granted);
-    if (granted) giveWay(core, message);
-    else if (!isUpToDate(core, message)) goFirst(core);
+    if (granted) yieldToCandidate(core, message);
+    else if (!isUpToDate(core, message)) expediteElection(core);
     return;
   }
   if (message.term > currentTerm(core)) becomeFollower(core, message.term, undefined);
@@ -189,18 +200,19 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
 }
 
 /**
- * Prevents a split vote when two servers ask each other for a pre-vote. Both would get it, start the same term, and
- * vote for themselves. So the server with the shorter log, or with the higher id, becomes a follower for a short time
- * and lets the other server go first. It does this only once, because the other server may be unable to receive
- * answers.
+ * Prevents a split vote when two servers request pre-votes from each other. Otherwise both would
+ * succeed, start the same term, and vote for themselves. The server with the shorter log (or, if
+ * the logs are equal, the higher id) therefore reverts to follower briefly and lets its rival go
+ * first. A server yields only once, because the rival may never win, for example if it can send
+ * requests but cannot receive the responses.
  */
-function giveWay(core: Core, other: RequestVote): void {
+function yieldToCandidate(core: Core, other: RequestVote): void {
   const { log, options } = core;
-  if (core.state.kind !== 'preCandidate' || core.gaveWay) return;
+  if (core.state.kind !== 'preCandidate' || core.hasYielded) return;
   const level = other.lastIndex === log.lastIndex && other.lastTerm === log.lastTerm;
   if (level && other.candidate > options.id) return;
-  core.gaveWay = true;
-  const delayMs = (2 + chance(core)) * core.timing.heartbeatMs;
+  core.hasYielded = true;
+  const delayMs = (2 + randomFraction(core)) * core.timing.heartbeatMs;
   core.state = {
     kind: 'follower',
     leader: undefined,
@@ -208,28 +220,36 @@ function giveWay(core: Core, other: RequestVote): void {
     heardAt: never,
     promiseMs: options.electionTimeoutMs,
     leasePromiseMs: options.electionTimeoutMs,
-    jitter: chance(core),
+    jitter: randomFraction(core),
     postponed: false,
     electionAt: after(core.now, delayMs),
   };
 }
 
 /**
- * The leader is gone, and a server that lacks entries has asked for a pre-vote. That server cannot get this vote, so this server does not
- * wait until it is next (`suspectLeader`). Under load a late follower always lacks entries (batching.ts).
+ * Moves this server's election forward when the leader is gone and a server with an outdated log
+ * has requested a pre-vote. Voters normally take turns to start an election (see `suspectLeader`),
+ * but the requester cannot win our vote, so there is no point in waiting for it. This is common
+ * under load, because a follower that receives its entries in delayed batches always has an
+ * outdated log (see batching.ts).
  */
-function goFirst(core: Core): void {
+function expediteElection(core: Core): void {
   const { state, timing } = core;
   if (state.kind !== 'follower' || followsLeader(core)) return;
-  // This server's timeout may have grown much longer than that of the server that asks.
+  // Start the election early not only if the connection from the leader broke (`suspected`), but
+  // also if the leader has merely gone silent. Election timeouts adapt to observed delays, so this
+  // server's may have grown much longer than that of the server requesting the pre-vote.
   const isSilent = timing.isQuick && state.leader !== undefined;
   if (!state.suspected && !isSilent) return;
-  // Several servers may have got the request.
-  const soon = after(core.now, (chance(core) * timing.heartbeatMs) / 8);
+  // Add jitter, because several servers may have received the same request.
+  const soon = after(core.now, (randomFraction(core) * timing.heartbeatMs) / 8);
   if (soon < state.electionAt) state.electionAt = soon;
 }
 
-/** Whether this server is the leader, or has promised the leader to vote for no other. */
+/**
+ * Returns whether this server is the leader, or has heard from the leader so recently that it must
+ * not vote for another candidate.
+ */
 function followsLeader(core: Core): boolean {
   const { state } = core;
   if (state.kind === 'leader') return true;
@@ -238,9 +258,10 @@ function followsLeader(core: Core): boolean {
 }
 
 /**
- * Whether the log of the candidate is at least as up-to-date as the log of this server. "If the logs have last entries
- * with different terms, then the log with the later term is more up-to-date. If the logs end with the same term, then
- * whichever log is longer is more up-to-date" (Raft paper, section 5.4.1).
+ * Returns whether the candidate's log is at least as up-to-date as this server's. "If the logs have
+ * last entries with different terms, then the log with the later term is more up-to-date. If the
+ * logs end with the same term, then whichever log is longer is more up-to-date" (Raft paper,
+ * section 5.4.1).
  */
 function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
   const { lastIndex, lastTerm } = core.log;
@@ -250,8 +271,8 @@ function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term })
 }
 
 /**
- * Answers a request for a vote. An answer to a pre-vote has the term of the request, or the current term if that is
- * higher.
+ * Responds to a vote request. A pre-vote response carries the request's term or the current term,
+ * whichever is higher.
  */
 function answer(core: Core, to: Sender, request: RequestVote, granted: boolean): void {
   const own = currentTerm(core);
@@ -261,11 +282,12 @@ function answer(core: Core, to: Sender, request: RequestVote, granted: boolean):
   core.outbox.sendDurably(to, { kind: 'requestVoteResult', term, granted, preVote, denial });
 }
 
-/** Counts a vote. Votes for another term and votes of servers that are no voters do not count. */
+/** Counts a vote, unless it is for another term or comes from a non-voter. */
 export function onRequestVoteResult(core: Core, from: Sender, message: RequestVoteResult): void {
   const { state } = core;
   const own = currentTerm(core);
-  // A refused pre-vote repeats the term of the request, which is own + 1. Only a higher term shows that a newer term exists.
+  // A pre-vote request carries this server's term plus one, and a rejection echoes that term. A
+  // rejection therefore proves that a newer term exists only if its term exceeds `own + 1`.
   const newer = message.preVote && !message.granted ? own + 1 : own;
   if (message.term > newer && !(message.preVote && message.granted)) {
     becomeFollower(core, message.term, undefined);
@@ -281,12 +303,16 @@ export function onRequestVoteResult(core: Core, from: Sender, message: RequestVo
 }
 
 /**
- * The leader transfers its leadership to this server, which starts an election at once (Raft dissertation, section
- * 3.10). There is no pre-vote: the voters would refuse it, because they still hear the leader.
+ * Handles a leadership transfer to this server by starting an election immediately (Raft
+ * dissertation, section 3.10). The pre-vote is skipped, because voters that still hear from the
+ * leader would reject it.
  *
- * The log of this server must end exactly like that of the leader. The last entries need not be on the disk yet: this
- * server's vote and its requests for votes leave after them. A TimeoutNow that may be old is ignored, because the
- * leader may have given up the transfer. A witness never obeys: only C servers and older versions ask it.
+ * The message is ignored in these cases:
+ * - This server's log does not end at the same entry as the leader's. The last entries need not be
+ *   durable yet, because the vote requests are only sent after they have been written.
+ * - The message may have been delayed, in which case the leader may have aborted the transfer.
+ * - This server is a witness, which serves no clients. Only C dqlite and older dqlited releases try
+ *   to transfer leadership to one.
  */
 export function onTimeoutNow(core: Core, from: Sender, message: TimeoutNow): void {
   const { log, state } = core;
@@ -297,6 +323,6 @@ export function onTimeoutNow(core: Core, from: Sender, message: TimeoutNow): voi
   if (message.term < currentTerm(core) || state.kind !== 'follower') return;
   if (state.leader?.id !== from.id || !isVoter(core) || core.options.isWitness) return;
   if (message.lastIndex !== log.lastIndex || message.lastTerm !== log.lastTerm) return;
-  if (!isInTouch(core)) return;
+  if (!hasFreshContact(core)) return;
   startElection(core, true);
 }

@@ -8,13 +8,14 @@ import type { AppendEntries, InstallSnapshot } from './messages.ts';
 import type { Entry, EntryName, Index, ServerId, Term } from './types.ts';
 
 /**
- * Handles entries or a heartbeat of the leader (Raft paper, section 5.3). The answer is sent when the entries are on
- * the disk.
+ * Handles entries or a heartbeat from the leader (Raft paper, section 5.3). The response is sent
+ * once the entries are durable.
  */
 export function onAppendEntries(core: Core, from: Sender, message: AppendEntries): void {
   if (message.term < currentTerm(core)) {
-    // Answer with round 0. The round of this message belongs to an old leadership. If the sender is the leader again,
-    // it could take the number for a round of its new leadership.
+    // Reject the message, and respond with round 0 (none) instead of echoing its round number.
+    // Round numbers restart in each term, so if the sender has since been reelected, it could
+    // mistake the old number for one from its new term.
     answer(core, from, message.prevIndex, core.log.lastIndex, 0);
     return;
   }
@@ -23,9 +24,11 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   core.leaderCommit = message.leaderCommit;
   const { log } = core;
   const { prevIndex, prevTerm, round } = message;
-  // Every later leader has all entries that are committed here, and `mayFollow` has compared them.
+  // Raft's consistency check: the local log must have entry `prevIndex` with term `prevTerm`. The
+  // check is skipped if that entry is committed, because every later leader must have it, and
+  // `mayFollow` has already looked for a conflict among the committed entries.
   if (prevIndex > core.commitIndex && log.termAt(prevIndex) !== prevTerm) {
-    answer(core, from, prevIndex, log.agreeableIndex(prevIndex, prevTerm), round);
+    answer(core, from, prevIndex, log.conflictHintIndex(prevIndex, prevTerm), round);
     return;
   }
   const entries = core.lacksSpace ? essentialEntries(core, message) : message.entries;
@@ -33,19 +36,24 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   const vouched = Math.max(prevIndex + entries.length, core.commitIndex) as Index;
   core.commitIndex = Math.max(core.commitIndex, Math.min(message.leaderCommit, vouched)) as Index;
   const durable = appended ? vouched : (Math.min(vouched, log.durableIndex) as Index);
-  // Leaders without a short lease are older, and would misread the answer.
+  // `hasReaders` asks the leader to send entries immediately, because local reads are waiting for
+  // them. Set it only if the leader's message has the `hasShortLease` flag. A leader that omits
+  // that flag runs an older version, which would misread `hasReaders`.
   const hasReaders = message.hasShortLease && core.now < core.hasReadersUntil;
   answer(core, from, 0 as Index, durable, round, hasReaders);
 }
 
 /**
- * The entries that a server with a full disk accepts. It saves its spare segments for those that the
- * cluster cannot do without, because votes would have to wait behind a write that finds no space.
+ * Returns the entries of the message that this server still accepts when its disk is full. The log
+ * files that it has already preallocated are kept for entries that the cluster cannot do without,
+ * because a write that blocks on a full disk would also block votes. These entries are:
  *
- * Barriers and membership changes are small: without them no leader could answer reads, and no
- * server with space could join. Uncommitted commands may need this server for their quorum, and
- * every later barrier waits behind them. There are few of them, because the leader stops proposing
- * when it hears of full disks. A C leader, whose messages have no round, never hears of that.
+ * - Barriers (no-op entries) and membership changes. They are small, and without them no leader
+ *   could serve reads and no server with free space could join.
+ * - Commands that are not committed yet. They may need this server to reach a quorum, and until
+ *   they commit, no later barrier can. There are few of them, because the leader stops proposing
+ *   once it learns of full disks. A leader running C dqlite never learns of full disks, so its
+ *   commands are not accepted. Its messages are recognizable because their `round` is 0.
  */
 function essentialEntries(
   { commitIndex, log }: Core,
@@ -62,7 +70,11 @@ function essentialEntries(
   return first === -1 ? entries : entries.slice(0, first);
 }
 
-/** Whether this server may accept a message of a leader whose term is not old. If not, it has ignored the message, or has withdrawn. */
+/**
+ * Returns whether this server may accept a message from a leader whose term is not stale. If it
+ * returns false, either the message was invalid and has been ignored, or this server has withdrawn
+ * from the cluster because of a conflicting history.
+ */
 function mayFollow(core: Core, from: Sender, message: AppendEntries | InstallSnapshot): boolean {
   const wrong = flaw(core, from, message);
   if (wrong !== undefined) {
@@ -78,7 +90,9 @@ function mayFollow(core: Core, from: Sender, message: AppendEntries | InstallSna
   return true;
 }
 
-/** Why a correct leader would never send this message; undefined if the message is correct. */
+/**
+ * Returns the reason why no correct leader would send this message, or undefined if it is valid.
+ */
 function flaw(
   core: Core,
   from: Sender,
@@ -90,7 +104,7 @@ function flaw(
     return isLater ? 'a snapshot of a later term than its leader' : undefined;
   }
   for (const [offset, entry] of message.entries.entries()) {
-    if (entry.index !== message.prevIndex + 1 + offset) return 'entries without order';
+    if (entry.index !== message.prevIndex + 1 + offset) return 'entries out of order';
     if (entry.term > message.term) return 'an entry of a later term than its leader';
     if (entry.type === 'change' && !isConfiguration(entry)) return 'an undecodable configuration';
   }
@@ -108,8 +122,8 @@ function isConfiguration(entry: Entry): boolean {
 }
 
 /**
- * Accepts `leader` as the leader of `term`, and restarts the election timer. Only AppendEntries
- * say how long the leader's lease is.
+ * Accepts `leader` as the leader of `term` and resets the election timer. Only AppendEntries
+ * messages announce the length of the leader's lease.
  */
 function follow(
   core: Core,
@@ -118,7 +132,7 @@ function follow(
   lease?: Pick<AppendEntries, 'hasShortLease' | 'timeoutStep'>,
 ): void {
   const { options, timing } = core;
-  core.gaveWay = false;
+  core.hasYielded = false;
   core.inquiry = undefined;
   if (term > currentTerm(core) || core.state.kind !== 'follower') {
     becomeFollower(core, term, leader);
@@ -139,8 +153,10 @@ function follow(
 }
 
 /**
- * Handles a part of a message from `peer`. On a slow link one message can take longer than the
- * quick election timeout, so the time that it has taken so far counts as a stall of a live leader.
+ * Handles the arrival of part of a message from `peer`. On a slow link, receiving a single message
+ * can take longer than the election timeout. If `peer` is the leader, it is evidently alive, so the
+ * time since its last complete message is recorded as a network delay, which lengthens the adaptive
+ * election timeout.
  */
 export function onMessageArriving({ now, state, timing }: Core, peer: ServerId): void {
   if (state.kind !== 'follower' || state.leader?.id !== peer || state.suspected) return;
@@ -150,9 +166,10 @@ export function onMessageArriving({ now, state, timing }: Core, peer: ServerId):
 }
 
 /**
- * Adds the entries that this server does not have. Returns false if there are none. "If an existing entry conflicts
- * with a new one (same index but different terms), delete the existing entry and all that follow it. Append any new
- * entries not already in the log" (Raft paper, figure 2).
+ * Appends the entries that this server is missing, and returns false if there are none. "If an
+ * existing entry conflicts with a new one (same index but different terms), delete the existing
+ * entry and all that follow it. Append any new entries not already in the log" (Raft paper, figure
+ * 2).
  */
 function appendNew(core: Core, entries: readonly Entry[]): boolean {
   const { log, outbox } = core;
@@ -174,25 +191,36 @@ function appendNew(core: Core, entries: readonly Entry[]): boolean {
   return true;
 }
 
-/** After a read the leader sends each entry at once for this time. The first read after that may wait for a batch (batching.ts). */
+/**
+ * How long after a read a follower keeps asking the leader to send entries immediately rather than
+ * in batches. The first read after this period may have to wait for a batch (see batching.ts).
+ */
 const readersRememberedMs = 60_000;
 
-/** Remembers that this entry is committed. The ticket is done at once: a read waits until the entry is applied. */
+/**
+ * Handles the news that `entry` is committed, which a follower gets from the leader in order to
+ * serve a read. The request `ticket` completes immediately, and the caller then waits for the entry
+ * to be applied before it reads.
+ */
 export function onCommitted(core: Core, ticket: Ticket, entry: EntryName): void {
   core.outbox.done(ticket, entry.index);
   core.hasReadersUntil = after(core.now, readersRememberedMs);
   if (entry.index > (core.heardCommitted?.index ?? core.commitIndex)) core.heardCommitted = entry;
 }
 
-/** Commits up to an entry that is known to be committed, as soon as this server has it. */
+/**
+ * Advances the commit index to an entry that is known to be committed, once that entry is in the
+ * local log.
+ */
 export function useCommitted(core: Core, { index, term }: EntryName): void {
-  // An entry of another term would be one that the leader replaces.
+  // Do nothing if the local entry is missing or has a different term. In the latter case, the
+  // leader is going to overwrite it.
   if (index > core.commitIndex && core.log.termAt(index) !== term) return;
   core.commitIndex = Math.max(core.commitIndex, index) as Index;
   core.heardCommitted = undefined;
 }
 
-/** Answers the leader. `rejected` is 0 if its message was accepted. */
+/** Responds to the leader. `rejected` is 0 if the message was accepted. */
 function answer(
   core: Core,
   to: Sender,
@@ -214,7 +242,10 @@ function answer(
   });
 }
 
-/** Handles a snapshot of the leader (Raft paper, section 7). It has arrived completely, and is in a temporary file. */
+/**
+ * Handles a snapshot from the leader (Raft paper, section 7). By this point, it has been fully
+ * received into a temporary file.
+ */
 export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnapshot): void {
   const { log, outbox } = core;
   const { snapshot, term } = message;
@@ -245,7 +276,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
 }
 
 /**
- * Handles a chunk of a snapshot that has arrived. It counts as a heartbeat, because real heartbeats have to wait for the
+ * Treats an incoming snapshot chunk as a heartbeat, because real heartbeats are queued behind the
  * snapshot.
  */
 export function onSnapshotArriving(core: Core, from: Sender, term: Term): void {

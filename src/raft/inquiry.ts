@@ -2,11 +2,11 @@ import type { Random } from '../base/random.ts';
 import {
   after,
   type Core,
-  chance,
   currentTerm,
   formerServers,
   type Inquiry,
   never,
+  randomFraction,
   voters,
 } from './core.ts';
 import type { Sender } from './events.ts';
@@ -15,11 +15,13 @@ import type { RaftOptions } from './options.ts';
 import type { Instant, Server, Term } from './types.ts';
 
 /*
- * A server that has started does not know which leader it has heard before. That leader may have a lease, and relies on this server not to
- * vote for another. So this server votes for nobody during one election timeout, and a cluster whose servers all restart would have
- * no leader for so long.
+ * A restarted server does not remember which leader it last heard from. That leader may hold a
+ * lease that relies on this server not voting for anyone else, so the server must withhold its vote
+ * for one election timeout. If all servers restarted, the cluster would be leaderless for that
+ * long.
  *
- * To save this time the server asks all voters whether they lead. When all say no, nobody has a lease.
+ * To avoid the delay, the server asks every voter whether it is the leader. If they all say no,
+ * there can be no lease.
  */
 
 export function newInquiry(
@@ -31,7 +33,11 @@ export function newInquiry(
   return { number: random.int(1, 2 ** 31 - 1), denied: new Set(), askAt: now };
 }
 
-/** Asks the voters that have not answered. A request for a pre-vote changes nothing on them. */
+/**
+ * Polls the voters after a restart to find out whether one of them is the leader. Only those that
+ * have not yet said no are asked. The question is sent as a pre-vote request, which does not change
+ * their state.
+ */
 export function tickInquiry(core: Core): void {
   const { inquiry, log, options, outbox, state } = core;
   if (inquiry === undefined || state.kind !== 'follower' || core.now < inquiry.askAt) return;
@@ -55,7 +61,11 @@ export function tickInquiry(core: Core): void {
   }
 }
 
-/** Notes that a server does not lead. If nobody leads, this server may vote, and starts an election soon. */
+/**
+ * Handles a response to this server's startup poll in which the sender says that it is not the
+ * leader. Once all possible leaders have said so, no lease can exist, so this server is free to
+ * vote and soon starts an election.
+ */
 export function onDenial(core: Core, from: Sender, message: RequestVoteResult): void {
   const { inquiry, state } = core;
   if (inquiry === undefined || state.kind !== 'follower') return;
@@ -64,19 +74,25 @@ export function onDenial(core: Core, from: Sender, message: RequestVoteResult): 
   if (!possibleLeaders(core).every(({ id }) => inquiry.denied.has(id))) return;
   core.inquiry = undefined;
   state.heardAt = never;
-  // All servers learn it at almost the same time. When two of them ask for votes at once, one gives way (`giveWay` in election.ts).
-  state.electionAt = after(core.now, (chance(core) * core.options.heartbeatMs) / 8);
+  // Add jitter, because all servers reach this point at about the same time. If two still request
+  // votes simultaneously, one yields (see `yieldToCandidate` in election.ts).
+  state.electionAt = after(core.now, (randomFraction(core) * core.options.heartbeatMs) / 8);
 }
 
 /**
- * Whether another server may still have a lease when this one starts as the only voter. That is a server whose removal may not be committed, and
- * which led the cluster until then. If this server has voted for itself last, it has already waited for the end of that lease.
+ * Called when this server starts up as the sole voter. Returns whether another server may still
+ * hold a leader's lease, which is possible if the entry that removed that server may not be
+ * committed yet. It is not possible if this server last voted for itself, because it waited for any
+ * lease to expire before it did so.
  */
 export function mayHaveLeader(core: Core): boolean {
   return core.vote.votedFor !== core.options.id && possibleLeaders(core).length > 0;
 }
 
-/** The other voters. As long as a change of the members may not be committed, a former voter may lead, too. */
+/**
+ * Returns the other voters. While a membership change may still be uncommitted, former voters are
+ * included, since one of them may be the leader.
+ */
 function possibleLeaders(core: Core): readonly Server[] {
   const { commitIndex, log, options } = core;
   const former = log.configuration.index > commitIndex ? formerServers(core) : [];

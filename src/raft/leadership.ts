@@ -19,8 +19,8 @@ import { leaderHeartbeatMs } from './timing.ts';
 import type { Index, Instant, ServerId } from './types.ts';
 
 /**
- * Makes this server the leader. It starts its term with a barrier, an entry that changes nothing. When the barrier is
- * committed, all entries before it are committed too (Raft paper, section 8: "a blank no-op entry").
+ * Makes this server the leader. Its term begins with a barrier, which is a no-op entry. Committing
+ * the barrier also commits all earlier entries (Raft paper, section 8: "a blank no-op entry").
  */
 export function becomeLeader(core: Core): void {
   const next = (core.log.lastIndex + 1) as Index;
@@ -42,7 +42,7 @@ export function becomeLeader(core: Core): void {
     change: undefined,
     parting: undefined,
     transfer: undefined,
-    looseTimeoutNow: undefined,
+    inFlightTimeoutNow: undefined,
     heardOfFullDisk: false,
     beatAt: core.now,
     batchAt: forever,
@@ -53,8 +53,8 @@ export function becomeLeader(core: Core): void {
 }
 
 /**
- * Must be called when the members have changed. Updates `leader.progress`: it has all other members, and the server in
- * `parting`.
+ * Updates `leader.progress` so that it tracks exactly the other members and the departing server in
+ * `parting`. Must be called whenever the membership changes.
  */
 export function trackMembers(core: Core, leader: Leader): void {
   const ids = new Set<ServerId>();
@@ -70,8 +70,9 @@ export function trackMembers(core: Core, leader: Leader): void {
 }
 
 /**
- * Makes the leader step down if a majority of the voters has not answered within the last election timeout. Its clients
- * then look for another leader (Raft dissertation, section 6.2). Returns whether this server is still the leader.
+ * Steps down if a quorum of voters has not responded within the last election timeout, so that
+ * clients look for another leader (Raft dissertation, section 6.2). Returns whether this server is
+ * still the leader.
  */
 export function checkQuorum(core: Core, leader: Leader): boolean {
   const ends = { own: forever, missing: never };
@@ -81,14 +82,18 @@ export function checkQuorum(core: Core, leader: Leader): boolean {
   return false;
 }
 
-/** Returns true when it is time for heartbeats, and sets the time of the next ones. A leader without followers sends none. */
-export function beat(core: Core, leader: Leader): boolean {
+/**
+ * Returns true if heartbeats are due, and schedules the next ones. A leader without followers sends
+ * none.
+ */
+export function scheduleHeartbeats(core: Core, leader: Leader): boolean {
   if (leader.progress.size === 0) {
     leader.beatAt = forever;
     return false;
   }
   if (core.now < leader.beatAt) return false;
   leader.beatAt = after(core.now, leaderHeartbeatMs(core.options));
-  for (const progress of leader.progress.values()) progress.look(core.now, core.log.lastIndex);
+  for (const progress of leader.progress.values())
+    progress.checkProgress(core.now, core.log.lastIndex);
   return true;
 }

@@ -4,56 +4,72 @@ import { type ReleasedEntry, type RestInLog, released, sizeOf } from './released
 import { plainFormat, type StateFormat } from './state-format.ts';
 import type { Configuration, Entry, EntryName, Index, SnapshotMeta, Term } from './types.ts';
 
-/** A configuration, and the index of its entry. The index is 0 when the log has no configuration yet. */
+/**
+ * A configuration and the index of its entry. The index is 0 if the log has no configuration yet.
+ */
 export interface ConfigurationAt {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** See `Log.stubAt`. The data of the entry is the head of the command. */
+/**
+ * An entry whose data holds only the beginning of its command, while the rest stays on disk. See
+ * `Log.stubAt`.
+ */
 export interface StubEntry {
   readonly entry: Entry;
   readonly rest: RestInLog;
-  /** The size of the whole data. */
+  /** The size of the full payload. */
   readonly sizeBytes: number;
 }
 
 const zero = 0 as Index;
-/** How many terms `Log.termStarts` has at most. */
+/** The maximum length of `Log.termStarts`. */
 const mostTermStarts = 64;
 const nothing: ConfigurationAt = { index: zero, configuration: { servers: [] } };
 
 /**
- * The part of the log that Raft knows: all entries after the newest snapshot, and some before it. The data of the oldest ones may be only
- * on the disk (`release`). It also knows which entries are on the disk, and which configuration is valid. That is always the newest one,
- * committed or not (Raft paper, section 6: "a server always uses the latest configuration in its log").
+ * Raft's view of the log: every entry after the latest snapshot, plus some before it. The payloads
+ * of the oldest entries may have been evicted from memory (see `release`). The log also tracks
+ * which entries are durable and which configuration is in effect. That is always the latest one,
+ * committed or not (Raft paper, section 6: "a server always uses the latest configuration in its
+ * log").
  */
 export class Log {
   readonly #format: StateFormat;
   #entries: (Entry | ReleasedEntry)[] = [];
-  /** The index of the first entry of `#entries`. If there is none, the index that the next entry will have. */
+  /** The index of `#entries[0]`, or of the next entry to be appended if `#entries` is empty. */
   #firstIndex = 1;
   #snapshot: SnapshotMeta | undefined;
   #configurations: ConfigurationAt[] = [nothing];
   #termStarts: EntryName[] = [];
-  /** The entry before the log, if it is the last one of a follower that catches up. */
+  /**
+   * The index and term of the entry just before the start of the log. This is only set if that
+   * entry is the last one that a lagging follower has, because the next AppendEntries to that
+   * follower must include it as `prevIndex` and `prevTerm`.
+   */
   #needed: EntryName | undefined;
   #durableIndex = zero;
-  /** The writes that are not on the disk yet. When a write is, all entries up to its `lastIndex` are too. */
+  /** The writes in flight. When one completes, all entries up to its `lastIndex` are durable. */
   readonly #writes: { write: number; lastIndex: Index }[] = [];
-  #bytesBehindSnapshot = 0;
+  #bytesSinceSnapshot = 0;
   #lastExtensionIndex = zero;
-  /** The data of all entries up to this one has left the memory. */
+  /** The payloads of all entries up to this index have been evicted from memory. */
   #releasedIndex = zero;
-  /** The data size of the entries in memory. */
+  /** The total size of the payloads in memory. */
   #memoryBytes = 0;
-  /** The files of the log are as the start has found them. */
-  #isAsFound = true;
+  /**
+   * Whether entries are still at the file offsets that they had at startup. `stubAt` relies on
+   * those offsets.
+   */
+  #hasStartupLayout = true;
 
   /**
-   * `entries` must have no gaps, also not between the snapshot and the first entry. If they end before the snapshot,
-   * they are ignored: they are older than a snapshot that came from a leader.
-   * @param older the entries before them. The data of most is only on the disk. Changes of the configuration are whole.
+   * Creates the log from the data found on disk. `entries` must be contiguous, and there must be no
+   * gap between the snapshot and the first entry. If the entries end before the snapshot's index,
+   * they are left over from before a leader's snapshot was installed, and are ignored.
+   * @param older the entries that precede `entries`. Most of their payloads are only on disk, but
+   * configuration changes are always loaded in full.
    */
   constructor(
     snapshot: SnapshotMeta | undefined,
@@ -87,7 +103,7 @@ export class Log {
     return this.termAt(this.lastIndex) ?? (0 as Term);
   }
 
-  /** The newest snapshot of this server. It may still be on its way to the disk. */
+  /** This server's latest snapshot, which may not be durable yet. */
   get snapshot(): SnapshotMeta | undefined {
     return this.#snapshot;
   }
@@ -96,37 +112,46 @@ export class Log {
     return this.#snapshot?.index ?? zero;
   }
 
-  /** The data size of the entries after the newest snapshot. */
-  get bytesBehindSnapshot(): number {
-    return this.#bytesBehindSnapshot;
+  /** The total payload size of the entries after the latest snapshot. */
+  get bytesSinceSnapshot(): number {
+    return this.#bytesSinceSnapshot;
   }
 
-  /** The newest entry that some servers cannot read: see `StateFormat`. 0: there is none. */
+  /**
+   * The index of the latest entry in a format that some servers cannot decode (see `StateFormat`),
+   * or 0 if there is none.
+   */
   get lastExtensionIndex(): Index {
     return this.#lastExtensionIndex;
   }
 
-  /** The oldest entry of each of the last terms that this log has had since the start, also if a snapshot has taken its place. */
+  /**
+   * The first entry of each recent term seen in this log since startup, including entries that have
+   * since been compacted.
+   */
   get termStarts(): readonly EntryName[] {
     return this.#termStarts;
   }
 
-  /** All entries up to this index are on the disk. */
+  /** All entries up to this index are durable. */
   get durableIndex(): Index {
     return this.#durableIndex;
   }
 
-  /** The newest configuration. It is the valid one. */
+  /** The latest configuration, which is the one in effect. */
   get configuration(): ConfigurationAt {
     return this.#configurations.at(-1) ?? nothing;
   }
 
-  /** The configuration that was valid when the log ended at `index`. */
+  /** Returns the configuration that was in effect as of `index`. */
   configurationAt(index: Index): ConfigurationAt {
     return this.#configurations.findLast((at) => at.index <= index) ?? nothing;
   }
 
-  /** The term of an entry; undefined if the log does not have the entry. The term at index 0 is 0. */
+  /**
+   * Returns the term of an entry, or undefined if the entry is not in the log. The term at index 0
+   * is 0.
+   */
   termAt(index: Index): Term | undefined {
     const entry = this.#entries[index - this.#firstIndex];
     if (entry !== undefined) return entry.term;
@@ -135,7 +160,7 @@ export class Log {
     return index === this.#snapshot?.index ? this.#snapshot.term : undefined;
   }
 
-  /** The data size of the entries from `index` on. */
+  /** Returns the total payload size of the entries from `index` onward. */
   bytesFrom(index: Index): number {
     let bytes = 0;
     for (const entry of this.#entries.slice(Math.max(0, index - this.#firstIndex)))
@@ -143,12 +168,12 @@ export class Log {
     return bytes;
   }
 
-  /** Whether the data of the entry at `index`, and of all entries after it, is in memory. */
+  /** Returns whether the payloads of all entries from `index` onward are in memory. */
   holds(index: Index): boolean {
     return index > this.#releasedIndex;
   }
 
-  /** The entry at `index`, which must be in memory. */
+  /** Returns the entry at `index`, which must be in memory. */
   entry(index: Index): Entry {
     const entry = this.#entries[index - this.#firstIndex];
     assert(entry?.data !== undefined, 'the entry is in memory');
@@ -156,8 +181,10 @@ export class Log {
   }
 
   /**
-   * The entry at `index` for the state machine. Undefined: its data is only on the disk. A start keeps the data of some old entries only for
-   * this: it leaves the memory now.
+   * Returns the entry at `index` so that it can be applied, or undefined if its payload is only on
+   * disk. A few entries in the evicted part of the log have their payloads loaded at startup, only
+   * so that they can be applied. Such a payload is dropped from memory once this method has
+   * returned it.
    */
   take(index: Index): Entry | undefined {
     const at = index - this.#firstIndex;
@@ -169,9 +196,13 @@ export class Log {
     return entry;
   }
 
-  /** A command that the state machine can take without most of its data. Undefined: it needs all. */
+  /**
+   * Returns the beginning of an evicted command and the on-disk location of the rest, so that the
+   * state machine can apply it without loading the whole payload. Returns undefined if the full
+   * entry is required.
+   */
   stubAt(index: Index): StubEntry | undefined {
-    if (this.holds(index) || !this.#isAsFound) return undefined;
+    if (this.holds(index) || !this.#hasStartupLayout) return undefined;
     const known = this.#entries[index - this.#firstIndex];
     if (known?.data !== undefined || known?.stub === undefined) return undefined;
     const { sizeBytes, stub, term } = known;
@@ -179,24 +210,25 @@ export class Log {
     return { entry, rest: stub.rest, sizeBytes };
   }
 
-  /** The entries from `from` on, which must be in memory: see `firstOf`. */
+  /** Returns entries starting at `from`, which must be in memory. See `firstOf` for the limits. */
   slice(from: Index, maxEntries: number, maxBytes: number): Entry[] {
     assert(this.holds(from), 'the entries are in memory');
-    // All entries after `#releasedIndex` have data.
+    // The cast is safe, because every entry after `#releasedIndex` has its payload.
     return firstOf(this.#entries as Entry[], from - this.#firstIndex, maxEntries, maxBytes);
   }
 
   /**
-   * The newest index before `index` at which this log and the log of a leader of `term` may be the same. Entries of a
-   * higher term cannot be in the leader's log. The leader uses this as a hint for its next message.
+   * Returns the highest index below `index` at which this log could match the log of a leader in
+   * `term`. Entries with a higher term cannot be in that leader's log. The leader uses the result
+   * as a hint for its next probe.
    */
-  agreeableIndex(index: Index, term: Term): Index {
+  conflictHintIndex(index: Index, term: Term): Index {
     let at = Math.min(index - 1, this.lastIndex);
     while (at > 0 && (this.termAt(at as Index) ?? 0) > term) at--;
     return at as Index;
   }
 
-  /** Adds the next entry. A configuration in it is valid from now on. */
+  /** Appends an entry. A configuration entry takes effect immediately. */
   append(entry: Entry): void {
     this.#add(entry);
   }
@@ -209,7 +241,7 @@ export class Log {
       this.#termStarts = [...this.#termStarts.slice(1 - mostTermStarts), { index, term }];
     }
     this.#memoryBytes += entry.data?.length ?? 0;
-    if (entry.index > this.snapshotIndex) this.#bytesBehindSnapshot += sizeOf(entry);
+    if (entry.index > this.snapshotIndex) this.#bytesSinceSnapshot += sizeOf(entry);
     if (this.#isExtension(entry)) this.#lastExtensionIndex = entry.index;
     if (entry.data === undefined || entry.type !== 'change') return;
     if (entry.index <= this.configuration.index) return;
@@ -221,16 +253,20 @@ export class Log {
     return entry.data === undefined ? entry.isExtension : this.#format.isExtension(entry);
   }
 
-  /** Removes the entry at `index` and all entries after it, with the configurations in them. */
+  /**
+   * Removes the entry at `index` and all later ones, reverting any configuration changes among
+   * them.
+   */
   truncateFrom(index: Index): void {
     assert(
       index >= this.#firstIndex && index > this.snapshotIndex,
       'entries stay below a snapshot',
     );
-    // The entries before it may move to another file.
-    this.#isAsFound = false;
+    // Truncation may move the preceding entries to another file, which invalidates the offsets
+    // recorded at startup.
+    this.#hasStartupLayout = false;
     for (const entry of this.#entries.splice(index - this.#firstIndex)) {
-      this.#bytesBehindSnapshot -= sizeOf(entry);
+      this.#bytesSinceSnapshot -= sizeOf(entry);
       this.#memoryBytes -= entry.data?.length ?? 0;
     }
     const last = this.lastIndex;
@@ -245,13 +281,13 @@ export class Log {
     for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, last) as Index;
   }
 
-  /** Replaces the whole log by a snapshot of the leader. */
+  /** Replaces the entire log with a snapshot from the leader. */
   resetTo(meta: SnapshotMeta): void {
     this.#entries = [];
     this.#termStarts = [];
     this.#needed = undefined;
     this.#lastExtensionIndex = zero;
-    this.#bytesBehindSnapshot = 0;
+    this.#bytesSinceSnapshot = 0;
     this.#firstIndex = meta.index + 1;
     this.#releasedIndex = meta.index;
     this.#memoryBytes = 0;
@@ -263,8 +299,9 @@ export class Log {
   }
 
   /**
-   * Must be called when a snapshot of this server is on the disk. Of the entries that the snapshot covers, only the
-   * last `trailing` stay in this log, with at most `trailingBytes`, and those from `neededFrom` on.
+   * Compacts the log. Must be called once a local snapshot is on disk. Entries that the snapshot
+   * covers are dropped, except for the newest `trailing` of them (limited to `trailingBytes` in
+   * total) and, if `neededFrom` is given, all from that index onward.
    */
   compact(meta: SnapshotMeta, trailing: number, trailingBytes: number, neededFrom?: Index): void {
     const covered = Math.max(0, meta.index + 1 - this.#firstIndex);
@@ -282,16 +319,17 @@ export class Log {
     this.#needed = isBefore && term !== undefined ? { index: neededFrom, term } : undefined;
     this.#snapshot = meta;
     this.#removeFirst(covered - keep);
-    this.#bytesBehindSnapshot = 0;
-    for (const entry of this.#entries.slice(keep)) this.#bytesBehindSnapshot += sizeOf(entry);
+    this.#bytesSinceSnapshot = 0;
+    for (const entry of this.#entries.slice(keep)) this.#bytesSinceSnapshot += sizeOf(entry);
     const { configurationIndex: index, configuration } = meta;
     const newer = this.#configurations.filter((at) => at.index > index);
     this.#configurations = [nothing, { index, configuration }, ...newer];
   }
 
   /**
-   * Releases the data of the oldest entries as long as there are more than `keepBytes` in memory. The state machine must have all entries up to
-   * `applied`. Only what is on the disk is released.
+   * Evicts entry payloads from memory, oldest first, until at most `keepBytes` remain. An entry is
+   * only evicted if it is durable and its index is at most `applied`, the last index passed to the
+   * state machine.
    */
   release(applied: Index, keepBytes: number): void {
     const last = Math.min(applied, this.#durableIndex);
@@ -304,7 +342,10 @@ export class Log {
     }
   }
 
-  /** Must be called when the disk does not have the entry `index` any more. The newest snapshot must cover it. */
+  /**
+   * Drops the entries up to `index`. Must be called when that entry is no longer on disk. The
+   * latest snapshot must cover it.
+   */
   forgetUpTo(index: Index): void {
     assert(index <= this.snapshotIndex, 'entries behind the snapshot stay');
     this.#removeFirst(Math.max(0, index + 1 - this.#firstIndex));
@@ -320,12 +361,12 @@ export class Log {
     this.#releasedIndex = Math.max(this.#releasedIndex, this.#firstIndex - 1) as Index;
   }
 
-  /** Must be called when a write starts after which the whole present log is on the disk. */
+  /** Must be called when issuing a write that will make the entire current log durable. */
   writing(write: number): void {
     this.#writes.push({ write, lastIndex: this.lastIndex });
   }
 
-  /** Must be called when a write is on the disk. All earlier writes are too. */
+  /** Must be called when a write becomes durable, which implies that all earlier writes are too. */
   written(write: number): void {
     while (this.#writes[0] !== undefined && this.#writes[0].write <= write) {
       this.#durableIndex = Math.max(this.#durableIndex, this.#writes[0].lastIndex) as Index;
@@ -335,8 +376,8 @@ export class Log {
 }
 
 /**
- * Of `entries`, those from the place `start` on: at most `maxEntries` with at most `maxBytes`. The first one is returned even if
- * it is larger.
+ * Returns a slice of `entries` starting at offset `start`, limited to `maxEntries` and `maxBytes`.
+ * The first entry is returned even if it exceeds `maxBytes`.
  */
 export function firstOf(
   entries: readonly Entry[],

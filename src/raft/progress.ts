@@ -2,94 +2,131 @@ import type { RaftOptions } from './options.ts';
 import type { Rounds } from './rounds.ts';
 import type { Entry, Index, Instant } from './types.ts';
 
-/** The most messages that are sent at once because answers may be lost (`burst`). */
+/**
+ * The maximum number of heartbeats that the leader sends to one follower at once, to make up for
+ * messages whose responses were lost. See `burst`.
+ */
 const maxBurst = 16;
 const never = Number.NEGATIVE_INFINITY as Instant;
 
-/** What the leader knows about one follower. */
+/** A follower's replication progress, as seen by the leader. */
 export class Progress {
   /**
-   * - `probe`: the leader does not know yet up to which entry the two logs are the same. It sends one message at a time
-   *   to find out.
-   * - `pipeline`: the logs are the same up to `match`. The leader sends messages without waiting for answers.
-   * - `snapshot`: the follower needs entries that the leader does not have any more. The leader sends a snapshot.
+   * - `probe`: the leader does not know yet where the two logs diverge, and sends one message at a
+   *   time to find out.
+   * - `pipeline`: the logs match up to `match`. The leader sends messages without waiting for
+   *   responses.
+   * - `snapshot`: the follower needs entries that the leader has compacted, so the leader is
+   *   sending a snapshot.
    */
   state: 'probe' | 'pipeline' | 'snapshot' = 'probe';
-  /** The follower has all entries up to this index on its disk. */
+  /** The follower has durably stored all entries up to this index. */
   match = 0 as Index;
-  /** The next entry to send. */
+  /** The index of the next entry to send. */
   next: Index;
-  /** When the follower last answered in this term. */
+  /** When the follower last responded in this term. */
   heardAt: Instant;
-  /** When the follower last had the whole log, or had got more of it. Updated with each heartbeat. */
+  /** When the follower was last caught up or making progress. Updated on every heartbeat. */
   followedAt: Instant;
   /**
-   * The newest round of messages in which the follower certainly accepted this leader, and the start of that round.
-   * Leases and ReadIndex depend on it.
+   * The latest round in which the follower is known to have accepted this leader, and that round's
+   * start time. A round is a sequence number that the leader puts in its messages (see rounds.ts).
+   * Leases and ReadIndex rely on both values.
    */
   contactRound = 0;
   contactAt = never;
-  /** False after the connection to the follower has broken, until the follower answers again. */
-  reachable = true;
-  /** The last answer of the follower has refused entries that it had acknowledged before. The answer may be an old one. */
-  refusesAcknowledged = false;
-  /** The follower has lost entries during this leadership: its data directory was emptied, or replaced by an old copy. */
-  wentBack = false;
-  /** The newest entry that the follower had when it last refused a message. */
-  toldIndex = 0 as Index;
-  /** See `RaftOptions.isWitness`. False until the follower has answered. */
-  isWitness = false;
-  /** The disk of the follower is full, so it accepts only the entries that a quorum needs. */
-  lacksSpace = false;
-  /** The answers of the follower have round numbers. Those of C servers have none. */
-  echoes = false;
   /**
-   * The follower's answers had round numbers, but the last one had none. A C server may have taken
-   * its place during this term.
+   * False from the time the connection to the follower breaks until the follower responds again.
+   */
+  reachable = true;
+  /**
+   * Whether the follower's last response rejected entries that it had previously acknowledged. The
+   * response may simply be stale.
+   */
+  refusesAcknowledged = false;
+  /**
+   * Whether the follower has lost entries during this leadership, because its data directory was
+   * wiped or replaced with an old copy.
+   */
+  wentBack = false;
+  /** The last index that the follower reported in its most recent rejection. */
+  reportedLastIndex = 0 as Index;
+  /** See `RaftOptions.isWitness`. False until the follower has responded. */
+  isWitness = false;
+  /**
+   * Whether the follower's disk is full, in which case it only accepts entries that are needed for
+   * a quorum.
+   */
+  lacksSpace = false;
+  /**
+   * Whether the follower copies the round number (the leader's message sequence number) from each
+   * message into its response. C dqlite servers do not.
+   */
+  echoesRounds = false;
+  /**
+   * Whether the follower's last response lacked the round number, although earlier ones echoed it.
+   * The follower may have been restarted as a C dqlite server during this term.
    */
   #hasStoppedEchoing = false;
-  /** In `probe`: the last entry of the message that waits for an answer; undefined if no message waits. */
+  /** In `probe`: the last index of the message in flight, or undefined if there is none. */
   probeEnd: Index | undefined;
-  /** How many messages the follower has refused one after the other. With each, the leader goes back further in the log. */
+  /** The number of consecutive rejections. The leader backs up further in the log with each one. */
   rejections = 0;
   /**
-   * Entries for this follower that are only on the disk. `entries` is undefined while they are being read. It is empty when they could not be
-   * read: the leader tries again with the next heartbeat.
+   * Evicted entries read back from disk for this follower. `entries` is undefined while the read is
+   * in flight. It is empty if the read failed, in which case the leader retries on the next
+   * heartbeat.
    */
   fromDisk: { readonly from: Index; readonly entries: readonly Entry[] | undefined } | undefined;
-  /** In `snapshot`: the last entry that the snapshot covers, and until when the leader waits for the answer. */
+  /** In `snapshot`: the last index that the snapshot covers, and the deadline for the response. */
   snapshotIndex = 0 as Index;
   snapshotDeadline = never;
-  /** In `snapshot`: the follower sends keepalives. C servers and releases before 0.3.0 do not. */
+  /**
+   * In the `snapshot` state: whether the follower sends keepalives while it receives and stores the
+   * snapshot. C dqlite servers and dqlited releases before 0.3.0 do not.
+   */
   sendsKeepalives = false;
   /**
-   * When the last snapshot for the follower had left; Infinity while it leaves. Undefined: the follower got none, or has caught up since
-   * (`neededFrom` in snapshots.ts).
+   * When the leader finished sending the last snapshot to this follower, or Infinity while it is
+   * still sending. Undefined if none was sent or the follower has since caught up (see `neededFrom`
+   * in snapshots.ts).
    */
   shippedAt: Instant | undefined;
   /**
-   * The average time from sending an entry until the leader knows that it is on the follower's disk; undefined before
-   * the first answer.
+   * The average time from sending an entry until the follower acknowledges it as durable. Undefined
+   * before the first acknowledgement.
    */
   answerMs: number | undefined;
-  /** The average time from the start of a round until the follower's answer. C servers name no round. */
+  /**
+   * The average round-trip time to the follower, measured from the start of a round of messages to
+   * the response that echoes the round's number. Undefined for C dqlite servers, which do not echo
+   * it.
+   */
   roundTripMs: number | undefined;
-  /** Commits do not wait for this follower, so it gets entries in batches (batching.ts). */
+  /**
+   * Whether this follower is sent entries in batches, because commits do not depend on it (see
+   * batching.ts).
+   */
   getsBatches = false;
-  /** When the leader last sent entries up to the end of its log. */
+  /** When the leader last sent this follower everything up to the end of its log. */
   sentAllAt = never;
 
-  /** The messages with entries that the follower has not answered, in `pipeline`. */
+  /** In `pipeline`: the unacknowledged messages that carry entries. */
   readonly #inflight: { lastIndex: Index; bytes: number; sentAt: Instant }[] = [];
   #inflightBytes = 0;
-  /** The number of messages without an answer. Lost messages are included. */
+  /** The number of messages without a response, including lost ones. */
   #unanswered = 0;
   /**
-   * For followers without round numbers: when `ahead` + 1 more answers have come, one of them belongs to `round` or a
-   * later one.
+   * Used with a follower whose responses do not include the round number (C dqlite), to prove that
+   * it has received a message from `round`. `ahead` messages were still unanswered when `round`
+   * began, so once `ahead` + 1 more responses have arrived, at least one of them must answer a
+   * message from `round` or later.
    */
   #probe: { round: number; ahead: number; since: Instant } | undefined;
-  /** The last call of `look`: its time, and what `match` and the end of the leader's log were then. */
+  /**
+   * The time of the last `checkProgress` call, and the values of `match` and the leader's last index at that
+   * time.
+   */
   #lookedAt = never;
   #lookedMatch = 0;
   #lookedLastIndex = 0;
@@ -101,10 +138,10 @@ export class Progress {
   }
 
   /**
-   * Updates `followedAt`. Must be called with each heartbeat. The follower is well if it has all entries that existed
-   * at the last heartbeat, or has got new ones since.
+   * Updates `followedAt`. Must be called on every heartbeat. The follower counts as healthy if it
+   * has every entry that existed at the previous heartbeat, or has made progress since.
    */
-  look(now: Instant, lastIndex: Index): void {
+  checkProgress(now: Instant, lastIndex: Index): void {
     const getsOn = this.match >= this.#lookedLastIndex || this.match > this.#lookedMatch;
     if (getsOn && !this.refusesAcknowledged && this.heardAt >= this.#lookedAt)
       this.followedAt = now;
@@ -113,7 +150,7 @@ export class Progress {
     this.#lookedLastIndex = lastIndex;
   }
 
-  /** Goes back to one message at a time, starting after `match`. */
+  /** Reverts to sending one message at a time, starting after `match`. */
   becomeProbe(): void {
     if (this.match > 0) this.next = (this.match + 1) as Index;
     this.state = 'probe';
@@ -123,8 +160,8 @@ export class Progress {
   }
 
   /**
-   * The connection to the follower has broken, and messages may be lost. The leader sends only heartbeats until one is
-   * answered.
+   * Handles a broken connection to the follower, which may have lost messages. The leader sends
+   * only heartbeats until it receives a response.
    */
   becomeUnreachable(): void {
     this.reachable = false;
@@ -133,7 +170,10 @@ export class Progress {
     this.probeEnd = (this.next - 1) as Index;
   }
 
-  /** The follower does not have the entries up to `match` any more. The leader finds out again which ones it has. */
+  /**
+   * Resets `match` after the follower has lost acknowledged entries, so that the leader probes its
+   * log from scratch.
+   */
   forgetMatch(): void {
     this.becomeProbe();
     this.match = 0 as Index;
@@ -142,7 +182,10 @@ export class Progress {
     this.wentBack = true;
   }
 
-  /** The disk of the follower is full. The leader sends one entry with each heartbeat, until the follower has space again. */
+  /**
+   * Throttles a follower whose disk is full to one entry per heartbeat, until it has free space
+   * again.
+   */
   awaitSpace(lastIndex: Index): void {
     this.becomeProbe();
     this.probeEnd = Math.min(this.next, lastIndex) as Index;
@@ -150,14 +193,18 @@ export class Progress {
 
   becomePipeline(): void {
     this.state = 'pipeline';
-    // The follower already has the entries of the last message, even if they are not on its disk yet.
+    // Resume after the entries that were sent in the last probe message. The follower has received
+    // them, even if it has not acknowledged them as durable yet.
     this.next = (Math.max(this.match, this.probeEnd ?? 0) + 1) as Index;
     this.probeEnd = undefined;
     this.rejections = 0;
     this.#forgetInflight();
   }
 
-  /** There is no deadline while the snapshot is being sent: the link has its own timeouts. */
+  /**
+   * Enters the `snapshot` state. No deadline applies while the snapshot is being sent, because the
+   * link has its own timeouts.
+   */
   becomeSnapshot(index: Index): void {
     this.state = 'snapshot';
     this.snapshotIndex = index;
@@ -168,7 +215,7 @@ export class Progress {
     this.#forgetInflight();
   }
 
-  /** Whether the leader may send entries now, or must wait for answers. */
+  /** Returns whether the leader may send more entries now, or must wait for acknowledgements. */
   hasCapacity(options: RaftOptions): boolean {
     if (this.state === 'probe') return this.probeEnd === undefined;
     return (
@@ -178,15 +225,18 @@ export class Progress {
     );
   }
 
-  /** Must be called when a message with entries was sent in `pipeline`. */
+  /** Must be called after sending a message with entries in the `pipeline` state. */
   addInflight(lastIndex: Index, bytes: number, sentAt: Instant): void {
     this.#inflight.push({ lastIndex, bytes, sentAt });
     this.#inflightBytes += bytes;
     this.next = (lastIndex + 1) as Index;
   }
 
-  /** The follower has all entries up to `index` on its disk. Returns false if the leader knew this already. */
-  reach(index: Index, now: Instant): boolean {
+  /**
+   * Records that the follower has durably stored all entries up to `index`. Returns false if this
+   * was already known.
+   */
+  advanceMatch(index: Index, now: Instant): boolean {
     if (index <= this.match) return false;
     this.match = index;
     this.next = Math.max(this.next, index + 1) as Index;
@@ -210,61 +260,71 @@ export class Progress {
     this.#inflightBytes = 0;
   }
 
-  /** Must be called for each message that was sent, with the round it belongs to. */
+  /** Must be called for every message sent, with the round that it belongs to. */
   sent(now: Instant, round: number): void {
-    if (!this.echoes && this.#probe === undefined) {
+    if (!this.echoesRounds && this.#probe === undefined) {
       this.#probe = { round, ahead: this.#unanswered, since: now };
     }
     this.#unanswered++;
   }
 
-  /** A read waits for proof that the follower accepts this leader in `round`. Count the answers from now on. */
+  /**
+   * Starts counting the follower's responses afresh, because a read needs confirmation that the
+   * follower still accepts this leader in `round`. Counting is how the leader gets that
+   * confirmation from a follower that does not echo round numbers (see `answered`).
+   */
   probeFrom(round: number, now: Instant): void {
     this.#probe = { round, ahead: this.#unanswered, since: now };
   }
 
   /**
-   * How many heartbeats to send at once. Normally one. If a follower without round numbers has not proved the round
-   * within one heartbeat interval, answers may be lost. Then more messages are sent, so that enough answers come.
+   * Returns how many heartbeats to send at once, which is normally one. A follower that does not
+   * echo round numbers confirms a round only by sending enough responses (see `answered`). If it
+   * has not done so within one heartbeat interval, some responses may have been lost, so extra
+   * heartbeats are sent to elicit the missing number.
    */
   burst(now: Instant, heartbeatMs: number): number {
     const probe = this.#probe;
-    if (this.echoes || probe === undefined || now < probe.since + heartbeatMs) return 1;
-    return this.isBeyondCounting ? 1 : probe.ahead + 1;
+    if (this.echoesRounds || probe === undefined || now < probe.since + heartbeatMs) return 1;
+    return this.needsEntryProof ? 1 : probe.ahead + 1;
   }
 
   /**
-   * The follower owes more answers than a burst of heartbeats can bring, so the leader proves a round with a new entry (`proveByEntry`
-   * in reads.ts). A lost message counts as unanswered for the rest of the term, also when the follower is well again.
+   * Whether the leader must append a log entry to confirm that this follower still accepts it (see
+   * `proveByEntry` in reads.ts). For a follower that does not echo round numbers, the leader
+   * normally counts responses instead, but that fails once more are missing than a burst of
+   * heartbeats can make up for. A lost message stays in the count of missing responses for the rest
+   * of the term, even after the follower recovers.
    */
-  get isBeyondCounting(): boolean {
-    return this.echoes ? this.#hasStoppedEchoing : (this.#probe?.ahead ?? 0) >= maxBurst;
+  get needsEntryProof(): boolean {
+    return this.echoesRounds ? this.#hasStoppedEchoing : (this.#probe?.ahead ?? 0) >= maxBurst;
   }
 
   /**
-   * Must be called for each answer. An answer with a round number proves that the follower accepted this leader in that
-   * round.
+   * Must be called for every response. A response that echoes a round number proves that the
+   * follower accepted this leader in that round.
    *
-   * Answers of C servers have no round number, so the leader counts them. Each message gets at most one answer. Assume
-   * that 3 messages had no answer when the leader began to count. When 4 answers have come since, at least one belongs
-   * to a later message. Lost answers only delay this.
+   * C servers do not echo rounds, so the leader counts their responses instead. Each message yields
+   * at most one response. Suppose that 3 messages were outstanding when counting began: after 4
+   * more responses, at least one must belong to a later message. Lost responses only delay the
+   * proof.
    *
-   * `holds` is the newest entry that the follower has.
+   * `holds` is the index of the follower's latest entry.
    */
   answered(now: Instant, round: number, holds: Index, rounds: Rounds): void {
     this.heardAt = now;
     this.reachable = true;
     this.#unanswered = Math.max(0, this.#unanswered - 1);
-    this.#hasStoppedEchoing = this.echoes && round === 0;
+    this.#hasStoppedEchoing = this.echoesRounds && round === 0;
     if (round > 0) {
-      this.echoes = true;
+      this.echoesRounds = true;
       const sentAt = rounds.startedAt(round);
       if (sentAt !== undefined) this.roundTripMs = smoothed(this.roundTripMs, now - sentAt);
       this.#contact(round, rounds);
       return;
     }
     this.#contact(rounds.newestBefore(holds), rounds);
-    if (this.echoes || this.#probe === undefined) return;
+    if (this.echoesRounds || this.#probe === undefined) return;
     if (this.#probe.ahead > 0) {
       this.#probe.ahead--;
       return;
@@ -281,7 +341,7 @@ export class Progress {
   }
 }
 
-/** A moving average, in the same way as TCP computes its round-trip time (RFC 6298). */
+/** Updates a moving average the way TCP smooths its round-trip time (RFC 6298). */
 function smoothed(before: number | undefined, sample: number): number {
   return before === undefined ? sample : before + (sample - before) / 8;
 }

@@ -31,7 +31,7 @@ import {
   useCommitted,
 } from './following.ts';
 import { mayHaveLeader, newInquiry } from './inquiry.ts';
-import { beat, becomeLeader, checkQuorum } from './leadership.ts';
+import { becomeLeader, checkQuorum, scheduleHeartbeats } from './leadership.ts';
 import { Log } from './log.ts';
 import { advanceChange, advanceParting, depose, isDeposed, onChange } from './membership.ts';
 import type { PeerMessage } from './messages.ts';
@@ -43,7 +43,7 @@ import type { ReleasedEntry } from './released-entry.ts';
 import {
   advanceCommit,
   appendEntry,
-  handOut,
+  applyCommitted,
   onAppendEntriesResult,
   replicate,
 } from './replication.ts';
@@ -66,24 +66,30 @@ import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts
 export type { RaftOptions } from './options.ts';
 export { raftOptions } from './options.ts';
 
-/** An idle server keeps this much of the log in memory, for followers that are a little behind. The rest is on the disk. */
+/**
+ * The amount of log that an idle server caches in memory for slightly lagging followers. The rest
+ * stays on disk.
+ */
 const idleLogBytes = 1 << 20;
 
-/** The state of a server when it starts: the present time, and the content of its data directory. */
+/** A server's initial state: the current time and the contents of its data directory. */
 export interface RaftStart {
   readonly now: Instant;
   readonly vote: Vote;
   readonly snapshot: SnapshotMeta | undefined;
-  /** All entries on the disk. They have no gaps, also not between the snapshot and the first entry. */
+  /**
+   * All entries on disk. They are contiguous, and there is no gap between the snapshot and the
+   * first entry.
+   */
   readonly entries: readonly Entry[];
-  /** See `Loaded.older`. */
+  /** The entries that precede `entries`, if the log does not fit in memory (see `Loaded.older`). */
   readonly older?: readonly (Entry | ReleasedEntry)[] | undefined;
 }
 
 /**
- * The Raft algorithm for one server. It has no I/O, no timers and no promises: `step` gets an event and returns what
- * has to be done. The same events at the same times with the same random numbers always have the same effects. The
- * driver (driver.ts) carries the effects out.
+ * The Raft algorithm for one server, with no I/O, timers or promises: `step` takes an event and
+ * returns the work to be done. It is deterministic, so the same events, times and random numbers
+ * always produce the same effects. The driver (driver.ts) executes the effects.
  */
 export class Raft {
   readonly #core: Core;
@@ -95,8 +101,9 @@ export class Raft {
       log.compact(start.snapshot, options.snapshotTrailing, options.snapshotTrailingBytes);
     }
     const { now, vote } = start;
-    // This server may have heard a leader just before it crashed. That leader relies on it not to vote for another
-    // server during one election timeout.
+    // Act as if a leader had just been heard from, because this server may have heard from one just
+    // before it crashed. That leader's lease relies on this server not voting for anyone else for
+    // one election timeout.
     const isNew = isBeforeFirstLeader(vote, log);
     const heardAt = isNew ? never : now;
     this.#core = {
@@ -117,7 +124,7 @@ export class Raft {
         postponed: false,
         electionAt: now,
       },
-      gaveWay: false,
+      hasYielded: false,
       contact: noContact(),
       timing: new Timing(options),
       silentLeader: undefined,
@@ -130,7 +137,7 @@ export class Raft {
       heardCommitted: undefined,
       hasReadersUntil: never,
       appliedIndex: log.snapshotIndex,
-      unappliedBytes: log.bytesBehindSnapshot,
+      unappliedBytes: log.bytesSinceSnapshot,
       fromDisk: undefined,
       lacksSpace: false,
       durableWrite: 0,
@@ -143,13 +150,13 @@ export class Raft {
         gate: format.createGate(),
       },
     };
-    // The only voter starts its election at once if there can be no other leader.
+    // A sole voter starts its election immediately, provided that there can be no other leader.
     const leadsAtOnce = isSoleVoter(this.#core) && !mayHaveLeader(this.#core);
     if (!leadsAtOnce) startFirstTimer(this.#core, isNew);
     this.#transition = transitionOf(this.#core);
   }
 
-  /** Handles one event. `now` must not be earlier than in the call before. */
+  /** Handles one event. `now` must never decrease between calls. */
   step(event: Event, now: Instant): Effects {
     const core = this.#core;
     core.now = now;
@@ -159,8 +166,8 @@ export class Raft {
   }
 
   /**
-   * Before this instant the leader can answer reads from its own state; -Infinity if it cannot, or if this server is no
-   * leader.
+   * The time until which the leader can serve reads locally, or -Infinity if this server is not the
+   * leader or holds no lease.
    */
   get leaseUntil(): Instant {
     return this.#core.state.kind === 'leader' ? this.#core.state.leaseUntil : never;
@@ -170,22 +177,27 @@ export class Raft {
     return currentTerm(this.#core);
   }
 
-  /** The newest snapshot. It may still be on its way to the disk. */
+  /** The latest snapshot, which may not be durable yet. */
   get snapshot(): SnapshotMeta | undefined {
     return this.#core.log.snapshot;
   }
 
-  /** See `neededFrom`. */
+  /**
+   * The oldest log entry that must be retained for a follower that is catching up, if any. See
+   * `neededFrom` in snapshots.ts.
+   */
   get neededFrom(): Index | undefined {
     return neededFrom(this.#core);
   }
 
-  /** See `committedFrom`. */
+  /**
+   * Returns committed entries starting at `from`, up to `maxBytes` of data. See `committedFrom`.
+   */
   committed(from: Index, maxBytes: number, now: Instant): CommittedRangeInMemory {
     return committedFrom(this.#core, from, maxBytes, now);
   }
 
-  /** When the next `tick` event is needed, if no other event comes before. */
+  /** When the next `tick` is due, unless another event arrives first. */
   get nextDeadline(): Instant {
     const { state } = this.#core;
     if (state.kind === 'follower') {
@@ -195,7 +207,7 @@ export class Raft {
     return Math.min(state.beatAt, state.batchAt, state.transfer?.deadline ?? forever) as Instant;
   }
 
-  /** The state of this server in the cluster after the last event. */
+  /** This server's state in the cluster as of the last event. */
   get transition(): Transition {
     return this.#transition;
   }
@@ -228,16 +240,17 @@ export class Raft {
 }
 
 /**
- * Whether no leader has given this server a term or an entry yet. Its log has at most the entry that founded the cluster.
- * The first leader has term 2, but a C server that founds a cluster alone leads it in term 1, and adds entries.
+ * Returns whether this server has yet to receive a term or entry from any leader, so that its log
+ * holds at most the bootstrap entry. The first leader normally has term 2, but a C server that
+ * bootstraps a cluster alone leads it, and appends entries, in term 1.
  */
 function isBeforeFirstLeader(vote: Vote, log: Log): boolean {
   return vote.term < 2 && log.lastIndex < 2;
 }
 
 /**
- * The servers of a new cluster do not wait for a leader that cannot exist yet: the first election starts at once. Pre-votes
- * keep two of them from disturbing each other.
+ * Starts the initial election timer. A new cluster cannot have a leader yet, so its first election
+ * starts right away. Pre-votes keep the servers from disrupting each other.
  */
 function startFirstTimer(core: Core, isNew: boolean): void {
   restartTimer(core);
@@ -345,7 +358,7 @@ function receive(core: Core, from: Sender, message: PeerMessage): void {
   }
 }
 
-/** Why this message is ignored; undefined if it may be handled. */
+/** Returns the reason to ignore this message, or undefined if it may be processed. */
 function flaw(core: Core, from: Sender, message: PeerMessage): string | undefined {
   if (core.contradiction !== undefined) return 'this server has another history than its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';
@@ -357,20 +370,24 @@ function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void
   const { state } = core;
   const leads =
     state.kind === 'leader' && event.term === currentTerm(core) && !core.options.isWitness;
-  // Proposals are accepted during a transfer of leadership. The main thread may not know of the transfer yet, and its
-  // next proposals depend on these. When it knows, it stops proposing (raft-consensus.ts).
+  // Proposals are accepted even during a leadership transfer. The main thread, which submits them,
+  // may not know about the transfer yet, and may already have run further transactions on top of
+  // these. It stops proposing once it finds out (see raft-consensus.ts).
   for (const { ticket, command } of event.proposals) {
     if (!leads) core.outbox.refuse(ticket, 'notLeader');
     else state.tickets.set(appendEntry(core, 'command', command), ticket);
   }
 }
 
-/** Does everything that has become possible with the event: win an election, commit entries, send messages. */
+/**
+ * Makes all the progress that the event has enabled, such as winning an election, committing
+ * entries and sending messages.
+ */
 function settle(core: Core): void {
   if (hasWon(core)) becomeLeader(core);
   if (core.state.kind === 'leader') lead(core, core.state);
   else if (core.heardCommitted !== undefined) useCommitted(core, core.heardCommitted);
-  handOut(core);
+  applyCommitted(core);
   takeWhenDue(core);
   if (core.outbox.writes) core.log.writing(core.outbox.nextWrite);
   core.log.release(core.appliedIndex, core.options.logMemoryBytes);
@@ -378,11 +395,11 @@ function settle(core: Core): void {
 
 function lead(core: Core, leader: Leader): void {
   if (core.options.isWitness) handOverAsWitness(core, leader);
-  const due = beat(core, leader);
+  const due = scheduleHeartbeats(core, leader);
   if (due && !checkQuorum(core, leader)) return;
   expireSnapshots(core, leader);
   advanceCommit(core, leader);
-  handOut(core);
+  applyCommitted(core);
   advanceChange(core, leader);
   advanceParting(core, leader);
   advanceTransfer(core, leader, due);
@@ -407,7 +424,8 @@ function transitionOf(core: Core): Transition {
   };
   const { contradiction, options } = core;
   const isFull = core.lacksSpace || (state.kind === 'leader' && state.heardOfFullDisk);
-  // This runs for every event, and a copy of the object takes time.
+  // Fast path for the usual case, in which none of the optional fields apply. This code runs on
+  // every event, and copying the object to add them is costly.
   if (!isFull && !options.isWitness && contradiction === undefined) return transition;
   return {
     ...transition,
@@ -418,8 +436,9 @@ function transitionOf(core: Core): Transition {
 }
 
 /**
- * The leader, for clients. Its address is the one in the configuration, because clients compare it with their list of
- * members. It may be another address than the one that the leader gave when it connected.
+ * Returns the leader as reported to clients. The address comes from the configuration, because
+ * clients compare it with their member list. It may differ from the address that the leader
+ * announced when it connected.
  */
 function leaderOf(core: Core): Sender | undefined {
   const { state } = core;

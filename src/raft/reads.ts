@@ -5,9 +5,9 @@ import { appendBarrier } from './replication.ts';
 import type { Instant, Server } from './types.ts';
 
 /**
- * Handles a linearizable read (ReadIndex; Raft dissertation, section 6.4). The read gets the present commit index as
- * soon as it is certain that this server is still the leader: at once if the leader has a lease, else after the next
- * round of messages.
+ * Handles a linearizable read (ReadIndex; Raft dissertation, section 6.4). The read completes with
+ * the current commit index once this server is known to still be the leader: immediately if it
+ * holds a lease, and otherwise after the next round of messages.
  */
 export function onRead(core: Core, ticket: Ticket): void {
   const { state } = core;
@@ -19,8 +19,9 @@ export function onRead(core: Core, ticket: Ticket): void {
 }
 
 /**
- * Ends the reads whose round was confirmed by a majority. Returns true when a new round has begun for the waiting
- * reads; each follower must get a message then. There is one round at a time.
+ * Completes the pending reads for which a quorum has confirmed, by responding to a round of
+ * messages, that this server is still the leader. Returns true if a new round was started for the
+ * queued reads, in which case every follower must be sent a message. Only one round runs at a time.
  */
 export function advanceReads(core: Core, leader: Leader): boolean {
   const { reads } = leader;
@@ -47,8 +48,10 @@ export function advanceReads(core: Core, leader: Leader): boolean {
 }
 
 /**
- * Appends a barrier when the round of reads waits for a voter whose answers the leader cannot count. A follower that confirms an entry
- * has accepted this leader after the entry was made.
+ * Appends a barrier (a no-op entry) as a last resort for confirming leadership before a read. This
+ * is needed if a voter's responses cannot be matched to the leader's messages, either by their
+ * round number or by counting them. By acknowledging the barrier, the voter proves that it still
+ * accepted this leader after the read began.
  */
 export function proveByEntry(core: Core, leader: Leader): void {
   const { reads, rounds } = leader;
@@ -56,30 +59,34 @@ export function proveByEntry(core: Core, leader: Leader): void {
   if (rounds.newestBefore(core.log.lastIndex) >= reads.round) return;
   const needsEntry = ({ id }: Server): boolean => {
     const progress = leader.progress.get(id);
-    if (progress?.isBeyondCounting !== true) return false;
+    if (progress?.needsEntryProof !== true) return false;
     return core.now < after(progress.heardAt, core.options.electionTimeoutMs);
   };
   if (voters(core).some(needsEntry)) appendBarrier(core);
 }
 
-/** Whether the leader knows which entries are committed. It does when an entry of its own term is (Raft paper, section 8). */
+/**
+ * Returns whether the leader knows which entries are committed, which is the case once an entry of
+ * its own term has committed (Raft paper, section 8).
+ */
 export function knowsCommitted(core: Core, leader: Leader): boolean {
   return core.commitIndex >= leader.barrierIndex;
 }
 
-/** The newest round in which a majority of the voters accepted this leader. */
+/** Returns the latest round in which a quorum of voters accepted this leader. */
 function majorityRound(core: Core, leader: Leader): number {
   const own = leader.rounds.current;
   return reachedByVoters(core, leader, ({ contactRound }) => contactRound, { own, missing: 0 });
 }
 
 /**
- * Updates the lease: the time until which no other server can be elected. A majority of the voters refuses other
- * candidates for `promiseMs` after it has accepted this leader (election.ts). The lease is a little shorter,
- * because clocks may differ.
+ * Updates the lease, which is the time until which no other server can be elected. After responding
+ * to this leader, a quorum of voters rejects other candidates for `promiseMs` (see election.ts).
+ * The lease is slightly shorter than that, to allow for clock drift.
  *
- * There is no lease until the first entry of the term is applied, during a transfer of leadership, and as long as a
- * TimeoutNow may arrive.
+ * There is no lease before the term's first entry is applied. Nor is there one during a leadership
+ * transfer or while a TimeoutNow message may still be in flight, because the target of a transfer
+ * can be elected immediately.
  */
 export function renewLease(core: Core, leader: Leader): void {
   leader.leaseUntil = mayLease(core, leader) ? leaseUntil(core, leader) : never;
@@ -87,7 +94,7 @@ export function renewLease(core: Core, leader: Leader): void {
 
 function mayLease(core: Core, leader: Leader): boolean {
   if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;
-  return leader.looseTimeoutNow === undefined;
+  return leader.inFlightTimeoutNow === undefined;
 }
 
 function leaseUntil(core: Core, leader: Leader): Instant {

@@ -18,10 +18,14 @@ import { isDueBeforeRest, shipSnapshot } from './snapshots.ts';
 import { leaderHeartbeatMs, timeoutStep } from './timing.ts';
 import type { Entry, Index, Server, Term } from './types.ts';
 
-/** Adds an entry to the log of the leader. Its disk and the followers get the entry at the same time. Returns the index. */
+/**
+ * Appends an entry to the leader's log and returns its index. The entry is written to disk and
+ * replicated in parallel.
+ */
 export function appendEntry(core: Core, type: Entry['type'], data: Buffer): Index {
   const { log, outbox } = core;
-  // C servers crash when they get other entries.
+  // C dqlite servers crash on an entry whose data is empty or whose length is not a multiple of 8
+  // bytes.
   assert(data.length > 0 && data.length % 8 === 0, 'entries are whole words');
   const index = (log.lastIndex + 1) as Index;
   const entry: Entry = { index, term: currentTerm(core), type, data };
@@ -31,23 +35,30 @@ export function appendEntry(core: Core, type: Entry['type'], data: Buffer): Inde
   return index;
 }
 
-/** Adds an entry that changes no database. */
+/** Appends a no-op entry. */
 export function appendBarrier(core: Core): void {
   appendEntry(core, 'barrier', Buffer.alloc(8));
 }
 
-/** Whether a member gets entries and heartbeats. Voters and standbys do. A spare does only while it is being promoted. */
-function isFed(leader: Leader, server: Server): boolean {
+/**
+ * Returns whether a member receives entries and heartbeats. Voters and standbys always do; a spare
+ * only does while it is being promoted.
+ */
+function isReplicationTarget(leader: Leader, server: Server): boolean {
   if (server.role !== 'spare') return true;
   return leader.change?.phase === 'catchUp' && leader.change.change.id === server.id;
 }
 
-/** All servers that get entries and heartbeats, with their progress. */
-export function fed(core: Core, leader: Leader): { server: Server; progress: Progress }[] {
+/** Returns all servers that receive entries and heartbeats, along with their progress. */
+export function replicationTargets(
+  core: Core,
+  leader: Leader,
+): { server: Server; progress: Progress }[] {
   const all: { server: Server; progress: Progress }[] = [];
   for (const server of servers(core)) {
     const progress = leader.progress.get(server.id);
-    if (progress !== undefined && isFed(leader, server)) all.push({ server, progress });
+    if (progress !== undefined && isReplicationTarget(leader, server))
+      all.push({ server, progress });
   }
   const { parting } = leader;
   const progress = parting && leader.progress.get(parting.server.id);
@@ -56,11 +67,14 @@ export function fed(core: Core, leader: Leader): { server: Server; progress: Pro
   return all;
 }
 
-/** Sends entries to all followers that can take more. With `heartbeat` each follower gets at least one message. */
+/**
+ * Sends entries to every follower that has capacity for more. If `heartbeat` is set, each follower
+ * is sent at least one message.
+ */
 export function replicate(core: Core, leader: Leader, heartbeat: boolean): void {
   leader.batchAt = forever;
   watchCommits(core, leader);
-  for (const { server, progress } of fed(core, leader)) {
+  for (const { server, progress } of replicationTargets(core, leader)) {
     if (!heartbeat && waitsForBatch(core, leader, progress)) continue;
     let sent = false;
     while (sendEntries(core, leader, server, progress)) sent = true;
@@ -84,13 +98,16 @@ function beatOne(
   }
 }
 
-/** Sends one message with entries. Returns false if there is nothing to send, or if the leader has to wait for answers. */
+/**
+ * Sends one message with entries. Returns false if there is nothing to send, or if the leader must
+ * wait for acknowledgements.
+ */
 function sendEntries(core: Core, leader: Leader, server: Server, progress: Progress): boolean {
   const { log, options } = core;
   if (progress.next > log.lastIndex || progress.state === 'snapshot') return false;
   if (!hasEntries(core, progress.next)) {
     if (!progress.lacksSpace && shipSnapshot(core, leader, server, progress)) {
-      showHistory(core, leader, server, progress);
+      sendHistoryProbes(core, leader, server, progress);
     }
     return false;
   }
@@ -108,16 +125,19 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
   return true;
 }
 
-/** How many entries `showHistory` names at most. */
+/** The maximum number of entries that `sendHistoryProbes` sends probes for. */
 const mostShownTerms = 4;
 
 /**
- * A snapshot replaces the log of the follower, and does not tell which entries it was made of. So the leader first names the entries with which
- * its last terms began, as far as the follower has entries there. A follower with another history notices it (contradiction.ts), and keeps its log.
+ * Lets the follower detect a diverged history before a snapshot overwrites its log. A snapshot does
+ * not reveal which entries it was built from, so the leader first sends a few empty AppendEntries
+ * messages. Each gives the index and term of the entry that began one of the leader's recent terms,
+ * provided that the follower's log reaches that index. A follower with a different committed entry
+ * there notices the conflict (see contradiction.ts) and keeps its log.
  */
-function showHistory(core: Core, leader: Leader, server: Server, progress: Progress): void {
-  if (!progress.echoes) return;
-  const { match, toldIndex } = progress;
+function sendHistoryProbes(core: Core, leader: Leader, server: Server, progress: Progress): void {
+  if (!progress.echoesRounds) return;
+  const { match, reportedLastIndex: toldIndex } = progress;
   const starts = core.log.termStarts.filter(({ index }) => index > match && index <= toldIndex);
   for (const { index, term } of starts.slice(-mostShownTerms)) {
     send(core, leader, server, progress, (index + 1) as Index, [], term);
@@ -131,8 +151,8 @@ function bytesOf(entries: readonly Entry[]): number {
 }
 
 /**
- * Sends a heartbeat. In the state `probe` this repeats the message that waits for an answer, because it may be lost. It
- * has the same entries, so the answers to both messages mean the same.
+ * Sends a heartbeat. In the `probe` state, this retransmits the outstanding message, which may have
+ * been lost. Both copies carry the same entries, so their responses are interchangeable.
  */
 export function sendHeartbeat(
   core: Core,
@@ -141,26 +161,33 @@ export function sendHeartbeat(
   progress: Progress,
 ): void {
   const { log, options } = core;
-  // If the follower needs a snapshot, the leader does not have the entries for it. Then it sends a heartbeat for the
-  // end of the log. The follower refuses it, but that answer also shows that the follower is alive.
+  // If the follower needs a snapshot, the leader no longer has its next entries, so the heartbeat
+  // refers to the end of the log. The follower rejects it, but even a rejection shows that it is
+  // alive.
   const usable = progress.state !== 'snapshot' && hasEntries(core, progress.next);
   const next = usable ? progress.next : ((log.lastIndex + 1) as Index);
   if (usable && progress.probeEnd !== undefined) {
-    // Do not send the entries again and again to a follower that does not answer.
+    // Do not keep retransmitting entries to an unresponsive follower.
     const silent = core.now > after(progress.heardAt, options.electionTimeoutMs);
     if (silent) progress.probeEnd = (next - 1) as Index;
   }
   const count = usable && progress.probeEnd !== undefined ? progress.probeEnd - next + 1 : 0;
   const repeated = count > 0 ? entriesFor(core, progress, count, Number.POSITIVE_INFINITY) : [];
-  // The entries have left the memory since. The follower is asked without them which ones it has.
+  // The entries to retransmit have been evicted from memory since they were first sent, so send the
+  // probe without any entries.
   if (repeated === undefined) progress.probeEnd = (next - 1) as Index;
   const entries = repeated ?? [];
   send(core, leader, server, progress, next, entries);
 }
 
-/** Whether the log has the entry `next`, and knows the term of the entry before it. */
+/**
+ * Returns whether a follower whose next entry is `next` can be served from the log rather than by a
+ * snapshot. The log must contain that entry and know the term of the preceding one.
+ */
 function hasEntries({ log }: Core, next: Index): boolean {
-  // An empty server may be one that cannot read extensions. It can read a snapshot that covers them.
+  // A server with an empty log (`next` is 1) may be unable to decode entries in newer formats. If
+  // the log has such entries and the snapshot covers them all, send the snapshot instead, since
+  // every server can read it.
   const { lastExtensionIndex, snapshotIndex } = log;
   if (next === 1 && lastExtensionIndex > 0 && lastExtensionIndex <= snapshotIndex) return false;
   return next >= log.firstIndex && log.termAt((next - 1) as Index) !== undefined;
@@ -176,8 +203,8 @@ function send(
   prevTerm = core.log.termAt((next - 1) as Index) ?? (0 as Term),
 ): void {
   const prevIndex = (next - 1) as Index;
-  // Do not give a commit index after the last entry of this message. The follower may have other entries there, from an
-  // earlier leader. C servers would take them for committed.
+  // Cap the commit index at this message's last entry. Beyond that, the follower may hold
+  // conflicting entries from an earlier leader, which a C server would treat as committed.
   const leaderCommit = Math.min(core.commitIndex, prevIndex + entries.length) as Index;
   const round = currentRound(core, leader);
   const term = currentTerm(core);
@@ -195,7 +222,11 @@ function send(
   progress.sent(core.now, round);
 }
 
-/** The round for messages that are sent now. A new round begins after one thousandth of the election timeout. */
+/**
+ * Returns the round number to put in messages sent now. Responses echo the number, which tells the
+ * leader when the message was sent. Messages share a round until it is `electionTimeoutMs / 1000`
+ * milliseconds old, at which point a new one is started.
+ */
 function currentRound(core: Core, leader: Leader): number {
   const { rounds } = leader;
   const startedAt = rounds.startedAt(rounds.current);
@@ -204,7 +235,9 @@ function currentRound(core: Core, leader: Leader): number {
   return rounds.begin(core.now, core.log.lastIndex);
 }
 
-/** Handles the answer of a follower to entries, a heartbeat or a snapshot (Raft paper, section 5.3). */
+/**
+ * Handles a follower's response to entries, a heartbeat or a snapshot (Raft paper, section 5.3).
+ */
 export function onAppendEntriesResult(
   core: Core,
   from: Sender,
@@ -221,7 +254,9 @@ export function onAppendEntriesResult(
   progress.lacksSpace = message.lacksSpace;
   if (message.lacksSpace) leader.heardOfFullDisk = true;
   progress.isWitness = from.isWitness === true;
-  // One such answer may have been overtaken. To forget `match` is always safe: it only costs messages.
+  // If the follower rejects entries that it has already acknowledged, it may have lost them. A
+  // single such rejection may just be a stale response, so wait for a second one. Resetting `match`
+  // is always safe and only costs extra messages.
   const refusesAcknowledged = message.rejected > 0 && message.rejected <= progress.match;
   if (refusesAcknowledged && progress.refusesAcknowledged) progress.forgetMatch();
   else progress.refusesAcknowledged = refusesAcknowledged;
@@ -232,12 +267,13 @@ export function onAppendEntriesResult(
 }
 
 /**
- * Handles an answer that accepts the message. The question is which entries of the follower are the same as those of
- * the leader.
+ * Handles a successful response by working out how much of the follower's log matches the leader's.
  *
- * dqlited servers report only entries that the message has confirmed. C servers, whose answers have no round, report
- * the end of their log, which may have entries of an earlier leader. Such entries are gone when the follower has an
- * entry of this term. Before that, the leader trusts only the entries of the message that it has sent.
+ * A dqlited server reports the last entry that the message showed to match. A C dqlite server,
+ * recognizable because its responses have no round number, reports the end of its log instead,
+ * which may include stale entries from an earlier leader. Those are gone once the follower has an
+ * entry from the current term. Until then, the leader ignores any reported index beyond the entries
+ * that it actually sent.
  */
 function accepted(
   core: Core,
@@ -248,7 +284,7 @@ function accepted(
   const trusted = message.round > 0 || progress.match >= leader.barrierIndex;
   const vouched = trusted ? message.lastIndex : vouchedFor(progress);
   const last = Math.min(message.lastIndex, core.log.lastIndex, vouched) as Index;
-  if (progress.reach(last, core.now)) {
+  if (progress.advanceMatch(last, core.now)) {
     progress.getsBatches = !message.hasReaders && isNotNeeded(core, leader, progress);
   }
   if (progress.state === 'snapshot' && progress.match >= progress.snapshotIndex) {
@@ -269,14 +305,15 @@ function vouchedFor(progress: Progress): number {
 }
 
 /**
- * Handles an answer that refuses the message: the logs are different at the index `rejected`. The leader tries again
- * with an earlier entry. The follower's answer has a hint where. If the hint does not help, the leader goes back by 1,
- * 2, 4, 8 … entries.
+ * Handles a rejection, which means that the logs differ at index `rejected`. The leader retries
+ * from an earlier entry, guided by the hint in the response. If the hint does not help, it backs up
+ * by 1, 2, 4, 8 … entries.
  */
 function rejected(core: Core, progress: Progress, message: AppendEntriesResult): void {
-  // While the follower installs a snapshot it refuses all heartbeats. If the snapshot fails, `expireSnapshots` notices it.
+  // Ignore rejections while a snapshot is in flight, because a follower rejects all heartbeats
+  // until it has installed it. `expireSnapshots` detects a failed installation.
   if (progress.state === 'snapshot') return;
-  progress.toldIndex = message.lastIndex;
+  progress.reportedLastIndex = message.lastIndex;
   if (message.rejected <= progress.match) return;
   if (progress.state === 'pipeline') {
     progress.becomeProbe();
@@ -293,8 +330,9 @@ function rejected(core: Core, progress: Progress, message: AppendEntriesResult):
 }
 
 /**
- * Commits the entries that a majority of the voters has on the disk. "If there exists an N such that N > commitIndex, a
- * majority of matchIndex[i] >= N, and log[N].term == currentTerm: set commitIndex = N" (Raft paper, figure 2).
+ * Commits the entries that are durable on a quorum of voters. "If there exists an N such that N >
+ * commitIndex, a majority of matchIndex[i] >= N, and log[N].term == currentTerm: set commitIndex =
+ * N" (Raft paper, figure 2).
  */
 export function advanceCommit(core: Core, leader: Leader): void {
   const { log } = core;
@@ -306,11 +344,11 @@ export function advanceCommit(core: Core, leader: Leader): void {
 }
 
 /**
- * Gives committed entries to the state machine. A follower first waits until they are on its own disk, because a
- * snapshot must not have entries that the log does not have. Entries that are only on the disk follow when they are read, unless they have
- * a stub.
+ * Passes committed entries to the state machine. A follower first waits until they are durable
+ * locally, because a snapshot must never be ahead of the log. Evicted entries are first read back
+ * from disk, unless they can be applied without their full payload (see `Log.stubAt`).
  */
-export function handOut(core: Core): void {
+export function applyCommitted(core: Core): void {
   const { log, outbox, state } = core;
   const leads = state.kind === 'leader';
   const until = leads ? core.commitIndex : Math.min(core.commitIndex, log.durableIndex);

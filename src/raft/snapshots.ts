@@ -3,56 +3,65 @@ import type { Progress } from './progress.ts';
 import type { Index, Instant, Server, ServerId, SnapshotMeta, Term } from './types.ts';
 
 /**
- * The next snapshot waits until the log has grown by this share of the last snapshot. Each snapshot writes all
- * databases, so with large databases snapshots must be rarer. In this way they write at most four times as much data as
- * the log.
+ * The next snapshot is deferred until the log has grown by this fraction of the last snapshot's
+ * size. Every snapshot writes all databases, so large databases need less frequent snapshots. With
+ * a fraction of 1/4, snapshots write about four bytes at most for each byte written to the log.
  */
 const logShareOfSnapshot = 1 / 4;
 
 /**
- * The first snapshot of a start has at least `least` of a long log, and leaves at most `mostLeft` to the next one. These are multiples of
- * `snapshotThresholdBytes`.
+ * Determines where the first snapshot is taken while a long log is replayed at startup. At least
+ * `least * snapshotThresholdBytes` bytes of log must have been applied, and at most `mostLeft *
+ * snapshotThresholdBytes` bytes may remain to be applied.
  */
 export const firstSnapshot = { least: 1 / 2, mostLeft: 2 } as const;
 
 /**
- * Whether the state machine is at a good place of the log for a snapshot. After a start it may have a long log before it. A snapshot of all of
- * that takes long, and is lost when the process is killed again before its end. So the first one has only the oldest part of the log.
+ * Returns whether the state machine has reached a good point in the log for a snapshot. That is
+ * always so unless it has a long backlog to replay, as after a restart. A snapshot of the whole
+ * backlog would be slow to write, and would be lost if the process were killed before it finished,
+ * so the first snapshot is taken partway through (see `firstSnapshot`).
  */
-function isMoment({ log, options, unappliedBytes }: Core): boolean {
+function isGoodSnapshotPoint({ log, options, unappliedBytes }: Core): boolean {
   const { snapshotThresholdBytes } = options;
   const leastBytes = snapshotThresholdBytes * firstSnapshot.least;
   if (unappliedBytes < leastBytes) return true;
-  const appliedBytes = log.bytesBehindSnapshot - unappliedBytes;
+  const appliedBytes = log.bytesSinceSnapshot - unappliedBytes;
   return (
     appliedBytes >= leastBytes && unappliedBytes <= snapshotThresholdBytes * firstSnapshot.mostLeft
   );
 }
 
 /**
- * Whether a snapshot is due: enough entries were applied since the last one (Raft paper, section 7). The entries must be on the disk of this
- * server. Otherwise, after a crash, the snapshot could be newer than the log, which looks like a damaged log.
+ * Returns whether enough entries have been applied since the last snapshot to take another (Raft
+ * paper, section 7). The entries must be durable locally. Otherwise, a crash could leave the
+ * snapshot ahead of the log, which looks like log corruption.
  */
 function isDue(core: Core): boolean {
   const { appliedIndex, log, options, snapshots } = core;
   const { gate, replaces, retryAt, taking, wanted } = snapshots;
   if (taking || !gate.isOpen || appliedIndex < retryAt) return false;
-  // After a start the log may be long, but nothing of it is applied yet.
+  // Skip the snapshot if nothing has been applied since the last one, unless it is needed to
+  // replace corrupt files. The size checks below would not catch this case, because after a restart
+  // the log may be long even though none of it has been applied yet.
   if (appliedIndex <= log.snapshotIndex && !(replaces && appliedIndex > 0)) return false;
   const few = appliedIndex - log.snapshotIndex < options.snapshotThreshold;
-  const wait = few || log.bytesBehindSnapshot < snapshots.sizeBytes * logShareOfSnapshot;
-  if (!wanted && !replaces && wait && log.bytesBehindSnapshot < options.snapshotThresholdBytes)
+  const wait = few || log.bytesSinceSnapshot < snapshots.sizeBytes * logShareOfSnapshot;
+  if (!wanted && !replaces && wait && log.bytesSinceSnapshot < options.snapshotThresholdBytes)
     return false;
-  return isMoment(core) && appliedIndex <= log.durableIndex;
+  return isGoodSnapshotPoint(core) && appliedIndex <= log.durableIndex;
 }
 
-/** Whether the state machine gets no more entries in this step, because a snapshot comes before the rest of a long log. */
+/**
+ * Returns whether to stop applying entries in this step, so that a snapshot can be taken before the
+ * rest of a long log is replayed.
+ */
 export function isDueBeforeRest(core: Core): boolean {
   const { options, unappliedBytes } = core;
   return unappliedBytes >= options.snapshotThresholdBytes * firstSnapshot.least && isDue(core);
 }
 
-/** Asks for a snapshot when one is due. */
+/** Requests a snapshot if one is due. */
 export function takeWhenDue(core: Core): void {
   if (!isDue(core)) return;
   const { appliedIndex, log, outbox, snapshots } = core;
@@ -65,7 +74,10 @@ export function takeWhenDue(core: Core): void {
   outbox.takeSnapshot({ index: appliedIndex, term, configuration, configurationIndex });
 }
 
-/** The snapshot is on the disk, or could not be written. Removes old entries from memory, or plans the next attempt. */
+/**
+ * Handles the result of a snapshot attempt: compacts the in-memory log on success, and schedules a
+ * retry on failure.
+ */
 export function onSnapshotTaken(core: Core, meta: SnapshotMeta | undefined, sizeBytes = 0): void {
   const { log, options, snapshots } = core;
   snapshots.taking = false;
@@ -80,8 +92,10 @@ export function onSnapshotTaken(core: Core, meta: SnapshotMeta | undefined, size
 }
 
 /**
- * The oldest entry that the leader keeps for followers that have got a snapshot, and still catch up. Under heavy writes the next snapshot comes
- * before they have the last one. Without these entries they would get one snapshot after the other. Undefined: nobody needs old entries.
+ * Returns the oldest entry that the leader must retain for followers that are still catching up
+ * after a snapshot, or undefined if there are none. Under heavy write load, the leader takes its
+ * next snapshot before such a follower has installed the previous one. Without these entries, the
+ * follower would be sent one snapshot after another.
  */
 export function neededFrom(core: Core): Index | undefined {
   const { lacksSpace, log, now, options, state } = core;
@@ -90,7 +104,7 @@ export function neededFrom(core: Core): Index | undefined {
   for (const { heardAt, match, shippedAt, snapshotIndex } of state.progress.values()) {
     if (shippedAt === undefined) continue;
     if (now >= Math.max(heardAt, shippedAt) + options.snapshotTimeoutMs) continue;
-    // The next message names the term of the last entry that the follower has.
+    // The next message needs the term of the follower's last entry, so retain that entry too.
     const from = Math.max(match, snapshotIndex) as Index;
     if (from < log.firstIndex - 1) continue;
     if (from < (oldest ?? Number.POSITIVE_INFINITY) && log.bytesFrom(from) <= options.catchUpBytes)
@@ -99,7 +113,7 @@ export function neededFrom(core: Core): Index | undefined {
   return oldest;
 }
 
-/** A follower that has all entries of a new snapshot is like any other. */
+/** Stops retaining entries for followers that have caught up to the new snapshot. */
 function endCatchUps({ state }: Core, meta: SnapshotMeta): void {
   if (state.kind !== 'leader') return;
   for (const progress of state.progress.values()) {
@@ -108,8 +122,8 @@ function endCatchUps({ state }: Core, meta: SnapshotMeta): void {
 }
 
 /**
- * Sends the newest snapshot to a follower that needs entries which the leader does not have any more. Only if the
- * follower answers. Returns whether the snapshot leaves.
+ * Sends the latest snapshot to a follower that needs compacted entries, provided that the follower
+ * is responsive. Returns whether a transfer was started.
  */
 export function shipSnapshot(
   core: Core,
@@ -128,8 +142,8 @@ export function shipSnapshot(
 }
 
 /**
- * The whole snapshot was sent, or the connection broke. From now on the follower has `snapshotTimeoutMs` to store it
- * and to answer.
+ * Handles the end of a snapshot transfer, whether complete or cut off. After a complete transfer,
+ * the follower has `snapshotTimeoutMs` to store the snapshot and respond.
  */
 export function onSnapshotShipped(core: Core, to: ServerId, whole: boolean): void {
   const progress = core.state.kind === 'leader' ? core.state.progress.get(to) : undefined;
@@ -141,31 +155,37 @@ export function onSnapshotShipped(core: Core, to: ServerId, whole: boolean): voi
 }
 
 /**
- * Counts a keepalive as an answer for the quorum check, and gives the follower more time to store
- * the snapshot. It names no round, so it does not extend the lease or confirm a read.
+ * Handles a keepalive from a follower that is receiving a snapshot. It shows that the follower is
+ * alive, for the leader's quorum check, and gives the follower more time to store the snapshot. It
+ * does not show when the follower last heard from this leader, so it neither extends the lease nor
+ * confirms a read.
  */
 export function onSnapshotKeepalive(core: Core, peer: ServerId, term: Term): void {
   const progress = core.state.kind === 'leader' ? core.state.progress.get(peer) : undefined;
   if (progress?.state !== 'snapshot' || term !== currentTerm(core)) return;
   progress.heardAt = core.now;
   progress.sendsKeepalives = true;
-  // A transfer that has failed is not waited for.
+  // Do not extend the deadline of a failed transfer.
   if (progress.shippedAt === undefined) return;
   const deadline = after(core.now, core.options.snapshotTimeoutMs);
   if (deadline > progress.snapshotDeadline) progress.snapshotDeadline = deadline;
 }
 
 /**
- * When a follower was last known to be alive, for the quorum check. A follower without keepalives
- * is silent during a transfer, so it counts as alive until the transfer fails or times out. If the
- * leader stepped down instead, it would abort the very transfer that restores its quorum.
+ * Returns when a follower was last known to be alive, for the leader's check that it still has a
+ * quorum. A follower that sends no keepalives is silent while it receives a snapshot, so it is
+ * assumed to be alive until the transfer fails or times out. Otherwise the leader might step down
+ * for lack of a quorum, aborting the very transfer that would restore one.
  */
 export function lastAliveAt({ now }: Core, progress: Progress): Instant {
   const { heardAt, sendsKeepalives, snapshotDeadline, state } = progress;
   return state === 'snapshot' && !sendsKeepalives && now < snapshotDeadline ? now : heardAt;
 }
 
-/** Stops waiting for followers that have not answered a snapshot in time. The next heartbeat asks which entries they have. */
+/**
+ * Stops waiting for followers that have not acknowledged a snapshot in time. The next heartbeat
+ * probes their logs.
+ */
 export function expireSnapshots(core: Core, leader: Leader): void {
   for (const progress of leader.progress.values()) {
     if (progress.state === 'snapshot' && core.now >= progress.snapshotDeadline) {

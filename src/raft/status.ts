@@ -1,19 +1,19 @@
 import { type Core, currentTerm, type Leader, servers } from './core.ts';
 import type { Transition } from './events.ts';
-import { fed } from './replication.ts';
+import { replicationTargets } from './replication.ts';
 import type { Configuration, Index, Instant, Role, ServerId, Term } from './types.ts';
 
-/** The state of a Raft server in detail, for operators and metrics. */
+/** The detailed state of a Raft server, for operators and metrics. */
 export interface RaftStatus {
   readonly id: ServerId;
   readonly state: Transition['state'];
   readonly term: Term;
   readonly votedFor: ServerId | undefined;
-  /** The leader, if its connection has broken and it was not heard since. */
+  /** The leader's id, if its connection broke and it has not been heard from since. */
   readonly suspected: ServerId | undefined;
-  /** The servers that have granted their vote in the present election. */
+  /** The servers that have granted their vote in the current election. */
   readonly votes: readonly ServerId[];
-  /** What the cluster has committed, as far as this server has heard. It may be more than this server has. */
+  /** The highest commit index that this server has heard of. It may be ahead of the local log. */
   readonly clusterCommit: Index;
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
@@ -21,22 +21,22 @@ export interface RaftStatus {
   readonly lastIndex: Index;
   readonly durableIndex: Index;
   readonly snapshotIndex: Index;
-  /** The data size of the entries that the state machine has not got yet. */
+  /** The total payload size of the entries not yet passed to the state machine. */
   readonly uncommittedBytes: number;
   readonly configuration: Configuration;
   readonly configurationIndex: Index;
-  /** When a leader was last heard; -Infinity if never. */
+  /** When this server last heard from a leader, or -Infinity if it never has. */
   readonly heardAt: Instant;
   /** The other members. Empty if this server is not the leader. */
   readonly peers: readonly PeerStatus[];
 }
 
-/** What the leader knows about another member. The fields are those of `Progress`. */
+/** The leader's view of another member. See `Progress` for the meaning of the fields. */
 export interface PeerStatus {
   readonly id: ServerId;
   readonly address: string;
   readonly role: Role;
-  /** `idle` means that the member gets no messages, because it is a spare. */
+  /** `idle` means that the member is a spare and is not sent any messages. */
   readonly state: 'probe' | 'pipeline' | 'snapshot' | 'idle';
   readonly match: Index;
   readonly next: Index;
@@ -74,7 +74,7 @@ export function statusOf(core: Core): RaftStatus {
 }
 
 function peersOf(core: Core, leader: Leader): PeerStatus[] {
-  const active = new Set(fed(core, leader).map(({ server }) => server.id));
+  const active = new Set(replicationTargets(core, leader).map(({ server }) => server.id));
   return servers(core).flatMap(({ id, address, role }) => {
     const progress = leader.progress.get(id);
     if (progress === undefined) return [];

@@ -15,8 +15,9 @@ import { isFit } from './space.ts';
 import type { Instant, Server, ServerId } from './types.ts';
 
 /**
- * Starts a transfer of leadership (Raft dissertation, section 3.10). The target first gets all entries, and then has to
- * start an election at once. Proposals are still accepted; the main thread stops proposing when it gets the transition.
+ * Starts a leadership transfer (Raft dissertation, section 3.10). The target is brought up to date
+ * and then told to start an election immediately. Raft keeps accepting proposals meanwhile. It is
+ * up to the main thread to stop submitting them once a `Transition` tells it about the transfer.
  */
 export function onTransfer(core: Core, ticket: Ticket, to: ServerId | undefined): void {
   const { options, outbox, state } = core;
@@ -28,7 +29,7 @@ export function onTransfer(core: Core, ticket: Ticket, to: ServerId | undefined)
     outbox.refuse(ticket, 'serverNotLeader');
     return;
   }
-  const target = to ?? furthest(core, state);
+  const target = to ?? bestTransferTarget(core, state);
   if (target === undefined) {
     outbox.refuse(ticket, 'serverNotFound');
     return;
@@ -49,12 +50,13 @@ export function onTransfer(core: Core, ticket: Ticket, to: ServerId | undefined)
 }
 
 /**
- * A witness leads only because no other voter had its entries. It hands over as soon as one that is no witness has them all. After a failed
- * transfer it tries again.
+ * Transfers leadership away from this server, which is a witness and so cannot serve clients. A
+ * witness is elected only when no other voter has all of its entries. The transfer starts as soon
+ * as a regular voter has caught up, and is retried if it fails.
  */
 export function handOverAsWitness(core: Core, leader: Leader): void {
   if (leader.transfer !== undefined || leader.change !== undefined) return;
-  const target = furthest(core, leader);
+  const target = bestTransferTarget(core, leader);
   const progress = target === undefined ? undefined : leader.progress.get(target);
   if (target === undefined || progress?.match !== core.log.lastIndex) return;
   const answers = core.now < after(progress.heardAt, core.options.electionTimeoutMs);
@@ -66,17 +68,20 @@ function begin(core: Core, leader: Leader, ticket: Ticket | undefined, to: Serve
   leader.transfer = {
     ticket,
     to,
-    orderUntil: deadline,
+    sendTimeoutNowUntil: deadline,
     deadline,
     sentIndex: undefined,
     answered: false,
   };
-  // Send a heartbeat now. The answer shows that the process of the target is running.
+  // Send a heartbeat now, since the response shows that the target's process is running.
   leader.beatAt = core.now;
 }
 
-/** The best target: the voter with the longest log that is no witness. Voters that answer and have space on the disk are preferred. */
-function furthest(core: Core, leader: Leader): ServerId | undefined {
+/**
+ * Returns the best transfer target: the non-witness voter with the longest log, preferring voters
+ * that are responsive and have free disk space.
+ */
+function bestTransferTarget(core: Core, leader: Leader): ServerId | undefined {
   let best: { server: Server; progress: Progress } | undefined;
   for (const server of voters(core)) {
     const progress = leader.progress.get(server.id);
@@ -92,11 +97,11 @@ function isBetter(core: Core, a: Progress, b: Progress): boolean {
 }
 
 /**
- * Sends TimeoutNow to the target when it has all entries. With `again` the message is repeated, because it may be lost.
- * After one election timeout the leader gives up.
+ * Sends TimeoutNow to the target once it has caught up. If `again` is set, the message is
+ * retransmitted in case it was lost. The leader aborts the transfer after one election timeout.
  *
- * The message is sent only if the target has just answered. Otherwise the process of the target may hang, and would
- * find the message much later, when it runs again. It would then depose the leader for no reason.
+ * The message is only sent right after the target has responded. Otherwise, the target's process
+ * might be hung, read the message much later when it resumes, and depose the leader for no reason.
  */
 export function advanceTransfer(core: Core, leader: Leader, again: boolean): void {
   const { log, outbox } = core;
@@ -107,29 +112,32 @@ export function advanceTransfer(core: Core, leader: Leader, again: boolean): voi
   if (core.now >= transfer.deadline || target?.role !== 'voter') {
     leader.transfer = undefined;
     if (transfer.ticket !== undefined) outbox.refuse(transfer.ticket, 'transferFailed');
-    // A TimeoutNow may still arrive. The target obeys only if its log ends exactly at the given index, so add an entry.
+    // A TimeoutNow may still be in flight. The target only acts on it if its log ends exactly at
+    // the given index, so append an entry to invalidate it.
     if (transfer.sentIndex !== undefined) appendBarrier(core);
     return;
   }
   if (leader.progress.get(target.id)?.match !== log.lastIndex) return;
-  // Wait until all proposals are committed. Otherwise the clients would not learn their outcome.
+  // Delay the transfer until all proposed entries are committed. If this server lost leadership
+  // before then, their clients would never learn the outcome.
   if (core.commitIndex < log.lastIndex) return;
   const { lastIndex, lastTerm } = log;
   if (transfer.sentIndex === lastIndex && !again) return;
-  if (!transfer.answered || core.now >= transfer.orderUntil) return;
+  if (!transfer.answered || core.now >= transfer.sendTimeoutNowUntil) return;
   transfer.answered = false;
   transfer.sentIndex = lastIndex;
-  // Until then the target may still obey.
+  // Extend the transfer's deadline to cover the period in which the target may still act on the
+  // message.
   const obeyedUntil = after(core.now, longestGapMs(core));
   transfer.deadline = Math.max(transfer.deadline, obeyedUntil) as Instant;
-  leader.looseTimeoutNow = { to: target.id, lastIndex };
+  leader.inFlightTimeoutNow = { to: target.id, lastIndex };
   outbox.send(target, { kind: 'timeoutNow', term: currentTerm(core), lastIndex, lastTerm });
 }
 
 /**
- * Chooses the next leader when this leader was removed or demoted, and steps down. The voters then need not wait until
- * they notice that the leader is silent. The new leader must have the whole log. If no voter has it yet, there will be
- * a normal election.
+ * Picks a successor when this leader steps down after being removed or demoted, so that the voters
+ * need not wait for an election timeout. The successor must have the entire log. If no voter has it
+ * yet, a normal election follows.
  */
 export function nameSuccessor(core: Core, leader: Leader): void {
   const { lastIndex, lastTerm } = core.log;
@@ -140,11 +148,14 @@ export function nameSuccessor(core: Core, leader: Leader): void {
   core.outbox.send(target, { kind: 'timeoutNow', term: currentTerm(core), lastIndex, lastTerm });
 }
 
-/** A TimeoutNow is obeyed no more once its target's log has grown beyond it. */
+/**
+ * Forgets an outstanding TimeoutNow once the target's log has grown past it, since the target would
+ * now ignore it.
+ */
 function forgetTimeoutNow(leader: Leader): void {
-  const loose = leader.looseTimeoutNow;
+  const loose = leader.inFlightTimeoutNow;
   if (loose === undefined) return;
   if ((leader.progress.get(loose.to)?.match ?? 0) > loose.lastIndex) {
-    leader.looseTimeoutNow = undefined;
+    leader.inFlightTimeoutNow = undefined;
   }
 }

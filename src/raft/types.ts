@@ -3,7 +3,10 @@ import type { Configuration, Entry, EntryName, Role, Server } from '../protocol/
 
 export type { Configuration, Entry, EntryName, Index, Instant, Role, Server, ServerId, Term };
 
-/** Describes a snapshot. It replaces all entries up to `index`. `configuration` is the newest one in these entries. */
+/**
+ * Describes a snapshot, which replaces all entries up to `index`. `configuration` is the latest one
+ * among those entries.
+ */
 export interface SnapshotMeta {
   readonly index: Index;
   readonly term: Term;
@@ -11,12 +14,17 @@ export interface SnapshotMeta {
   readonly configurationIndex: Index;
 }
 
-/** The content of a snapshot. It is read in chunks, because it may be too large for the memory. */
+/** The contents of a snapshot. They are read in chunks, because they may not fit in memory. */
 export interface SnapshotData {
   readonly sizeBytes: number;
-  /** Reads the content, uncompressed. Each call starts at the beginning. */
+  /** Streams the uncompressed contents. Each call starts from the beginning. */
   chunks(): AsyncIterable<Uint8Array>;
-  /** Frees what the snapshot holds. A second call does nothing. */
+  /**
+   * Like `chunks`, but each chunk is only valid until the next one is requested, so that reading
+   * produces no garbage.
+   */
+  transientChunks?(): AsyncIterable<Uint8Array>;
+  /** Frees the snapshot's resources. Idempotent. */
   release(): void;
 }
 
@@ -26,8 +34,8 @@ export interface Snapshot {
 }
 
 /**
- * The current term and the vote in it. Both must be on the disk before they are used (Raft paper, figure 2:
- * currentTerm, votedFor).
+ * The current term and the vote cast in it. Both must be durable before they are acted on (Raft
+ * paper, figure 2: currentTerm, votedFor).
  */
 export interface Vote {
   readonly term: Term;

@@ -12,38 +12,55 @@ import type { Version } from '../vfs/versions/version.ts';
 import { type FreedPages, peekAt } from './freed-pages.ts';
 import { restoreDatabases } from './snapshot-reader.ts';
 
-/** The dependencies of `Checkpointing`. */
 export interface CheckpointingDependencies {
   readonly clock: Clock;
   readonly store: PageStore;
-  /** Opens a checkpoint for reading single pages. Undefined: all pages are in memory. */
+  /** Opens a checkpoint for reading individual pages. If undefined, all pages stay in memory. */
   readonly openPageFile?: ((path: string) => Promise<PageFile>) | undefined;
 }
 
-/** A version of a database. */
+/** A database together with one of its versions. */
 export interface VersionOf {
   readonly database: Database;
   readonly version: Version;
 }
 
-/** The checkpoint is opened when so much of the memory has pages, and closed when it has fewer and all are resident. */
+/**
+ * Thresholds of page cache usage, as fractions of its size. The checkpoint file is opened for
+ * reading when usage exceeds `open`. It is closed again when usage falls below `close` and all
+ * pages are in memory.
+ */
 const fullShare = { open: 0.5, close: 0.4 };
-/** After a start pages come into memory until it is so full. */
+/**
+ * After startup, pages are preloaded from the checkpoint in the background until this fraction of
+ * the page cache is full.
+ */
 const readAheadShare = 0.9;
-/** How often somebody looks whether the start is over: until then the log needs the disk. */
+/**
+ * The polling interval for checking whether the log has been fully replayed after startup.
+ * Preloading pages from the checkpoint waits until then, so that it does not compete with the
+ * replay for disk bandwidth.
+ */
 const readAheadAfterMs = 1000;
-/** Writers wait for a checkpoint no longer than this. It may fail. */
+/**
+ * Writers are blocked when too many changes have accumulated since the last checkpoint. This is the
+ * longest that they wait for the next one. The wait is bounded because a checkpoint can fail.
+ */
 const longestWaitMs = 30_000;
-/** Pages whose place changes between two turns of the event loop: a few tenths of a millisecond. */
+/**
+ * After a checkpoint, the new on-disk locations of pages are recorded in chunks of this many per
+ * event loop turn. One chunk takes a few tenths of a millisecond.
+ */
 const pagesPerTurn = 2048;
 
 /**
- * Lets pages stay in the newest checkpoint instead of the memory. The memory must know for each page where it is there. So the
- * store tells it after each checkpoint which pages have a new place.
+ * Allows pages to be evicted from memory and read back from the newest checkpoint. The buffer pool
+ * has to know where each page is in that file, so after each checkpoint the storage layer reports
+ * which pages have moved.
  */
 export class Checkpointing {
   readonly #deps: CheckpointingDependencies;
-  /** The checkpoints are followed one after another. */
+  /** Ensures that page locations are processed for one checkpoint at a time. */
   readonly #queue = new SerialQueue();
   #following = 0;
   #restores = 0;
@@ -51,7 +68,7 @@ export class Checkpointing {
   readonly #onCapacity: () => void;
   #isWaiting = false;
 
-  /** @param onCapacity called when writers need not wait for a checkpoint any more */
+  /** @param onCapacity called when writers no longer have to wait for a checkpoint */
   constructor(deps: CheckpointingDependencies, freed: FreedPages, onCapacity: () => void) {
     this.#deps = deps;
     this.#freed = freed;
@@ -59,7 +76,10 @@ export class Checkpointing {
     if (deps.openPageFile !== undefined) deps.store.checkpointedPages = 0;
   }
 
-  /** Call it when pages have changed: if writers wait for a checkpoint, they will not wait for ever. */
+  /**
+   * Starts a timeout if writers are waiting for a checkpoint, so that they cannot wait forever.
+   * Call this after pages have changed.
+   */
   watch(): void {
     const { clock, store } = this.#deps;
     if (this.#isWaiting || !store.awaitsCheckpoint) return;
@@ -68,12 +88,16 @@ export class Checkpointing {
       this.#isWaiting = false;
       if (!store.awaitsCheckpoint) return;
       store.repeatedLog.stored(store.repeatedLog.bytes);
-      this.#letWritersGoOn(store.changedPages);
+      this.#unblockWriters(store.changedPages);
     });
   }
 
-  /** @param changedPages see `PageStore.checkpointedPages` */
-  #letWritersGoOn(changedPages: number): void {
+  /**
+   * Lets writers that are waiting for a checkpoint continue.
+   * @param changedPages the value of the running counter `PageStore.changedPages` that now counts
+   * as checkpointed
+   */
+  #unblockWriters(changedPages: number): void {
     const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return;
     store.checkpointedPages = changedPages;
@@ -90,7 +114,11 @@ export class Checkpointing {
     return isFull || this.#freed.isDue ? 'all' : undefined;
   }
 
-  /** Call it when a snapshot begins, and the result when it has ended. If it could not be written, writers go on, too. */
+  /**
+   * Call this when a snapshot starts, and call the returned function when it ends. That function
+   * unblocks any writers that were waiting for the snapshot to shorten the log that a restart would
+   * replay. It does so even if the snapshot could not be written.
+   */
   snapshotBegins(): () => void {
     const { repeatedLog } = this.#deps.store;
     const { bytes } = repeatedLog;
@@ -101,20 +129,26 @@ export class Checkpointing {
     };
   }
 
-  /** For a snapshot of these versions, which it keeps pinned. */
+  /**
+   * Returns the hooks through which the storage layer reports where it wrote each page when it
+   * checkpoints `versions`. The caller keeps those versions pinned while the checkpoint is written.
+   */
   forSnapshot(versions: readonly VersionOf[]): Pick<PinnedState, 'placed' | 'wantsPlaces'> {
     const restores = this.#restores;
     const { openPageFile, store } = this.#deps;
     const { changedPages } = store;
     const places = this.#places();
-    // Then no writer waits.
+    // Pages can only be evicted once their locations in the checkpoint are known. If no locations
+    // are being requested, this checkpoint will free no memory, so there is no reason for writers
+    // to wait for it.
     if (places === undefined && openPageFile !== undefined) store.checkpointedPages = changedPages;
     return {
       wantsPlaces: places,
       placed: (changes) => {
-        // A snapshot of the leader has replaced everything, and the checkpoint is in another file.
+        // A snapshot from the leader has since replaced all databases, so these page locations
+        // refer to an obsolete file.
         if (restores !== this.#restores) return changes.release();
-        void this.#followLater(versions, changes).finally(() => this.#letWritersGoOn(changedPages));
+        void this.#followLater(versions, changes).finally(() => this.#unblockWriters(changedPages));
       },
     };
   }
@@ -123,18 +157,22 @@ export class Checkpointing {
     for (const { database, version } of versions) database.pin(version);
     this.#following++;
     return this.#queue.run(async () => {
-      // The next checkpoint has other places. The file cannot be opened only when it was removed.
+      // Ignore a failure to open the checkpoint file. It can only mean that the file has been
+      // removed, in which case the next checkpoint supplies new page locations.
       await this.#follow(versions, changes).catch(() => changes.release());
       this.#following--;
       for (const { database, version } of versions) database.unpin(version);
-      // The checkpoint keeps its disk space as long as it is open here.
+      // Close the checkpoint file unless pages must still be read from it. If the file is deleted,
+      // its disk space is not freed for as long as it is open.
       this.#closeUnneeded();
     });
   }
 
   /**
-   * Puts a snapshot into databases, and returns them. `open` returns the database with a name, and creates it if necessary. If the
-   * pages are in a checkpoint, they stay there until somebody needs them, and come into memory in the background.
+   * Restores a snapshot and returns its databases. `open` returns the database with a given name,
+   * creating it if necessary. `held`, if given, is a checkpoint with the same pages as the
+   * snapshot. In that case the pages are not read now, but are loaded from the checkpoint on demand
+   * or in the background.
    */
   async restore(
     data: SnapshotData,
@@ -148,7 +186,7 @@ export class Checkpointing {
       held?.release();
       const databases = await restoreDatabases(data.chunks(), open, clock);
       memory.closeCheckpoint();
-      this.#letWritersGoOn(store.changedPages);
+      this.#unblockWriters(store.changedPages);
       return databases;
     }
     let file: PageFile;
@@ -174,7 +212,9 @@ export class Checkpointing {
     for (const content of held.databases) {
       const database = open(content.name);
       databases.add(database);
-      // Pages that were never written are not in the file.
+      // Delete the database's current contents first, by overwriting page 1 with the deletion
+      // marker. The checkpoint omits pages that SQLite never wrote, so any old contents of those
+      // pages would otherwise survive the restore.
       database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
       const steps = publishCheckpointed(database, content, checkpoint);
       while (steps.next().done !== true) await nextTurn(this.#deps.clock);
@@ -203,7 +243,7 @@ export class Checkpointing {
     this.#closeUnneeded();
   }
 
-  /** Closes the checkpoint if all pages are in memory, and will be for a while. */
+  /** Closes the checkpoint if all pages are in memory and likely to stay there for a while. */
   #closeUnneeded(): void {
     const { memory } = this.#deps.store;
     const { checkpoint, livePages, mostFrames } = memory;
@@ -226,7 +266,7 @@ export class Checkpointing {
       const of = versions.find(({ database }) => database.name === name);
       for (let at = 0; at < pages.length && of !== undefined; at += 3) {
         if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
-        // A snapshot of the leader has replaced everything.
+        // A snapshot from the leader has replaced all databases in the meantime.
         if (memory.checkpoint !== checkpoint) return changes.release();
         const slot = of.database.slotOf(pages[at] ?? 0, of.version);
         if (slot !== 0) checkpoint.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
@@ -238,7 +278,10 @@ export class Checkpointing {
     for (const version of versions) await this.#evictFree(version);
   }
 
-  /** SQLite does not read free pages. When most pages of a database are free, they leave the memory. The version must be pinned. */
+  /**
+   * Evicts a database's freelist pages from memory if they make up most of the database, since
+   * SQLite never reads them. The version must be pinned.
+   */
   async #evictFree({ database, version }: VersionOf): Promise<void> {
     const { clock, store } = this.#deps;
     if (!this.#freed.areMany(database, version)) return;
@@ -249,11 +292,17 @@ export class Checkpointing {
     }
   }
 
-  /** Large transactions may have brought more pages than the memory should have. Now they can leave it. */
+  /**
+   * Shrinks the page cache back to its limit if large transactions have pushed it over. Their pages
+   * can be evicted now that they are in the checkpoint.
+   */
   async #evictSurplus(): Promise<void> {
     const { clock, store } = this.#deps;
     const { memory } = store;
-    // Each page gets its second chance. Pages that are not in the checkpoint yet stay.
+    // Eviction is done in small steps, one per event loop turn. The limit on their number is high
+    // enough for the second-chance (clock) algorithm to visit every page. It is needed because
+    // pages that are not in the checkpoint yet cannot be evicted, so the cache may never get back
+    // under its limit.
     for (let steps = memory.residentPages / 32; steps > 0 && memory.evictSurplus(); steps--) {
       await nextTurn(clock);
     }

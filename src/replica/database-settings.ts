@@ -17,9 +17,9 @@ import { pagesOfSettings, readSettings, type StoredSettings } from './settings-f
 export interface SettingsOfDatabase {
   readonly transactions: 'locking' | 'concurrent';
   readonly changes: boolean;
+  readonly ids: 'ordered' | 'reserved';
 }
 
-/** The dependencies of `DatabaseSettings`. */
 export interface DatabaseSettingsDependencies {
   readonly replicas: ReadonlyMap<string, Replica>;
   open(name: string): Replica;
@@ -32,10 +32,13 @@ const noRows: StoredSettings = new Map();
 const defaults = settingsOf(noValues);
 
 /**
- * The settings of all databases. They are rows of `settingsDatabase`, so the log, snapshots, the archive and C servers carry them like other data.
+ * Manages the per-database settings. They are stored as rows in an internal database
+ * (`settingsDatabase`), so the log, snapshots, backups and C dqlite servers all carry them like any
+ * other data.
  *
- * A drop and the removal of its rows are two entries of the log, and a leader may die between them. So rows count only while their database exists,
- * and a leader also removes them before it creates a database.
+ * Dropping a database and deleting its settings are separate log entries, and a leader may crash
+ * between the two. Settings therefore apply only while their database exists, and a leader deletes
+ * any leftover rows before it creates a database.
  */
 export class DatabaseSettings {
   readonly #deps: DatabaseSettingsDependencies;
@@ -46,7 +49,10 @@ export class DatabaseSettings {
     this.#deps = deps;
   }
 
-  /** The settings of a database after the last applied entry. Reads pages only when an entry has changed settings. */
+  /**
+   * Returns a database's settings as of the last applied entry. The result is cached until an entry
+   * changes the settings.
+   */
   of(name: string): SettingsOfDatabase {
     const values = this.#committedValues(name);
     if (values === undefined) return defaults;
@@ -58,23 +64,26 @@ export class DatabaseSettings {
     return settings;
   }
 
-  /** The same, as an operator writes them. */
+  /** Like `of`, but returns the values in the textual form that operators use. */
   valuesOf(name: string): DatabaseSettingValues {
     return withDefaults(this.#committedValues(name) ?? noValues);
   }
 
-  /** Whether clients must not see a database with this name. */
+  /** Returns true if a database with this name must be hidden from clients. */
   isReserved(name: string): boolean {
     return isReserved(name, this.#deps.replicas.get(name));
   }
 
-  /** The database exists, and no speculative transaction drops it. */
+  /** Returns true if the database exists and no uncommitted transaction is dropping it. */
   mayHaveSettings(name: string): boolean {
     const replica = this.#deps.replicas.get(name);
     return !isReserved(name, replica) && replica?.replicated === true && !isDropping(replica);
   }
 
-  /** Proposes a change, on a leader that takes writes. The change holds when the head of `settingsDatabase` is committed. */
+  /**
+   * Proposes a change to a setting. This server must be a leader that accepts writes. The change
+   * takes effect when the newest version of `settingsDatabase` is committed.
+   */
   set(database: string, name: DatabaseSettingName, value: string): void {
     const rows = this.#rowsAt('head');
     const values = new Map(rows.get(database));
@@ -85,12 +94,19 @@ export class DatabaseSettings {
     this.#write(new Map(rows).set(database, values));
   }
 
-  /** Call this before the leader proposes a transaction: a new database must not inherit the rows of an earlier one with its name. */
+  /**
+   * Call this before the leader proposes a transaction. If the transaction creates a database, this
+   * deletes any settings left over from a dropped database of the same name, so that the new one
+   * does not inherit them.
+   */
   beforeProposal({ database: { name } }: SpeculativeTransaction): void {
     if (this.#deps.replicas.get(name)?.replicated === false) this.#remove(name);
   }
 
-  /** Call this after the leader has proposed a transaction. */
+  /**
+   * Call this after the leader has proposed a transaction. If the transaction drops a database,
+   * this deletes that database's settings.
+   */
   afterProposal(transaction: SpeculativeTransaction): void {
     if (transaction.deletes) this.#remove(transaction.database.name);
   }
@@ -135,14 +151,19 @@ export class DatabaseSettings {
       memory.page(slot).set(content);
       slots.set(number, slot);
     }
-    // An encoded transaction never goes in parts, so no transaction that is proposed later overtakes it.
+    // Encode the log entry here instead of leaving that to `submit`. A transaction that arrives
+    // already encoded is proposed as a single entry and never split, so no later proposal can get
+    // into the log before it is complete.
     const command = encodeFrames(settingsDatabase, changed);
     this.#deps.submit(database.publish(slots, pages.length), 'settings', command);
     this.#deps.close(replica);
   }
 }
 
-/** A user's database that an older release has stored under the name of the settings stays the user's, until it is dropped. */
+/**
+ * Returns true if `name` is reserved for the settings database. If an older release stored a user's
+ * database under that name, the name is not reserved until that database is dropped.
+ */
 export function isReserved(name: string, replica: Replica | undefined): boolean {
   if (name !== settingsDatabase) return false;
   if (replica?.replicated !== true || isDropping(replica)) return true;
@@ -151,8 +172,8 @@ export function isReserved(name: string, replica: Replica | undefined): boolean 
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
-  const { changes, transactions } = withDefaults(values);
-  return { transactions, changes: changes === 'on' };
+  const { changes, ids, transactions } = withDefaults(values);
+  return { transactions, changes: changes === 'on', ids };
 }
 
 function isDropping({ database }: Replica): boolean {

@@ -3,23 +3,26 @@ import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { FreedPages, fewPages } from './freed-pages.ts';
 
-/** The dependencies of `DeletedData`. */
 export interface DeletedDataDependencies {
   readonly clock: Clock;
   readonly store: Pick<PageStore, 'dataPages'>;
-  /** Called when a new snapshot would free much space. */
+  /** Called when a new snapshot would free a lot of space. */
   readonly onDeleted?: (() => void) | undefined;
 }
 
 /**
- * Notices when most of the data is gone. The snapshots and the log still have it, and a server without further writes would keep them on its disk
- * for ever.
+ * Detects when most of the data has been deleted, so that a new snapshot can reclaim the space.
+ * Otherwise the deleted data would remain in the old snapshots and the log forever on a server that
+ * receives no further writes.
  */
 export class DeletedData {
-  /** Free pages of a database stay on the disk, but after a checkpoint they need no memory. */
+  /**
+   * Tracks pages that are on SQLite's freelist. They still take up space on disk, but can be
+   * evicted from memory after a checkpoint.
+   */
   readonly freed: FreedPages;
   readonly #deps: DeletedDataDependencies;
-  /** The largest number of pages since the last snapshot. */
+  /** The peak number of pages since the last snapshot. */
   #mostPages = 0;
 
   constructor(deps: DeletedDataDependencies) {
@@ -27,14 +30,22 @@ export class DeletedData {
     this.freed = new FreedPages(deps.clock, () => deps.onDeleted?.());
   }
 
-  /** A snapshot has the committed versions of these databases. The newest ones may already be much shorter. */
+  /**
+   * Records that a snapshot of these databases has been taken, and uses its page count as the
+   * baseline for detecting later deletions. The count comes from the committed versions, because
+   * those are what the snapshot holds. The newest, uncommitted versions may already be much
+   * smaller.
+   */
   snapshotTaken(databases: readonly Database[]): void {
     this.#mostPages = databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
   }
 
-  /** Call it when these databases have changed, and no transaction waits for its commit: a snapshot now must have the change. */
-  look(changed: Iterable<{ readonly database: Database }>): void {
-    this.freed.look(changed);
+  /**
+   * Checks the changed databases for mass deletions. Only call this when no transaction is waiting
+   * to commit, so that a snapshot taken now would include the change.
+   */
+  check(changed: Iterable<{ readonly database: Database }>): void {
+    this.freed.check(changed);
     const { dataPages } = this.#deps.store;
     const deleted = this.#mostPages - dataPages;
     this.#mostPages = Math.max(this.#mostPages, dataPages);

@@ -3,39 +3,59 @@ import { freePageCount } from '../vfs/page-one.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 
-/** Less is not worth the work: 64 MiB. */
+/**
+ * The smallest number of unused pages that is worth reclaiming. At 4 KiB per page, this is 64 MiB.
+ */
 export const fewPages = 16_384;
 
-/** Somebody who deletes much often does a VACUUM next. Then nothing of this is needed. */
+/**
+ * How long to wait before evicting free pages. A mass deletion is often followed by a VACUUM, which
+ * makes the eviction unnecessary.
+ */
 const waitMs = 10_000;
 
-/** Notices when most pages of a database have become free and stay so: after DROP TABLE or DELETE, without VACUUM. */
+/**
+ * Detects when most of a database's pages have become free and stay that way, as after a DROP TABLE
+ * or DELETE without VACUUM.
+ */
 export class FreedPages {
-  /** The next checkpoint has to say where the pages are, so that free ones can leave the memory. */
+  /**
+   * True if the next checkpoint must report where it stores each page. The pages on SQLite's
+   * freelist can only be evicted from memory once their locations on disk are known.
+   */
   isDue = false;
   readonly #clock: Clock;
   readonly #onFreed: () => void;
-  /** How many pages were free when `note` was called, or fewer if SQLite has used some since. */
+  /**
+   * For each database, the number of free pages that have already been evicted from memory (see
+   * `note`). The number is lowered when SQLite reuses some of them.
+   */
   readonly #known = new WeakMap<Database, number>();
-  /** Databases that have freed many pages lately. */
+  /** Databases that have recently freed many pages. */
   readonly #lately = new Set<Database>();
 
-  /** @param onFreed called when a checkpoint is needed */
+  /**
+   * @param onFreed called when many pages have stayed free, to request the checkpoint that allows
+   * them to be evicted
+   */
   constructor(clock: Clock, onFreed: () => void) {
     this.#clock = clock;
     this.#onFreed = onFreed;
   }
 
-  /** Call it when these databases have changed. */
-  look(changed: Iterable<{ readonly database: Database }>): void {
+  /**
+   * Call this when these databases have changed. If any of them now has many free pages, it is
+   * checked again after `waitMs`, and a checkpoint is requested if they are still free.
+   */
+  check(changed: Iterable<{ readonly database: Database }>): void {
     const isWaiting = this.#lately.size > 0;
     for (const { database } of changed) {
       if (!database.closed && this.areMany(database)) this.#lately.add(database);
     }
-    if (this.#lately.size > 0 && !isWaiting) this.#clock.after(waitMs, () => this.#lookAgain());
+    if (this.#lately.size > 0 && !isWaiting) this.#clock.after(waitMs, () => this.#recheck());
   }
 
-  #lookAgain(): void {
+  #recheck(): void {
     const freed = [...this.#lately].filter((one) => !one.closed && this.areMany(one));
     this.#lately.clear();
     if (freed.length === 0) return;
@@ -43,7 +63,11 @@ export class FreedPages {
     this.#onFreed();
   }
 
-  /** Since the last `note` as many pages have become free as are still in use, or more. */
+  /**
+   * Returns true if the database has enough newly freed pages to be worth evicting from memory.
+   * They must number at least `fewPages`, and at least as many as the pages still in use. Pages
+   * that were already free at the last call to `note` do not count.
+   */
   areMany(database: Database, version: Version = database.committed): boolean {
     if (version.pageCount < fewPages) return false;
     const free = this.#count(database, version);
@@ -52,7 +76,7 @@ export class FreedPages {
     return free - known >= Math.max(fewPages, version.pageCount - free);
   }
 
-  /** The free pages have left the memory. */
+  /** Records that the free pages have been evicted. */
   note(database: Database, version: Version): void {
     this.#known.set(database, this.#count(database, version));
   }
@@ -63,7 +87,10 @@ export class FreedPages {
   }
 }
 
-/** A page for somebody who can do without it. Undefined: it was never written, or the disk has lost it. */
+/**
+ * Reads a page on a best-effort basis. Returns undefined if it was never written or cannot be read
+ * from disk.
+ */
 export function peekAt(
   database: Database,
   number: number,

@@ -6,68 +6,99 @@ import type { Outgoing } from './outgoing.ts';
 import type { Batches } from './proposer.ts';
 import type { Replica } from './replica.ts';
 
-/** When a transaction waits for the next ones, and for how long. */
+/** Controls when, and for how long, a commit is delayed to wait for further transactions. */
 export interface CommitDelayLimits {
-  /** The longest delay. 0: there is none. */
+  /** The maximum delay. 0 disables it. */
   readonly ms: number;
-  /** A transaction has a delay only if at least so many sessions wait for the write lock. */
+  /** A commit is only delayed if at least this many sessions are waiting for the write lock. */
   readonly writers: number;
 }
 
-/** An entry of the log before it is proposed: small transactions, which are encoded when they leave, or one part of a large transaction. */
+/**
+ * A log entry that has yet to be proposed. It is either a group of small transactions, which are
+ * encoded when they are sent, or one part of a large transaction.
+ */
 export interface NextEntry {
   readonly of: Outgoing;
   readonly part?: UnencodedPart;
 }
 
-/** The dependencies of `GroupCommit`. */
 export interface GroupCommitDependencies {
   readonly clock: Clock;
   readonly commitDelay: CommitDelayLimits | undefined;
   readonly propose: (entry: NextEntry) => Ticket;
-  /** See `Proposer.batches`. */
+  /**
+   * Returns the channel that carries proposals to the Raft thread in batches, or undefined if
+   * proposals are sent individually.
+   */
   readonly batches: () => Batches | undefined;
 }
 
 /**
- * How many batches may be on their way through Raft before the next batch waits for more entries. Two keep the disk and the links busy. More
- * and smaller batches would cost more messages, writes and wake-ups.
+ * The maximum number of batches in flight through Raft, beyond which the next batch keeps
+ * accumulating entries. Two are enough to keep the disk and the network busy. More and smaller
+ * batches would cost more messages, writes and wakeups.
  */
 const mostBatchesUnderWay = 2;
 
 /**
- * When the main thread has run so many statements since a batch left, one batch is enough: then there is much to do meanwhile, and larger
- * batches leave more of the processors for it.
+ * If the main thread has run at least this many statements since it sent the oldest batch that is
+ * still in flight, it is considered busy, and holds back the next batch until that one has
+ * committed. Sending fewer, larger batches leaves more CPU time for running statements.
  */
 const manyStatements = 8;
 
 /**
- * The longest time for which a batch gathers entries while another batch is on its way. It leaves earlier, in the first turn that brings no
- * new entry. Larger batches cost less.
+ * The maximum time for which a batch accumulates entries while another batch is in flight. Waiting
+ * pays off because larger batches are cheaper. The batch is sent earlier if an event loop turn adds
+ * no new entry.
  */
 const gatherMs = 1;
 
-/** After a delay has held up a session, so many transactions have no delay. Sessions that read in their transactions usually do so again. */
+/**
+ * A commit may be delayed briefly so that later transactions can be batched with it. If that delay
+ * blocks another session, it is switched off for this many transactions. A session that reads
+ * inside its transaction has to wait for earlier commits, so the delay only slows it down, and it
+ * is likely to read again in its next transaction.
+ */
 const transactionsWithoutDelay = 200;
 
 /**
- * Decides when the next batch of entries leaves for Raft. Entries leave in the order in which they were added. Small transactions of one
- * database that follow each other in a batch become one entry. See docs/design/execution.md.
+ * Decides when the next batch of entries is sent to Raft. Entries are sent in the order they were
+ * added, and consecutive small transactions on the same database within a batch are merged into one
+ * entry. See docs/design/execution.md.
  */
 export class GroupCommit {
   readonly #deps: GroupCommitDependencies;
   #batch: NextEntry[] = [];
-  /** How many transactions and parts want the batch to leave. Transactions in a commit delay do not count. */
+  /**
+   * The number of transactions, or parts of large transactions, that are ready to be sent.
+   * Transactions held back by the commit delay are not counted.
+   */
   #due = 0;
-  /** Runs while the newest transactions wait for those of the sessions that wait for the write lock. */
+  /**
+   * The commit delay timer. While it runs, the newest transactions are held back so that they can
+   * be batched with those of the sessions queued on the write lock.
+   */
   #delay: Timer | undefined;
-  /** The number of transactions that still have to end without a delay. */
+  /** The number of upcoming transactions that skip the commit delay. */
   #withoutDelay = 0;
-  /** While the batch gathers entries: since when, and `#due` in the last turn. */
+  /**
+   * Set while a batch is being held back to collect more entries. `since` is when that began. `due`
+   * is the number of entries that were ready in the previous event loop turn, which shows whether
+   * more are still arriving.
+   */
   #gathering: { readonly since: Instant; due: number } | undefined;
-  /** The batches that are on their way, the oldest first: the last ticket of each, and the count of statements when it left. */
-  #underWay: { readonly last: Ticket; readonly statements: number }[] = [];
-  /** The last batch had one transaction, and no other was on its way. Then the next one leaves at once: probably only one client writes. */
+  /**
+   * The batches in flight, oldest first. `last` is the ticket of the batch's last proposal.
+   * `statements` is the total number of statements that this server had run when the batch was
+   * sent.
+   */
+  #inFlight: { readonly last: Ticket; readonly statements: number }[] = [];
+  /**
+   * True if the last batch held a single transaction and no other batch was in flight. There is
+   * then probably only one writer, so the next transaction is sent immediately.
+   */
   #wasAlone = false;
   #transactions = 0;
 
@@ -75,12 +106,15 @@ export class GroupCommit {
     this.#deps = deps;
   }
 
-  /** No entry waits for a batch. */
+  /** True if no entry is waiting to be sent. */
   get isEmpty(): boolean {
     return this.#batch.length === 0;
   }
 
-  /** An entry leaves as soon as a batch may. */
+  /**
+   * True if some entry is ready to be sent and is not being held back by the commit delay. It goes
+   * out with the next batch.
+   */
   get isDue(): boolean {
     return this.#due > 0;
   }
@@ -97,15 +131,21 @@ export class GroupCommit {
     this.#release();
   }
 
-  /** Raft has committed the proposal with this ticket. Call `goOn` when the committed entries are applied. */
+  /**
+   * Records that Raft has committed the proposal with this ticket. Call `sendIfAllowed` once the
+   * committed entries have been applied.
+   */
   committed(ticket: Ticket): void {
-    if (this.#underWay[0]?.last === ticket) this.#underWay.shift();
+    if (this.#inFlight[0]?.last === ticket) this.#inFlight.shift();
   }
 
-  /** Lets the batch leave, now or after gathering, if the rules allow it. */
-  goOn(): void {
+  /**
+   * Sends the pending entries as a batch, unless too many batches are already in flight. The send
+   * may be deferred by a few event loop turns to collect more entries.
+   */
+  sendIfAllowed(): void {
     if (this.#due === 0 || this.#gathering !== undefined || !this.#mayLeave()) return;
-    const isAlone = this.#wasAlone && this.#underWay.length === 0;
+    const isAlone = this.#wasAlone && this.#inFlight.length === 0;
     if (isAlone || this.#deps.batches() === undefined) {
       this.sendNow();
       return;
@@ -114,24 +154,24 @@ export class GroupCommit {
     this.#deps.clock.nextTurn(this.#gatherOn);
   }
 
-  /** Sends all entries, whatever the rules say. */
+  /** Sends all entries unconditionally. */
   sendNow(): void {
     const batch = this.#batch;
     if (batch.length === 0) return;
-    this.#wasAlone = this.#due === 1 && this.#underWay.length === 0;
+    this.#wasAlone = this.#due === 1 && this.#inFlight.length === 0;
     this.#beginBatch();
     let last: Ticket = 0;
     for (const entry of batch) last = this.#deps.propose(entry);
     const batches = this.#deps.batches();
     if (batches === undefined) return;
-    this.#underWay.push({ last, statements: this.#statements() });
+    this.#inFlight.push({ last, statements: this.#statements() });
     batches.send();
   }
 
-  /** Leadership is lost: forgets all entries. */
+  /** Discards all entries after leadership is lost. */
   clear(): void {
     this.#beginBatch();
-    this.#underWay = [];
+    this.#inFlight = [];
   }
 
   #beginBatch(): void {
@@ -141,8 +181,10 @@ export class GroupCommit {
   }
 
   /**
-   * When many sessions wait for the write lock, their transactions follow each other closely. Together they need one entry and one sync, and
-   * the session that has the lock gets a processor sooner. The delay counts from the oldest transaction that waits.
+   * Decides whether to hold back the transaction that was just added, and returns true if so. When
+   * many sessions are queued on the write lock, their transactions follow in quick succession.
+   * Holding them back lets them share one log entry and one fsync, and leaves the CPU free for the
+   * next lock holder. The delay is measured from the oldest transaction being held.
    */
   #delays(replica: Replica): boolean {
     if (this.#withoutDelay > 0) {
@@ -151,7 +193,8 @@ export class GroupCommit {
     }
     const { clock, commitDelay } = this.#deps;
     if (commitDelay === undefined || commitDelay.ms === 0) return false;
-    // Without capacity the next writer would wait for this commit.
+    // If the database has reached its limit of uncommitted transactions, the next writer would have
+    // to wait for this commit, so do not delay it.
     if (replica.waitingWriters() < commitDelay.writers || !replica.hasCapacity) return false;
     replica.onCommitNeeded = this.#onCommitNeeded;
     this.#delay ??= clock.after(commitDelay.ms, () => this.#release());
@@ -164,11 +207,11 @@ export class GroupCommit {
     this.#release();
   };
 
-  /** All entries so far leave with the next batch. */
+  /** Marks all entries so far as ready for the next batch. */
   #release(): void {
     this.#endDelay();
     this.#due++;
-    this.goOn();
+    this.sendIfAllowed();
   }
 
   #endDelay(): void {
@@ -177,10 +220,10 @@ export class GroupCommit {
   }
 
   #mayLeave(): boolean {
-    const [oldest] = this.#underWay;
+    const [oldest] = this.#inFlight;
     if (oldest === undefined) return true;
     const isBusy = this.#statements() - oldest.statements >= manyStatements;
-    return !isBusy && this.#underWay.length < mostBatchesUnderWay;
+    return !isBusy && this.#inFlight.length < mostBatchesUnderWay;
   }
 
   #statements(): number {
@@ -190,7 +233,7 @@ export class GroupCommit {
   readonly #gatherOn = (): void => {
     const { clock } = this.#deps;
     const { due = 0, since = clock.now() } = this.#gathering ?? {};
-    if (this.#due > due && this.#underWay.length > 0 && clock.now() - since < gatherMs) {
+    if (this.#due > due && this.#inFlight.length > 0 && clock.now() - since < gatherMs) {
       this.#gathering = { since, due: this.#due };
       clock.nextTurn(this.#gatherOn);
       return;

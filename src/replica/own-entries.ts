@@ -15,7 +15,6 @@ import type { Proposer } from './proposer.ts';
 import type { Completed } from './remote-entries.ts';
 import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
-/** The dependencies of `OwnEntries`. */
 export interface OwnEntriesDependencies
   extends Pick<
     StateMachineDependencies,
@@ -27,14 +26,18 @@ export interface OwnEntriesDependencies
 }
 
 /**
- * The transactions of this server's clients, from their proposal to their commit. They were executed before they were proposed: to apply
- * such an entry, a version is marked as committed.
+ * Tracks the transactions of this server's own clients from proposal to commit. These transactions
+ * are executed before they are proposed, so applying their log entries only has to mark a version
+ * as committed.
  */
 export class OwnEntries {
   readonly proposals: Proposals;
   readonly fullDisks: FullDisks;
   readonly #deps: OwnEntriesDependencies;
-  /** The time in each proposal that is not committed yet, the oldest first. Raft returns own entries without their data. */
+  /**
+   * The timestamps of the uncommitted proposals, oldest first. They are kept here because Raft
+   * returns our own entries without their data.
+   */
   #timesMs: number[] = [];
   #proposer: Proposer | undefined;
 
@@ -52,7 +55,7 @@ export class OwnEntries {
       takePart: (partsLeft) => this.fullDisks.takePart(partsLeft),
       propose: (command) => this.#propose(command),
       batches: () => this.#proposer?.batches,
-      onProposed: (ticket, by) => deps.trace?.(`${by}: leaves as proposal ${ticket}`),
+      onProposed: (ticket, by) => deps.trace?.(`${by}: sent as proposal ${ticket}`),
     });
   }
 
@@ -60,7 +63,10 @@ export class OwnEntries {
     this.#proposer = proposer;
   }
 
-  /** See `SqlStateMachine.submit`. */
+  /**
+   * Queues a transaction that has been executed on this server, to be proposed to Raft. See
+   * `SqlStateMachine.submit`.
+   */
   submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
     const { catalog, leadership, trace } = this.#deps;
     assert(leadership.leadingTerm !== undefined, 'only a leader has transactions');
@@ -84,12 +90,12 @@ export class OwnEntries {
     return proposer.propose(term, command);
   }
 
-  /** Raft has committed the oldest proposal. */
+  /** Applies the oldest proposal, which Raft has committed. */
   take(ticket: Ticket, entry: Entry): void {
     this.fullDisks.committed();
     const complete = this.proposals.committed(ticket);
     const timeMs = this.#timesMs.shift() ?? 0;
-    // Other parts of the transaction have to follow.
+    // More parts of the transaction are still to come.
     if (complete === undefined) return;
     for (const by of complete.sessions) {
       complete.replica.commitOldest();
@@ -98,12 +104,16 @@ export class OwnEntries {
     this.#deps.onCompleted(complete.replica, entry.index, timeMs);
   }
 
-  /** Leadership is lost: drops the speculative transactions, and fails their waiters. */
+  /**
+   * Call this after leadership is lost. Drops the transactions that were executed but not yet
+   * committed, and fails the sessions waiting for them.
+   */
   drop(): void {
     const { catalog, store } = this.#deps;
     const begun = this.proposals.clear();
     this.#timesMs = [];
-    // Drop the speculative transactions of all databases before any waiter fails: a waiter may start another request at once.
+    // Drop the uncommitted transactions of all databases before failing any waiting session. A
+    // session may react by starting another request immediately, and must not see them.
     for (const replica of catalog.replicas.values()) {
       replica.dropSpeculative(begun.get(replica) ?? 0, store.limits.entryPages);
     }

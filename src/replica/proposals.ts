@@ -7,70 +7,96 @@ import { GroupCommit, type GroupCommitDependencies, type NextEntry } from './gro
 import type { Outgoing } from './outgoing.ts';
 import type { Replica } from './replica.ts';
 
-/** Where proposals go. */
 export interface ProposalsDependencies extends Omit<GroupCommitDependencies, 'propose'> {
-  /** False while this server must not propose anything: parts wait. */
+  /**
+   * Returns false while this server must not propose anything. The remaining parts of large
+   * transactions are held back during that time.
+   */
   readonly mayPropose: () => boolean;
-  /** Whether a large transaction may send a part, when this many are left. See `FullDisks`. */
+  /**
+   * Returns whether a large transaction that still has `partsLeft` log entries (parts) to send may
+   * send the next one. This can only be false while disks are full. See `FullDisks`.
+   */
   readonly takePart: (partsLeft: number) => boolean;
   readonly propose: (command: Buffer | UnencodedPart) => Ticket;
-  /** Called for each transaction that is one proposal, or a part of one. `by`: its session. */
+  /**
+   * Called when a small transaction, one that fits into a single log entry, has been proposed. If
+   * several share the entry, it is called once for each. `by` names the transaction's session.
+   */
   readonly onProposed: (ticket: Ticket, by: string | undefined) => void;
 }
 
 /**
- * How many parts may be on their way through Raft. The writes of other databases queue behind them, so there are fewer when others
- * write. With one part the disks would wait for the network. When others write to the same database, they wait for the last part, so
- * all of them have to leave quickly.
+ * The maximum number of parts (log entries of large transactions) in flight through Raft.
+ * - `besideOthers` applies while other databases are receiving small writes, which have to queue
+ *   behind the parts. It is 2 rather than 1 so that the disks never wait for the network.
+ * - `quickly` applies otherwise. It also applies whenever later writes to the same database are
+ *   waiting, since they cannot proceed until the last part is committed.
  */
 const partsAhead = { quickly: 4, besideOthers: 2 } as const;
 
-/** Nobody else writes when so many parts have been sent since the last small transaction. */
+/**
+ * If this many log entries of large transactions are sent without a small transaction in between,
+ * assume that there are no other writers to slow down, and allow more entries in flight (see
+ * `partsAhead`).
+ */
 const aloneAfterParts = 64;
 
 /**
- * No snapshot can be taken between the parts of a transaction (`src/raft/snapshots.ts`), so there must be moments without an
- * unfinished one. When other large transactions have sent this many parts since the last such moment, the next one waits for it.
+ * No snapshot can be taken between the log entries (parts) of a large transaction (see
+ * `src/raft/snapshots.ts`), so the log needs points at which no large transaction is in progress.
+ * Once this many parts have been sent since the last such point, a new large transaction waits
+ * until those in progress have finished.
  */
 const partsUntilQuiet = 256;
 
 /**
- * Puts the transactions of this server's clients in the order of the log, and hands them to the group commit. A large one goes in parts, a few
- * at a time: the small ones of other databases get their place between them. The transactions of one database keep their order.
+ * Orders the transactions of this server's clients for the log, and passes them to the group
+ * commit. A large transaction is sent in parts, a few at a time, interleaved with the small
+ * transactions of other databases. Transactions on the same database stay in order.
  */
 export class Proposals {
   readonly #deps: ProposalsDependencies;
   readonly #group: GroupCommit;
-  /** Memory for commands. The Raft thread reads a command there without a copy. */
+  /** Shared memory for commands, which the Raft thread reads without copying. */
   readonly #commands = new SharedArena();
-  /** The proposals that Raft has not committed yet, the oldest first. */
+  /** The proposals that Raft has not committed yet, oldest first. */
   #proposed: { readonly ticket: Ticket; readonly of: Outgoing }[] = [];
-  /** Transactions that wait, or of which parts wait. The databases take turns. */
+  /**
+   * The transactions that have not been completely proposed yet, queued per database. The databases
+   * are served round-robin.
+   */
   #waiting = new Map<Replica, Outgoing[]>();
-  /** Transactions of which some parts are proposed, and whose last one is not committed. The oldest comes first. */
+  /**
+   * The large transactions that are partway through the log, oldest first. At least one of their
+   * entries (parts) has been proposed, but the last one is not committed yet.
+   */
   #unfinished: Outgoing[] = [];
   #partsUnderWay = 0;
-  /** Parts that were sent since no transaction was unfinished. */
+  /**
+   * The number of parts (log entries of large transactions) sent since the last moment at which no
+   * large transaction was in progress. See `partsUntilQuiet`.
+   */
   #sentSinceQuiet = 0;
-  /** `goOn` is called in the next turn. */
+  /** True if `proposeReady` is scheduled to run in the next event loop turn. */
   #goesOn = false;
-  /** Parts that were sent since the last transaction that is one proposal. */
+  /** The number of parts of large transactions sent since the last small transaction. */
   #sentSinceSmall = aloneAfterParts;
 
   readonly #allocate: Allocate = (size) => this.#commands.allocate(size);
-  readonly #onReady = (): void => this.goOn();
+  readonly #onReady = (): void => this.proposeReady();
 
   constructor(deps: ProposalsDependencies) {
     this.#deps = deps;
     this.#group = new GroupCommit({ ...deps, propose: (entry) => this.#propose(entry) });
   }
 
-  /** Raft has not committed everything yet. */
+  /** True if any transaction is not committed yet. */
   get pending(): boolean {
     return this.#proposed.length + this.#waiting.size > 0 || !this.#group.isEmpty;
   }
 
-  /** Raft works on a proposal, or will in a moment. */
+  /** True if a proposal is being replicated, or is about to be. */
   get underWay(): boolean {
     return this.#proposed.length + this.#waiting.size > 0 || this.#group.isDue;
   }
@@ -83,23 +109,26 @@ export class Proposals {
     }
     if (before !== undefined) before.push(outgoing);
     else this.#waiting.set(outgoing.replica, [outgoing]);
-    this.goOn();
+    this.proposeReady();
   }
 
   /**
-   * Proposes what may be proposed now. Call it after commits, and when `mayPropose` may have changed. Each part has a turn of its own: so the
-   * disks have the first one while the next one is encoded.
+   * Proposes everything that is ready. Call this after commits, and whenever `mayPropose` may have
+   * changed. Only one part of a large transaction is proposed per event loop turn, so that the
+   * disks can write it while the next part is being encoded.
    */
-  goOn(): void {
-    // A handover must find all transactions that have ended before it.
-    if (this.#deps.mayPropose()) this.#group.goOn();
+  proposeReady(): void {
+    // If proposing is no longer allowed, as during a leadership transfer, flush the pending batch
+    // at once. Transactions that finished before the transfer began must reach the log before it
+    // completes.
+    if (this.#deps.mayPropose()) this.#group.sendIfAllowed();
     else this.#group.sendNow();
     if (this.#goesOn) return;
     while (this.#waiting.size > 0 && this.#deps.mayPropose()) {
       const next = this.#next();
       if (next === undefined) return;
       const [replica, queue] = next;
-      // The next turn is that of another database.
+      // Move this database to the back of the queue, so that the databases take turns.
       this.#waiting.delete(replica);
       const [outgoing] = queue;
       if (outgoing === undefined) continue;
@@ -117,11 +146,14 @@ export class Proposals {
     this.#goesOn = true;
     this.#deps.clock.nextTurn(() => {
       this.#goesOn = false;
-      this.goOn();
+      this.proposeReady();
     });
   }
 
-  /** Raft has committed the oldest proposal. Returns its transactions when they are complete. */
+  /**
+   * Records that Raft has committed the oldest proposal, and returns its transactions if they are
+   * now complete.
+   */
   committed(ticket: Ticket): Outgoing | undefined {
     const proposal = this.#proposed.shift();
     assert(proposal?.ticket === ticket, 'proposals commit in the order they were made');
@@ -137,8 +169,9 @@ export class Proposals {
   }
 
   /**
-   * Leadership is lost: forgets everything. Returns the transactions of which parts are committed, with the number of these parts. The
-   * next leader may have the rest.
+   * Discards all proposals after leadership is lost. For each database with a partly committed
+   * large transaction, returns the number of committed parts. These must be kept, because the next
+   * leader's log may contain the remaining parts.
    */
   clear(): ReadonlyMap<Replica, number> {
     const begun = this.#unfinished.filter(({ committed }) => committed > 0);
@@ -162,7 +195,10 @@ export class Proposals {
     return undefined;
   }
 
-  /** @param isAwaited others have written to the same database */
+  /**
+   * Returns whether a large transaction may send its next log entry (part) now.
+   * @param isAwaited true if later writes to the same database are queued behind this transaction
+   */
   #mayGoOn({ sent }: Outgoing, isAwaited: boolean): boolean {
     const isQuick = isAwaited || this.#sentSinceSmall >= aloneAfterParts;
     if (this.#partsUnderWay >= partsAhead[isQuick ? 'quickly' : 'besideOthers']) return false;
@@ -170,7 +206,7 @@ export class Proposals {
     return sent > 0 || oldest === undefined || this.#sentSinceQuiet - oldest.sent < partsUntilQuiet;
   }
 
-  /** Gives a small transaction, or the next part of a large one, its place in the order of the log. */
+  /** Assigns a small transaction, or the next part of a large one, its position in log order. */
   #enter(outgoing: Outgoing): void {
     if (outgoing.parts === 1) {
       this.#sentSinceSmall = 0;
@@ -182,7 +218,7 @@ export class Proposals {
     this.#sentSinceQuiet++;
     this.#sentSinceSmall++;
     this.#group.addPart(outgoing, outgoing.nextPart());
-    // The disk can read the next part while this one is on its way.
+    // Start reading the next part from disk while this one is in flight.
     outgoing.prepare(this.#onReady);
   }
 

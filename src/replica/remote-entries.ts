@@ -13,10 +13,12 @@ import type { Catalog } from './catalog.ts';
 import type { CommitStream } from './commit-stream.ts';
 import type { Replica } from './replica.ts';
 
-/** Called when the entry `index` has given a database a new committed version. @param timeMs the time in the entry, or 0 */
+/**
+ * Called when entry `index` has produced a new committed version of a database.
+ * @param timeMs the entry's timestamp in milliseconds since the Unix epoch, or 0 if it has none
+ */
 export type Completed = (replica: Replica, index: Index, timeMs: number) => void;
 
-/** The dependencies of `RemoteEntries`. */
 export interface RemoteEntriesDependencies {
   readonly catalog: Pick<Catalog, 'obtain'>;
   readonly commits: Pick<CommitStream, 'needsEachEntry'>;
@@ -24,7 +26,10 @@ export interface RemoteEntriesDependencies {
   readonly trace: TraceLine | undefined;
 }
 
-/** Transactions that will become one version, with the index and the time of the last one. */
+/**
+ * Transactions that are being merged into one version, with the index and timestamp of the last
+ * one.
+ */
 interface Gathered {
   readonly replica: Replica;
   readonly changes: MergedChanges;
@@ -33,12 +38,13 @@ interface Gathered {
 }
 
 /**
- * Applies entries that this server has not proposed: those of other leaders, and at a start all of them. Transactions of one database that follow
- * each other become one version, unless a subscriber of the commits needs each. Call `finish` before anybody looks.
+ * Applies the entries that this server did not propose: those from other leaders, and all entries
+ * replayed at startup. Consecutive transactions on one database are merged into a single version,
+ * unless a commit subscriber needs each one. Call `finish` before anything reads the databases.
  */
 export class RemoteEntries {
   readonly #deps: RemoteEntriesDependencies;
-  /** Where the last part of a transaction has gone. */
+  /** The database that received the most recent part of a transaction. */
   #arriving: Replica | undefined;
   #gathered: Gathered | undefined;
 
@@ -46,20 +52,25 @@ export class RemoteEntries {
     this.#deps = deps;
   }
 
-  /** @throws WireError when the entry cannot be applied */
+  /**
+   * Applies one committed entry, or holds it to be merged with the next ones until `finish` is
+   * called.
+   * @throws WireError if the entry cannot be applied
+   */
   take({ entry, rest: inLog }: Applied): void {
     if (inLog !== undefined) {
-      this.#leave(entry, inLog);
+      this.#takePartInLog(entry, inLog);
       return;
     }
     const command = decodeCommand(entry.data);
     if (command.kind === 'frames') this.#takeWhole(command, entry);
     else if (command.kind === 'part') this.#takePart(command, entry);
-    // C servers also write the commands open, undo and checkpoint. They have no effect here.
+    // Ignore the other command types (open, undo and checkpoint). C dqlite servers write them to
+    // the log, but they have no effect in dqlited.
     else return;
     const { name, pages } = command;
     this.#deps.trace?.(
-      `${textOfName(name)}: took entry ${describePlace(entry)}, ${counted(pages.length, 'page')}`,
+      `${textOfName(name)}: applying entry ${describePlace(entry)}, ${counted(pages.length, 'page')}`,
     );
   }
 
@@ -77,7 +88,9 @@ export class RemoteEntries {
     }
     this.finish();
     this.#arriving = undefined;
-    // Settings decide how the very next entry is applied.
+    // Apply a change to the internal settings database immediately instead of merging it with later
+    // ones, because the new settings determine how the very next entry is applied. A commit
+    // subscriber may also ask for a database's entries to be applied one by one.
     const standsAlone = name === settingsDatabase || commits.needsEachEntry(name);
     const changes = standsAlone ? undefined : replica.mergedChanges(pages);
     if (changes !== undefined) {
@@ -96,8 +109,11 @@ export class RemoteEntries {
     if (part.last) this.#deps.onCompleted(replica, index, Number(part.time));
   }
 
-  /** Takes a part of a transaction without its pages, which stay in the log. */
-  #leave({ data, index }: Entry, pages: PagesInLog): void {
+  /**
+   * Applies one log entry of a large transaction without loading its pages into memory. They stay
+   * in the log until needed.
+   */
+  #takePartInLog({ data, index }: Entry, pages: PagesInLog): void {
     const part = decodePartHead(data);
     this.finish();
     const replica = this.#deps.catalog.obtain(part.name, false);
@@ -105,12 +121,15 @@ export class RemoteEntries {
     if (part.last) this.#deps.onCompleted(replica, index, part.timeMs);
   }
 
-  /** See `StateMachine.untilCapacity`. */
+  /**
+   * Provides backpressure while an incoming large transaction is being spilled to disk. Returns a
+   * promise to await before applying more entries, or undefined if there is no need to wait.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#arriving?.database.untilCapacity();
   }
 
-  /** Applies what was gathered. */
+  /** Applies the merged transactions, if there are any. */
   finish(): void {
     const gathered = this.#gathered;
     this.#gathered = undefined;

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { DqliteError, WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
-import type { PartPlace } from '../protocol/commands.ts';
+import type { PartPosition } from '../protocol/commands.ts';
 import { PendingWait, type Wait, type Waiter } from '../sql/waiter.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { isDeletion } from '../vfs/page-one.ts';
@@ -9,54 +9,72 @@ import type { LeftPages } from '../vfs/versions/arriving-transaction.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { MergedChanges } from '../vfs/versions/merged-changes.ts';
 
-/** Limits the speculative transactions of one database. When a limit is reached, new write transactions wait. */
+/**
+ * Limits on one database's speculative transactions, which have been executed but not yet committed
+ * by Raft. New write transactions wait while either limit is reached.
+ */
 export interface SpeculationLimits {
   readonly maxSpeculativeTransactions: number;
-  /** The pages of these transactions. Each page is in memory twice: in the page store and in the proposal for Raft. */
+  /**
+   * The maximum number of pages in those transactions. Each page is in memory twice, once in the
+   * page store and once in the Raft proposal.
+   */
   readonly maxSpeculativePages: number;
 }
 
-/** One database of this server, with its speculative transactions and the sessions that wait for their commit. */
+/**
+ * One database on this server, together with its speculative (not yet committed) transactions and
+ * the sessions waiting for them to commit.
+ */
 export class Replica {
   readonly database: Database;
-  /** The number of sessions that have opened the database. */
+  /** The number of sessions that have the database open. */
   users = 0;
-  /** The newest entry that has changed the database, or a newer one. */
+  /** An upper bound on the index of the last log entry that changed the database. */
   changedIndex = 0 as Index;
-  /** The time of the last transaction, in milliseconds since 1970. 0: unknown. */
+  /** The time of the last transaction in milliseconds since the Unix epoch, or 0 if unknown. */
   lastWriteMs = 0;
-  /** Called after a commit when `hasCapacity` is true: the next write transaction may start. */
+  /**
+   * Called after a commit if the limits on uncommitted transactions allow another one (see
+   * `hasCapacity`), so that the next write transaction can start.
+   */
   onCapacity: (() => void) | undefined;
-  /** Called when a session has to wait for the commit of another session's transaction. */
+  /** Called when a session has to wait for another session's transaction to commit. */
   onCommitNeeded: (() => void) | undefined;
-  /** How many sessions wait for the write lock. The gateway sets this. */
+  /** Returns the number of sessions waiting for the write lock. Set by the gateway. */
   waitingWriters = (): number => 0;
   readonly #limits: SpeculationLimits;
   #transactions = 0;
   #pages = 0;
   #waits: CommitWait[] = [];
   #replicated: boolean;
-  /** Of a transaction that other entries of the log have to complete. */
+  /** The number of log entries received so far for a large transaction that is still incomplete. */
   #arrivedParts = 0;
 
-  /** @param replicated whether the database is in the log, or was only opened by a client of this server */
+  /**
+   * @param replicated true if the database exists in the log, false if a local client has merely
+   * opened it
+   */
   constructor(database: Database, limits: SpeculationLimits, replicated: boolean) {
     this.database = database;
     this.#limits = limits;
     this.#replicated = replicated;
   }
 
-  /** A committed entry has created the database, and no later entry has deleted it. Snapshots include it. */
+  /**
+   * True if a committed entry has created the database and no later entry has deleted it. Only such
+   * databases are included in snapshots.
+   */
   get replicated(): boolean {
     return this.#replicated;
   }
 
-  /** The database has a committed or a speculative transaction. */
+  /** True if the database has a committed or speculative transaction. */
   get written(): boolean {
     return this.#replicated || this.database.speculativeCount > 0;
   }
 
-  /** The database holds nothing, and no session uses it: it can be removed. */
+  /** True if the database is empty and unused, and can therefore be removed. */
   get disposable(): boolean {
     const { database } = this;
     return (
@@ -68,9 +86,10 @@ export class Replica {
     );
   }
 
-  /** The limits allow another speculative transaction. */
+  /** True if the limits allow another speculative transaction. */
   get hasCapacity(): boolean {
-    // Sessions that wait for capacity get their turn, and are told that the disks are full.
+    // When the disks are full, report capacity regardless of the limits. Sessions that are waiting
+    // to write then proceed and get a disk-full error instead of blocking.
     if (this.database.store.refusesWrites) return true;
     return (
       !this.database.store.awaitsCheckpoint &&
@@ -79,7 +98,10 @@ export class Replica {
     );
   }
 
-  /** Resumes `waiter` when `version` is committed. Fails it with `leadershipLost` when the version is dropped. */
+  /**
+   * Resumes `waiter` when `version` is committed, or fails it with `leadershipLost` if the version
+   * is dropped.
+   */
   whenCommitted(version: number, waiter: Waiter): Wait {
     assert(version > this.database.committedVersion, 'waiting for a version that is committed');
     assert(version <= this.database.headVersion, 'waiting for a version that was dropped');
@@ -88,13 +110,18 @@ export class Replica {
     return wait;
   }
 
-  /** Call this for each new speculative transaction. */
+  /**
+   * Counts a transaction that has been executed but not yet committed against the limits (see
+   * `hasCapacity`). Call this for each such transaction.
+   */
   captured(transaction: SpeculativeTransaction): void {
     this.#transactions++;
     this.#pages += transaction.changedPages;
   }
 
-  /** Raft has committed the oldest speculative transaction. Call `wakeCommitted` afterwards. */
+  /**
+   * Marks the oldest speculative transaction as committed by Raft. Call `wakeCommitted` afterwards.
+   */
   commitOldest(): void {
     const transaction = this.database.commitOldest();
     this.#transactions--;
@@ -103,8 +130,10 @@ export class Replica {
   }
 
   /**
-   * Begins to gather transactions from another leader, which `applyRemote` will take together. Undefined: this one has to be applied by itself.
-   * @throws WireError when a part of another transaction is missing
+   * Starts a set of changes, beginning with the transaction that wrote `pages`, into which the
+   * following transactions from another leader can be merged. The caller later passes the result to
+   * `applyRemote`. Returns undefined if this transaction has to be applied on its own.
+   * @throws WireError if a transaction that spans several log entries is still incomplete
    */
   mergedChanges(pages: readonly CapturedPage[]): MergedChanges | undefined {
     this.#checkParts();
@@ -119,7 +148,7 @@ export class Replica {
   /**
    * Applies the pages of a transaction from another leader. Call `wakeCommitted` afterwards.
    * @param pageCount see `Database.applyRemote`
-   * @throws WireError when a part of another transaction is missing
+   * @throws WireError if a transaction that spans several log entries is still incomplete
    */
   applyRemote(pages: readonly CapturedPage[], pageCount?: number): void {
     this.#checkParts();
@@ -128,10 +157,11 @@ export class Replica {
   }
 
   /**
-   * Takes a part of a transaction from another leader. The last one applies the transaction: call `wakeCommitted` afterwards.
-   * @throws WireError when the part before is missing
+   * Accepts one part (log entry) of a large transaction from another leader. The transaction is
+   * applied when its last part arrives, after which the caller must call `wakeCommitted`.
+   * @throws WireError if the previous part is missing
    */
-  applyPart({ last, number }: PartPlace, pages: readonly CapturedPage[] | LeftPages): void {
+  applyPart({ last, number }: PartPosition, pages: readonly CapturedPage[] | LeftPages): void {
     if (number !== this.#arrivedParts) {
       throw new WireError(`part ${number} of a transaction follows ${this.#arrivedParts} parts`);
     }
@@ -143,7 +173,10 @@ export class Replica {
     this.#replicated = true;
   }
 
-  /** The other parts of the transaction will never come. Returns false if there is no such transaction. */
+  /**
+   * Discards a partly received transaction whose remaining parts will never arrive. Returns false
+   * if there is none.
+   */
   dropParts(): boolean {
     if (this.#arrivedParts === 0) return false;
     this.#arrivedParts = 0;
@@ -151,7 +184,7 @@ export class Replica {
     return true;
   }
 
-  /** Resumes the waiters whose version is committed, then allows the next write transactions. */
+  /** Resumes the waiters whose version is committed, and then admits further write transactions. */
   wakeCommitted(): void {
     const committed = this.database.committedVersion;
     const waits = this.#waits;
@@ -163,9 +196,11 @@ export class Replica {
   }
 
   /**
-   * Drops the speculative transactions. Call `failWaiters` afterwards.
-   * @param keptParts so many parts of the oldest one are committed: they stay, as if they had come from another leader
-   * @param partPages pages of one part
+   * Drops the speculative (executed but uncommitted) transactions. Call `failWaiters` afterwards.
+   * @param keptParts if the oldest transaction spans several log entries, the number of them that
+   * are already committed. Their pages are kept as if they had come from another leader, because
+   * the remaining entries may still commit
+   * @param partPages the number of pages per log entry
    */
   dropSpeculative(keptParts: number, partPages: number): void {
     this.database.dropSpeculative(keptParts * partPages);

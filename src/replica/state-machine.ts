@@ -21,8 +21,9 @@ import { snapshotOf, unreadableSnapshot } from './snapshot-writer.ts';
 import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
 /**
- * The replicated databases of this server, as Raft and the gateway see them. `Catalog` has the databases, `Applier` applies the committed
- * entries, `Restorer` the snapshots, and `Leadership` knows who may execute SQL.
+ * This server's replicated databases, as seen by Raft and the gateway. `Catalog` holds the
+ * databases, `Applier` applies committed entries, `Restorer` restores snapshots, and `Leadership`
+ * tracks whether SQL may be executed.
  */
 export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
@@ -71,17 +72,19 @@ export class SqlStateMachine implements CheckpointedMachine {
     freeInLaterTurns(deps.store.freeing, deps.clock);
   }
 
-  /** Sets where transactions are proposed. Call this before the first session opens a database. */
+  /**
+   * Sets the `Proposer` that submits transactions to Raft. Must be called before the first session
+   * opens a database.
+   */
   proposeTo(proposer: Proposer): void {
     this.#applier.own.proposeTo(proposer);
   }
 
-  /** The stream of commits. */
   get commits(): Commits {
     return this.#commits;
   }
 
-  /** Adds a listener, and returns the function that removes it. */
+  /** Adds a listener, and returns a function that removes it. */
   listen(listener: LeadershipListener): () => void {
     return this.#leadership.listen(listener);
   }
@@ -96,69 +99,89 @@ export class SqlStateMachine implements CheckpointedMachine {
     return this.#applier.newestEntry;
   }
 
-  /** This server does not lead, and has databases that may be read. */
+  /** True if this server is a follower whose databases may be read. */
   get follows(): boolean {
     return this.#leadership.follows;
   }
 
-  /** The reason why the state machine applies no more entries; undefined while it works. */
+  /**
+   * The reason why the state machine has stopped applying entries, or undefined while it is
+   * running.
+   */
   get stopped(): string | undefined {
     return this.#leadership.stopped;
   }
 
-  /** The term in which this server leads and may execute SQL; undefined when it may not. */
+  /**
+   * The term in which this server is the leader and may execute SQL, or undefined if it may not.
+   */
   get leadingTerm(): Term | undefined {
     return this.#leadership.leadingTerm;
   }
 
-  /** This server is elected, but has not applied all entries of earlier leaders yet. SQL has to wait. */
+  /**
+   * True if this server has been elected but has not yet applied all entries from earlier leaders,
+   * so SQL has to wait.
+   */
   get leadershipPending(): boolean {
     return this.#leadership.electedTerm !== undefined && this.leadingTerm === undefined;
   }
 
-  /** This server hands its leadership over to another one, and refuses writes. */
+  /** True while this server is transferring leadership, and therefore rejects writes. */
   get transferring(): boolean {
     return this.#leadership.latest?.transferring === true;
   }
 
-  /** The disk of this server is full, or too many disks of the cluster are: this server refuses writes. */
+  /**
+   * True if this server rejects writes because its own disk is full, or too many disks in the
+   * cluster are.
+   */
   get refusesWrites(): boolean {
     return this.#leadership.latest?.refusesWrites === true;
   }
 
-  /** A snapshot is being restored: do not read the databases, they are partly overwritten. */
+  /**
+   * True while a snapshot is being restored. The databases are partly overwritten and must not be
+   * read.
+   */
   get restoring(): boolean {
     return this.#leadership.restoring;
   }
 
-  /** Raft works on transactions of this server's clients. Transactions in a commit delay do not count. */
+  /**
+   * True while Raft is replicating transactions from this server's clients. Transactions that are
+   * being held back so that they can be batched with later ones (the commit delay) do not count.
+   */
   get committing(): boolean {
     return this.#applier.own.proposals.underWay;
   }
 
-  /** No transaction begins to go into the log in parts until `PageStore.takesParts` is set again. */
+  /**
+   * Stops splitting large transactions into several log entries until `PageStore.takesParts` is set
+   * again. Call this before adding a member, which may be unable to decode such entries.
+   */
   holdParts(): void {
     this.#deps.store.takesParts = false;
   }
 
-  /** The databases of this server, by name. */
+  /** This server's databases, by name. */
   get replicas(): ReadonlyMap<string, Replica> {
     return this.#catalog.replicas;
   }
 
-  /** The same without the database of the settings. */
+  /** Like `replicas`, but without the internal database that stores the per-database settings. */
   visibleReplicas(): ReadonlyMap<string, Replica> {
     return this.#catalog.visible();
   }
 
-  /** Whether clients may write to another new database: see `maxDatabases`. */
+  /** Whether clients may create another database without exceeding the `maxDatabases` limit. */
   get mayCreate(): boolean {
     return this.#catalog.mayCreate;
   }
 
   /**
-   * Opens the database with this name for a session; the session calls `close` at its end. A database that does not exist is
-   * created in memory, and removed again at `close` if it is still empty.
+   * Opens the named database for a session, which must call `close` when it is done. A database
+   * that does not exist is created in memory, and removed again by `close` if it is still empty.
    */
   open(name: string): Replica {
     const replica = this.#catalog.obtain(name, false);
@@ -166,15 +189,16 @@ export class SqlStateMachine implements CheckpointedMachine {
     return replica;
   }
 
-  /** The counterpart of `open`. */
+  /** Releases a database that was opened with `open`. */
   close(replica: Replica): void {
     replica.users--;
     this.#catalog.disposeOf(replica);
   }
 
   /**
-   * Proposes a new speculative transaction to Raft. To wait for its commit use `Replica.whenCommitted`. `by` names the session
-   * in the trace. `encoded`: the command, if another thread has made it.
+   * Proposes to Raft a transaction that has just been executed on this server. Use
+   * `Replica.whenCommitted` to wait for it to commit. `by` names the session in trace output, and
+   * `encoded` is the transaction's log command, if another thread has already encoded it.
    */
   submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
     this.settings.beforeProposal(transaction);
@@ -186,9 +210,9 @@ export class SqlStateMachine implements CheckpointedMachine {
     if (this.#restorer.hold(entries) || this.stopped !== undefined) return;
     const touched = this.#applier.apply(entries);
     const { proposals } = this.#applier.own;
-    proposals.goOn();
+    proposals.proposeReady();
     this.#checkpointing.watch();
-    if (!proposals.pending) this.#deleted.look(touched);
+    if (!proposals.pending) this.#deleted.check(touched);
   }
 
   untilCapacity(): Promise<void> | undefined {
@@ -198,7 +222,7 @@ export class SqlStateMachine implements CheckpointedMachine {
   transition(transition: Transition): void {
     this.#leadership.change(transition);
     this.#applier.own.fullDisks.changed();
-    this.#applier.own.proposals.goOn();
+    this.#applier.own.proposals.proposeReady();
   }
 
   takeSnapshot(): SnapshotData {
@@ -220,7 +244,7 @@ export class SqlStateMachine implements CheckpointedMachine {
     await this.#restorer.restore(snapshot, checkpoint);
   }
 
-  /** Applies no more entries, and serves no databases. */
+  /** Stops applying entries and serving databases. */
   stop(reason: string): void {
     this.#leadership.stop(reason);
     this.#deps.onStopped(reason);

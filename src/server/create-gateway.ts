@@ -2,14 +2,14 @@ import { Gateway } from '../gateway/gateway.ts';
 import type { ClusterView } from '../gateway/ports/cluster-view.ts';
 import type { SessionLimits } from '../gateway/ports/limits.ts';
 import type { SlowStatements } from '../operations/observe/slow-statements.ts';
-import { seldom } from '../operations/observe/warnings.ts';
+import { rateLimited } from '../operations/observe/warnings.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
 
-/** The modules that requests work with. */
+/** The modules that the gateway needs to execute requests. */
 interface GatewayModules {
   readonly resources: Resources;
   readonly replication: Replication;
@@ -19,7 +19,7 @@ interface GatewayModules {
   readonly slowStatements: SlowStatements;
 }
 
-/** Makes the gateway, which carries out the requests of all front ends. */
+/** Creates the gateway, which executes the requests of all front ends. */
 export function createGateway(
   { config, logger }: DaemonDependencies,
   { cluster, limits, replication, resources, slowStatements, sql }: GatewayModules,
@@ -31,9 +31,10 @@ export function createGateway(
     clock: nodeClock,
     limits,
     engine: sql.engine,
-    // No data is lost: the pages of the databases are in the PageStore, and not in SQLite.
+    // Replacing the engine loses no data, because the database pages live in the `PageStore`, not
+    // in SQLite.
     replaceEngine: async (cause) => {
-      logger.error({ err: cause }, 'SQLite failed and is started again');
+      logger.error({ err: cause }, 'SQLite failed and is being restarted');
       return sql.createEngine();
     },
     sqlThreads: config.sqlThreads > 0 ? sql.threads : undefined,
@@ -50,12 +51,12 @@ export function createGateway(
     onTableRebuilt: (database, table) =>
       logger.warn(
         { database, table },
-        'a table is being rebuilt: DROP TABLE ran no actions of foreign keys',
+        'a table is being rebuilt: DROP TABLE skipped foreign key actions',
       ),
     onSessionBug: (err, database) =>
       logger.error({ err, database }, 'closed a session after an internal error: please report it'),
-    onClientMemoryFull: seldom((heldBytes) =>
-      logger.warn({ heldBytes }, 'the memory for clients is used up: see --max-client-memory'),
+    onClientMemoryFull: rateLimited((heldBytes) =>
+      logger.warn({ heldBytes }, 'client memory is exhausted: see --max-client-memory'),
     ),
     trace: replication.trace,
   });

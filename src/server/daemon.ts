@@ -7,6 +7,7 @@ import { PromptFollowing } from '../cluster/members/prompt-following.ts';
 import { Subscriptions } from '../live/subscriptions.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { LiveSettings } from '../operations/observe/live-settings.ts';
+import { isLockedOut } from '../operations/observe/own-conditions.ts';
 import { SlowStatements } from '../operations/observe/slow-statements.ts';
 import type { Status } from '../operations/observe/status.ts';
 import { memoryBudget } from '../operations/settings/config.ts';
@@ -30,11 +31,13 @@ import { startArchive } from './start-archive.ts';
 import { type StartedSql, startSql } from './start-sql.ts';
 
 /**
- * One server. This class builds its modules from the disk up and connects them, so read this file first.
+ * A single server. This class creates the modules, from the disk upwards, and wires them together,
+ * which makes it the best place to start reading.
  *
- * The bytes of a client go from `Listener` through `ClientConnection` to a session of the `Gateway`. A write goes from the
- * session to `SqlStateMachine`, which proposes it to Raft. Raft runs on a thread of its own (`RaftThread`). When the write
- * is committed, Raft gives it back to `SqlStateMachine`, and the session answers the client.
+ * A client's bytes flow from `Listener` through `ClientConnection` to a `Gateway` session. The
+ * session passes a write to `SqlStateMachine`, which proposes it to Raft. Raft runs on its own
+ * thread (`RaftThread`). Once the write is committed, Raft hands it back to `SqlStateMachine`, and
+ * the session responds to the client.
  */
 export class Daemon {
   readonly #deps: DaemonDependencies;
@@ -52,19 +55,20 @@ export class Daemon {
   #archive: ArchiveThread | undefined;
 
   /**
-   * Starts a server. Resolves when it has read its log, restored its databases, and serves clients. Then a server that joins
-   * a cluster is a member of it, and a server that is the only voter leads.
-   * @throws UsageError, StartFailure, or an error of the storage
+   * Starts a server. Resolves once it has read its log, restored its databases and started serving
+   * clients. By then a joining server is a member of its cluster, and a sole voter is the leader.
+   * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
     const deps = { ...given, config: { ...given.config, address: await ownAddress(given.config) } };
     const resources = await openResources(deps);
     let replication: Replication | undefined;
     try {
-      // The feeds need SQLite only for commits, and none arrives from the Raft thread before `startSql` has returned.
+      // `sql` is not initialized yet, which is safe: the change feeds need SQLite only to process
+      // commits, and the Raft thread delivers none before `startSql` returns.
       replication = await createReplication(deps, resources, () => sql.currentEngine());
       const entry = await ClusterEntry.prepare(deps, resources, replication);
-      // Meanwhile the Raft thread loads its log.
+      // Compile SQLite while the Raft thread loads its log.
       const sql: StartedSql = startSql(deps, replication.store, resources.directory.path);
       await entry.loaded;
       const daemon = new Daemon(deps, resources, replication, entry, sql);
@@ -125,6 +129,7 @@ export class Daemon {
       place,
       describeSelf: () => ({ failureDomain: config.failureDomain, weight: gateway.shared.weight }),
       dial,
+      hasExpired: () => isLockedOut(resources.tls?.ends ?? {}, Date.now()),
       logger,
       machine,
       directory,
@@ -175,30 +180,31 @@ export class Daemon {
     return this.#resources.identity.address;
   }
 
-  /** Where the console is. Undefined: this server speaks no HTTP. */
+  /** The URL of the console, or undefined if HTTP is disabled. */
   get consoleUrl(): string | undefined {
     return this.#frontEnds.consoleUrl;
   }
 
-  /** Serves the application that has started this server in itself. */
+  /** Accepts a connection from the application in which this server is embedded. */
   acceptApplication(socket: Socket): void {
     this.#frontEnds.acceptApplication(socket);
   }
 
-  /** The state of this server, as `dqlited status` shows it. */
+  /** Returns this server's status, as shown by `dqlited status`. */
   status(): Promise<Status> {
     return this.#operations.status();
   }
 
-  /** Reads the certificates and the access file again. */
+  /** Reloads the certificates and the access file. */
   async reload(): Promise<void> {
     const { access, httpTls, tls } = this.#resources;
     await Promise.all([access.reload(), tls?.reload(), httpTls?.reload()]);
   }
 
   /**
-   * Stops the server: hands leadership and vote to other servers, answers the requests that are under way, and closes all
-   * connections, the log and the data directory. Clients are waited for no longer than --stop-timeout.
+   * Shuts down gracefully: transfers leadership and the voter role to other servers, finishes the
+   * requests in flight, and closes all connections, the log and the data directory. It waits for
+   * clients for at most --stop-timeout.
    */
   async stop(): Promise<void> {
     const { config, logger } = this.#deps;
@@ -207,10 +213,11 @@ export class Daemon {
     this.#stopping.abort();
     this.#duties.stop();
     scrub.stop();
+    this.#frontEnds.stopKeepAlive();
     this.#subscriptions.stop();
     const deadline = performance.now() + config.stopTimeout;
     const { consensus } = raft;
-    // The listener still accepts connections: the next leader may have to connect to this server to win its election.
+    // Keep accepting connections for now, because the next leader may need this server's vote.
     const hasOthers = await handOver({ config, self: identity.id, consensus, place, dial, logger });
     await this.#frontEnds.finishRequests(hasOthers, deadline);
     this.#memoryGuard?.stop();
@@ -246,13 +253,13 @@ export class Daemon {
     });
   }
 
-  /** Does what makes later requests faster. */
+  /** Runs the warm-up steps that speed up later requests. */
   async #prepareForRequests(): Promise<void> {
     const { config, isEmbedded, logger } = this.#deps;
     const { place, raft } = this.#replication;
     const loadHttp = () => this.#frontEnds.loadHttp();
-    // The processors of an embedded server belong to the application, or to its tests.
-    // A witness serves no requests, and has to save memory.
+    // Skip the warm-up for an embedded server, whose CPUs belong to the application or its tests,
+    // and for a witness, which serves no requests and must save memory.
     const steps: AfterStart[] =
       isEmbedded === true || config.witness
         ? [loadHttp]
@@ -261,7 +268,7 @@ export class Daemon {
             keepCompiledCode,
             () => warmUpRequests(this.#sql.engine, logger),
             loadHttp,
-            // Now the HTTP server is there, too.
+            // Save the code cache again, now that it includes the HTTP server.
             keepCompiledCode,
             () => setHeapOptions(memoryBudget(config)?.hasSmallHeaps),
           ];

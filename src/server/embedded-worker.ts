@@ -1,4 +1,6 @@
-/** The thread on which a server runs inside of an application. `src/embedded/start-server.ts` starts it. */
+/**
+ * The worker thread that runs an embedded server. It is started by `src/embedded/start-server.ts`.
+ */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../base/assert.ts';
 import { UsageError } from '../base/errors.ts';
@@ -15,9 +17,9 @@ import { packageVersion } from '../runtime/process/package-version.ts';
 import { useTestClock } from '../runtime/process/wall-clock.ts';
 import { readCredentials } from '../security/tls/credentials.ts';
 import { foundTestCluster } from './found-test-cluster.ts';
-import { RenewingDaemon } from './renewing-daemon.ts';
+import { RestartingDaemon } from './renewing-daemon.ts';
 
-/** The levels of the log, the lowest first. */
+/** The log levels, in order of increasing severity. */
 const levels: readonly string[] = ['debug', 'info', 'warn', 'error'];
 
 /** Runs a server until the application stops it. */
@@ -25,7 +27,8 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
   const post = (message: FromServer): void => port.postMessage(message);
   const fail = (error: unknown): void => {
     post({ type: 'failed', error: error instanceof Error ? error : new Error(String(error)) });
-    // On a thread this ends only the thread, and the threads that it has started. The message still arrives.
+    // In a worker, `process.exit` terminates only the worker and the threads that it started, not
+    // the application. The failure message posted above is still delivered.
     process.exit(1);
   };
   process.on('uncaughtException', fail);
@@ -40,7 +43,7 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
   const logger = new ServerLog(new LogToApplication(config.logLevel, post));
   logNodeWarnings(logger);
   for (const warning of config.warnings) logger.warn({}, warning);
-  const daemon = await RenewingDaemon.start({
+  const daemon = await RestartingDaemon.start({
     config,
     logger,
     version: packageVersion(),
@@ -57,23 +60,24 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
   post({ type: 'ready', entrance: { address, consoleUrl, tls: await certificates(config) } });
 }
 
-/** The command line refuses unknown flags by itself. */
+/** Rejects unknown settings. For a standalone server, the command-line parser does this. */
 function refuseUnknown(settings: FlagTexts): void {
   const names: readonly string[] = settingNames;
   const unknown = Object.keys(settings).find((name) => !names.includes(name));
   if (unknown === undefined) return;
   throw new UsageError(
-    `"${unknown}" is no setting: docs/configuration.md has all settings, of which --data-dir is dataDir here`,
+    `"${unknown}" is not a setting: docs/configuration.md has all settings, of which --data-dir is dataDir here`,
   );
 }
 
 async function certificates(config: Config) {
   const files = tlsFilesOf(config);
-  // With the paths, the application's clients follow a rotation as the server does.
+  // Include the file paths, so that the application's clients can pick up rotated certificates just
+  // as the server does.
   return files && { ...(await readCredentials(files)), files };
 }
 
-/** Sends the lines of the log to the application. */
+/** Forwards log lines to the application. */
 class LogToApplication implements LogTarget {
   level: string;
   readonly #post: (message: FromServer) => void;

@@ -3,8 +3,8 @@ import { availableParallelism } from 'node:os';
 import { introductionIn } from '../cluster/peers/introduction.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
-import { type ClientOrigin, ownApplication } from '../frontends/dqlite/client-origin.ts';
-import { acceptHttp } from '../frontends/dqlite/http-port.ts';
+import { ownApplication } from '../frontends/dqlite/client-origin.ts';
+import { acceptHttp, type HttpPortDependencies } from '../frontends/dqlite/http-port.ts';
 import type { HttpServer } from '../frontends/http/http-server.ts';
 import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
 import type { Gateway } from '../gateway/gateway.ts';
@@ -13,6 +13,7 @@ import { loadNativeAddon } from '../native/addon.ts';
 import { serveControl } from '../operations/observe/control.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientReading } from '../runtime/sockets/client-reading.ts';
+import type { StartReading } from '../runtime/sockets/reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';
@@ -20,7 +21,7 @@ import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { ServerOperations } from './server-operations.ts';
 
-/** The modules behind the front ends. */
+/** The modules that the front ends call into. */
 interface FrontEndModules {
   readonly resources: Resources;
   readonly replication: Replication;
@@ -30,12 +31,13 @@ interface FrontEndModules {
   readonly subscriptions: Subscriptions;
 }
 
-/** The ways into a server: dqlite's protocol, HTTP, and the control socket. */
+/** The entry points of a server: the dqlite protocol, HTTP and the control socket. */
 export class FrontEnds {
   readonly #deps: DaemonDependencies;
   readonly #modules: FrontEndModules;
   readonly #connections: ClientConnections;
   readonly #http: LazyHttpServer;
+  readonly #startReading: StartReading;
   #control: { close(): void } | undefined;
 
   constructor(deps: DaemonDependencies, modules: FrontEndModules) {
@@ -44,6 +46,7 @@ export class FrontEnds {
     const { config, logger } = deps;
     const { access, listener, tls } = modules.resources;
     const { machine, raft } = modules.replication;
+    this.#startReading = clientReading(loadNativeAddon().addon);
     this.#http = new LazyHttpServer(() => this.#createHttp(), logger);
     this.#connections = new ClientConnections({
       gateway: modules.gateway,
@@ -58,19 +61,19 @@ export class FrontEnds {
       maxHandshakes: config.maxHandshakes,
       audit: access.audit,
       adoptTls: (socket, first) => raft.adoptTls(socket, first),
-      onHttp: config.httpOnMainPort ? this.#onHttp : undefined,
+      onHttp: config.httpOnMainPort ? this.#http.accept : undefined,
       replaced: (...connections) => listener.add(...connections),
-      startReading: clientReading(loadNativeAddon().addon),
+      startReading: this.#startReading,
       busyPoll: new BusyPoll({
         clock: nodeClock,
         limitMs: busyPollLimitMs(config, availableParallelism()),
-        othersWork: () => machine.committing,
+        hasBackgroundWork: () => machine.committing,
       }),
       logger,
     });
   }
 
-  /** Where the console is. Undefined: this server speaks no HTTP. */
+  /** The URL of the console, or undefined if HTTP is disabled. */
   get consoleUrl(): string | undefined {
     const { http, httpOnMainPort } = this.#deps.config;
     const { httpTls, identity, tls } = this.#modules.resources;
@@ -80,7 +83,10 @@ export class FrontEnds {
     return address?.startsWith('@') === false ? `${scheme}://${address}/` : undefined;
   }
 
-  /** Accepts connections from now on. @throws StartFailure */
+  /**
+   * Starts accepting connections.
+   * @throws StartFailure
+   */
   async serve(): Promise<void> {
     const { config, logger } = this.#deps;
     const { operations, resources } = this.#modules;
@@ -89,45 +95,57 @@ export class FrontEnds {
       this.#connections.accept(socket),
     );
     if (config.http !== undefined) {
-      const port = {
+      const port: HttpPortDependencies = {
         acceptor: httpTls ?? tls?.acceptor,
         audit: access.audit,
-        onHttp: this.#onHttp,
+        onHttp: this.#http.accept,
+        replaced: (...connections) => httpListener.add(...connections),
+        startReading: this.#startReading,
       };
       await httpListener.serve(config.http, (socket) => acceptHttp(socket, port));
     }
     this.#control = await serveControl(directory.path, operations, logger);
   }
 
-  /** Serves the application that has started this server in itself. */
+  /** Accepts a connection from the application in which this server is embedded. */
   acceptApplication(socket: Socket): void {
     this.#modules.resources.listener.add(this.#connections.accept(socket, ownApplication));
   }
 
-  /** Loads the HTTP server before its first client needs it, if this server speaks HTTP. */
+  /**
+   * Preloads the HTTP server, if HTTP is enabled, so that the first client doesn't have to wait for
+   * it.
+   */
   async loadHttp(): Promise<void> {
     const { http, httpOnMainPort } = this.#deps.config;
     if (httpOnMainPort || http !== undefined) await this.#http.load();
   }
 
   /**
-   * Accepts no more connections, and answers the requests that are under way.
-   * @param hasSuccessor another server leads now, to which the clients can go
-   * @param deadline an instant of `performance.now`
+   * Tells HTTP clients not to reuse their connections. Call it first when stopping, or a steady
+   * stream of requests would keep the server busy until the deadline.
+   */
+  stopKeepAlive(): void {
+    this.#http.stopKeepAlive();
+  }
+
+  /**
+   * Stops accepting connections and drains the requests in flight.
+   * @param hasSuccessor whether another server has taken over as leader, so that clients can move
+   * to it
+   * @param deadline a `performance.now` timestamp
    */
   async finishRequests(hasSuccessor: boolean, deadline: number): Promise<void> {
     const { httpListener, listener } = this.#modules.resources;
     listener.stopAccepting();
     httpListener.stopAccepting();
-    // This server now tells its clients which server leads, and they go there. If it closed their connections, they would
-    // not know whether their requests were executed.
+    // Give clients time to be redirected to the new leader. If their connections were simply
+    // closed, they wouldn't know whether their requests had been executed.
     if (hasSuccessor) await this.#connections.untilQuiet(deadline);
     await this.#connections.finishRequests(deadline);
     await this.#http.finishRequests(deadline);
     this.#control?.close();
   }
-
-  readonly #onHttp = (socket: Socket, origin: ClientOrigin) => this.#http.accept(socket, origin);
 
   async #createHttp(): Promise<HttpServer> {
     const { config, logger, version } = this.#deps;

@@ -1,7 +1,7 @@
 import type { MemoryQueue } from '../gateway/waiting/memory-queue.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import { system } from '../native/system.ts';
-import { seldom } from '../operations/observe/warnings.ts';
+import { rateLimited } from '../operations/observe/warnings.ts';
 import { enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
 import { collectGarbage } from '../runtime/process/idle-garbage.ts';
 import { MemoryGuard } from '../runtime/process/memory-guard.ts';
@@ -10,14 +10,17 @@ import type { ThreadPool } from '../sql/thread/thread-pool.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
-/** The modules that can give memory back, or stop asking for more. */
+/** The modules that can release memory or stop allocating it. */
 interface GuardedModules {
   readonly queue: MemoryQueue;
   readonly store: PageStore;
   readonly threads: ThreadPool;
 }
 
-/** Starts watching the memory of the process. Returns undefined if there is no limit, or the server is embedded. */
+/**
+ * Starts monitoring the memory usage of the process. Returns undefined if there is no limit or the
+ * server is embedded.
+ */
 export function guardMemory(
   deps: DaemonDependencies,
   { queue, store, threads }: GuardedModules,
@@ -29,7 +32,7 @@ export function guardMemory(
   const from = config.memoryLimit === undefined ? 'cgroup' : '--memory-limit';
   logger.info({ limitBytes, from, cacheBytes }, 'sized for a memory limit');
   if (isEmbedded === true) return undefined;
-  return new MemoryGuard({
+  const guard = new MemoryGuard({
     clock: nodeClock,
     limitBytes,
     residentBytes: () => system.residentBytes(),
@@ -40,11 +43,13 @@ export function guardMemory(
       loadNativeAddon().addon?.releaseFreeMemory();
     },
     queue: enforcedMemoryLimit(deps) === undefined ? undefined : queue,
-    onThrottle: seldom((residentBytes) =>
+    onThrottle: rateLimited((residentBytes) =>
       logger.warn(
         { residentBytes, limitBytes },
-        'memory is nearly used up, so new requests wait: see --memory-limit',
+        'memory is nearly exhausted, so new requests are throttled: see --memory-limit',
       ),
     ),
   });
+  threads.hasBacklog = () => guard.reservations.hasBacklog;
+  return guard;
 }

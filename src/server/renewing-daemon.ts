@@ -4,20 +4,21 @@ import { Daemon } from './daemon.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
 /**
- * A `Daemon` that stops and starts again when it has met another history than its own. The start sets its files aside, and the leader sends it
- * the data anew. The process goes on, so this needs no service manager, and works inside of an application.
+ * Wraps a `Daemon`, and restarts it when its history has diverged from the leader's. On restart the
+ * daemon sets its files aside and receives a fresh copy of the data from the leader. The process
+ * keeps running, so this needs no service manager and also works in an embedded server.
  */
-export class RenewingDaemon {
+export class RestartingDaemon {
   readonly #deps: DaemonDependencies;
-  /** The daemon that runs, or that is being stopped. */
+  /** The current daemon, which may be shutting down. */
   #daemon!: Daemon;
-  /** Settles when the last start has ended. */
+  /** Settles when the most recent start has completed. */
   #started!: Promise<unknown>;
   #isStopping = false;
 
   /** See `Daemon.start`. */
-  static async start(deps: DaemonDependencies): Promise<RenewingDaemon> {
-    const renewing = new RenewingDaemon(deps);
+  static async start(deps: DaemonDependencies): Promise<RestartingDaemon> {
+    const renewing = new RestartingDaemon(deps);
     renewing.#started = renewing.#start();
     await renewing.#started;
     return renewing;

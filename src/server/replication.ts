@@ -22,7 +22,7 @@ import { machineLimits, peerTlsOptions, raftThreadOptions } from './daemon-optio
 import type { Resources } from './resources.ts';
 import { archiveChannel } from './start-archive.ts';
 
-/** The pages of the databases, and Raft, which keeps them the same on all servers. */
+/** The database pages, and the Raft modules that replicate them. */
 export interface Replication {
   readonly store: PageStore;
   readonly machine: SqlStateMachine;
@@ -31,11 +31,17 @@ export interface Replication {
   readonly place: PlaceInCluster;
   readonly scrub: Scrub;
   readonly trace: Trace;
-  /** The way to the committed log, for the archive. Undefined: there is none. */
+  /**
+   * The port over which the archive thread reads the committed log. Undefined if there is no
+   * archive.
+   */
   readonly log: MessagePort | undefined;
 }
 
-/** Connects the state machine and Raft. Raft reads no file and calls nothing before `ClusterEntry` begins it. */
+/**
+ * Connects the state machine to Raft. Raft reads no files and makes no callbacks until
+ * `ClusterEntry` starts it.
+ */
 export async function createReplication(
   deps: DaemonDependencies,
   resources: Resources,
@@ -44,7 +50,9 @@ export async function createReplication(
   const { config, fatal, logger } = deps;
   const { access, dial, directory, disk, identity, tls } = resources;
   const log = archiveChannel(config);
-  // The Raft thread opens a disk of its own, and must not choose a back end that has failed here.
+  // The Raft thread selects its disk I/O backend separately. If this thread has ended up with the
+  // plain `node` backend, make the Raft thread use it too, rather than retry a backend that has
+  // already failed here.
   const diskBackend = disk.backend === 'node' ? 'node' : config.diskBackend;
   const raftOptions = raftThreadOptions({ ...config, diskBackend }, identity, directory.path, {
     isEmbedded: deps.isEmbedded,
@@ -62,7 +70,8 @@ export async function createReplication(
       rescue,
     }),
     limits: machineLimits(config),
-    // The server keeps running: it still votes and keeps the log, which the other servers may need.
+    // Only log the error. The server keeps running, because the cluster may still need its vote and
+    // its log.
     onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),
     onDeleted: () => raft.wantSnapshot(),
     wallClockMs: () => Date.now(),
@@ -73,7 +82,10 @@ export async function createReplication(
     directory: directory.path,
     retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
     machine,
-    storedKeyOf: (table, sql) => currentEngine().storedKeyOf(table, sql),
+    schemaQueries: {
+      storedKeyOf: (table, sql) => currentEngine().storedKeyOf(table, sql),
+      defaultsOf: (columns) => currentEngine().defaultsOf(columns),
+    },
     cluster: async () => (await directory.founding())?.cluster,
     others: () => members().filter(({ id }) => id !== identity.id),
     dial,
@@ -112,7 +124,7 @@ export async function createReplication(
 
   function rescue(checksum: number): Uint8Array | undefined {
     const page = raft.rescue(checksum);
-    if (page !== undefined) scrub.hurry();
+    if (page !== undefined) scrub.scanSoon();
     return page;
   }
 
@@ -122,7 +134,7 @@ export async function createReplication(
   }
 }
 
-/** Ends the Raft thread, and closes the files of the pages. */
+/** Stops the Raft thread and the feeds, and closes the page files. */
 export async function stopReplication({ feeds, place, raft, store }: Replication): Promise<void> {
   await raft.stop();
   await feeds.stop();

@@ -26,8 +26,9 @@ const nothing = Buffer.alloc(0);
 const handshake = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
 
 /**
- * Compiles the code for requests before clients need it.
- * @param engine the one that serves the clients: code that V8 has optimized for another one would be of no use
+ * Warms up the request path, so that V8 has optimized it before clients need it.
+ * @param engine the engine that will serve clients. Code optimized for a different instance would
+ * be useless
  */
 export function warmUpRequests(engine: Engine, logger: Logger): Promise<void> {
   return warmUp(async () => {
@@ -37,9 +38,9 @@ export function warmUpRequests(engine: Engine, logger: Logger): Promise<void> {
   }, logger);
 }
 
-/** Carries out requests of an imaginary client on a database that nobody else sees, without Raft and sockets. See `warmUp`. */
+/** Runs synthetic requests against a private database, without Raft or sockets. See `warmUp`. */
 export class WarmUpClient {
-  readonly #raft: ImaginaryRaft;
+  readonly #raft: StubRaft;
   readonly #client: RequestLoop;
 
   constructor(engine: Engine) {
@@ -50,12 +51,13 @@ export class WarmUpClient {
       limits: { maxSpeculativeTransactions: 10, maxSpeculativePages: 1000, maxDatabases: 1 },
       onStopped: () => {},
     });
-    this.#raft = new ImaginaryRaft(machine);
+    this.#raft = new StubRaft(machine);
     const gateway = new Gateway({
       machine,
       consensus: this.#raft,
       clock: nodeClock,
-      // No statement moves: on a busy machine each of them may take long.
+      // Never move a statement to an SQL thread. On a busy machine, even a trivial statement could
+      // exceed the time budget.
       limits: { ...defaultSessionLimits, budgetMs: Number.POSITIVE_INFINITY },
       sqlThreads: { run: () => never(), wasLong: () => false },
       engine,
@@ -70,7 +72,10 @@ export class WarmUpClient {
     this.#client.receive(handshake);
   }
 
-  /** Makes a table. Each first request takes long, so other work runs between them. Call it before `exercise`. */
+  /**
+   * Creates the table and prepares the statements. Cold requests are slow, so it yields to the
+   * event loop between them. Call it before `exercise`.
+   */
   async prepare(): Promise<void> {
     for (const request of preparations) {
       await nextTurn(nodeClock);
@@ -89,8 +94,8 @@ export class WarmUpClient {
   }
 }
 
-/** Commits what is proposed, when it is told to. */
-class ImaginaryRaft implements Consensus, Proposer {
+/** A stand-in for Raft that commits one proposal on each call to `commit`. */
+class StubRaft implements Consensus, Proposer {
   latest: Transition = {
     state: 'leader',
     term: 1 as Term,

@@ -15,25 +15,28 @@ import { DataDirectory } from '../storage/directory/directory.ts';
 import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
-/** The files and ports that a server holds on its machine, and the identity that follows from them. */
+/** The files and ports that a server holds on its machine, and the identity derived from them. */
 export interface Resources {
   readonly access: ClientAccess;
   readonly directory: DataDirectory;
   readonly disk: OpenedDisk;
   readonly identity: Identity;
   readonly listener: Listener;
-  /** Listens on the address of --http, if there is one. */
+  /** Listens on the --http address, if one is set. */
   readonly httpListener: Listener;
   readonly protection: PortProtection;
-  /** Undefined: this server has no certificate. */
+  /** Undefined if this server has no certificate. */
   readonly tls: ServerTls | undefined;
-  /** Undefined: the address of --http has no certificate of its own. */
+  /** Undefined unless the --http address has its own certificate. */
   readonly httpTls: HttpTls | undefined;
   /** Connects to other servers. */
   readonly dial: Dial;
 }
 
-/** Locks the data directory, reads the certificates, finds out who this server is, and checks that it may and can listen on its address. */
+/**
+ * Locks the data directory, loads the certificates, establishes this server's identity, and checks
+ * that listening on its address is both allowed and possible.
+ */
 export async function openResources(deps: DaemonDependencies): Promise<Resources> {
   const { logger } = deps;
   const access = await ClientAccess.open(deps.config, logger);
@@ -47,7 +50,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     const disk = await openDiskFor(directory.path, deps.config.diskBackend);
     logger.info(
       { backend: disk.backend, reason: disk.reason },
-      'the log is written with this backend',
+      'selected the disk backend for the log',
     );
     const config = await withNewAddress(deps.config, (await directory.identity())?.address);
     await getCertificate(config, listener, logger);
@@ -56,7 +59,8 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     const protect = (address: string, isNew: boolean) =>
       protectPort({ config, listen: config.listen ?? address, directory, isNew, logger });
     let protection: PortProtection | undefined;
-    // Other servers will know the address, so it cannot change later. First make sure that this server can use it.
+    // The address cannot change once other servers know it, so verify that it is usable before
+    // storing it.
     const identity = await establishIdentity(config, directory, disk.disk, async (address) => {
       await checkOwnAddress(address, config.listen);
       protection = await protect(address, true);
@@ -83,7 +87,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
   }
 }
 
-/** Closes all connections, and stops watching the files that say who may connect. */
+/** Closes all connections, and stops watching the access file, the keys and the certificates. */
 export async function closePorts(
   resources: Pick<Resources, 'access' | 'httpListener' | 'httpTls' | 'listener' | 'tls'>,
 ): Promise<void> {

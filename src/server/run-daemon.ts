@@ -4,71 +4,84 @@ import { createLogger } from '../operations/observe/logging.ts';
 import type { Config } from '../operations/settings/config.ts';
 import { smallestMemoryLimit } from '../operations/settings/memory-budget.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
-import { Ending } from '../runtime/process/ending.ts';
+import { ShutdownWatchdog } from '../runtime/process/ending.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
-import { collectEarly, keepYoungHeapSmall } from '../runtime/process/small-heap.ts';
+import {
+  collectEarly,
+  keepYoungHeapSmall,
+  keepYoungHeapSmallWithThreads,
+} from '../runtime/process/small-heap.ts';
+import { killProcess } from '../runtime/process/standard-streams.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { garbageBytes } from './daemon-options.ts';
-import { RenewingDaemon } from './renewing-daemon.ts';
+import { RestartingDaemon } from './renewing-daemon.ts';
 
-/** The process around the server. */
+/** The server's interface to the process that runs it. */
 export interface RunOptions {
   readonly environment: { readonly [variable: string]: string | undefined };
   readonly version: string;
-  /** Called once, when the server serves clients on `address`. */
+  /** Called once, when the server starts serving clients on `address`. */
   readonly onReady: (address: string) => void;
 }
 
-/** The exit code after an error, and after a second signal. */
+/** The exit code after an error or a second signal. */
 const FAILED = 1;
-/** The server counts as alive if Raft has answered within this many periods of the watchdog. */
+/** The server is considered alive if Raft has responded within this many watchdog periods. */
 const WATCHDOG_PERIODS = 2;
-/** How long a stop may take beyond --stop-timeout. With the default, it ends before systemd's 60 s. */
+/**
+ * How far a shutdown may overrun --stop-timeout before the process is killed. With the default
+ * --stop-timeout, the total stays below the 60 s after which systemd would kill the server.
+ */
 const CLOSING_MS = 40_000;
 
 /**
- * Runs a server until SIGTERM or SIGINT. An unexpected error ends the process with one line in the log and exit code 1. The
- * service manager should start it again: the server then reads from the disk which writes have survived.
+ * Runs a server until SIGTERM or SIGINT. An unexpected error is logged and exits the process with
+ * code 1. The service manager should then restart the server, which recovers the surviving writes
+ * from disk.
  *
- * @throws the errors of `Daemon.start`
+ * @throws the same errors as `Daemon.start`
  */
 export async function runDaemon(given: Config, options: RunOptions): Promise<void> {
   const cgroupMemory = cgroupMemoryLimit();
   const config = { ...given, cgroupMemory };
-  // The C library keeps memory that was freed.
+  // Trim the native heap, because the C allocator doesn't return freed memory to the OS on its own.
   const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
   collectWhenIdle({ after: releaseFreeMemory });
   const mostGarbageBytes = garbageBytes(config);
   if (mostGarbageBytes !== undefined) {
     keepYoungHeapSmall();
+    // Keeping the young generation small costs throughput, so do it only if a memory limit was set
+    // explicitly.
+    if (config.memoryLimit !== undefined) keepYoungHeapSmallWithThreads();
     collectEarly(mostGarbageBytes, releaseFreeMemory);
   }
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);
-  const ending = new Ending(logger);
+  const ending = new ShutdownWatchdog(logger);
   const fatal = (error: unknown): void => {
-    logger.error({ err: error }, 'the server ends because of an error');
-    // `process.exit` waits for threads that wait for the disk. With a stalled disk it would never return.
+    logger.error({ err: error }, 'the server is exiting because of an error');
+    // Use SIGKILL if the disk has stalled, because `process.exit` waits for threads that are
+    // blocked on I/O and would hang forever.
     if (error instanceof Error && 'code' in error && error.code === stalledDisk) {
-      process.kill(process.pid, 'SIGKILL');
+      killProcess();
     }
     process.exit(FAILED);
   };
-  // Called before other handlers, so that the log always has the error that ends the server.
+  // Run before any other handler, so that the fatal error always reaches the log.
   process.prependListener('uncaughtException', fatal);
   process.prependListener('unhandledRejection', fatal);
   const stopped = stopSignal();
-  let running: RenewingDaemon | undefined;
-  // Without a handler, the signal would end a server that still starts.
+  let running: RestartingDaemon | undefined;
+  // Install the handler early, because SIGHUP would otherwise kill a server that is still starting.
   process.on('SIGHUP', () => {
     logger.info(
       {},
-      'SIGHUP: reading the certificates and the access file again; other settings need a restart',
+      'SIGHUP: reloading the certificates and the access file; other settings need a restart',
     );
     void running?.reload();
   });
@@ -85,12 +98,14 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   }
   let isAlive = (): boolean => true;
   const manager = serviceManager(options.environment, () => isAlive(), logger);
-  // The other servers of a new cluster may be started much later. The service manager must not wait for them.
+  // Report readiness while waiting. The other servers of a new cluster may start much later, and
+  // the service manager must not block on them.
   const onWaiting = (because: string): void => manager.ready(`waits for its cluster: ${because}`);
-  const starting = RenewingDaemon.start({ config, logger, version, fatal, onWaiting }).catch(
+  const starting = RestartingDaemon.start({ config, logger, version, fatal, onWaiting }).catch(
     (error) => explainDenial(error, config.dataDir),
   );
-  // The start can take long, for example while a server waits to join its cluster. A signal must end it too.
+  // Startup can take a long time, for example while waiting to join a cluster, so a signal must be
+  // able to interrupt it.
   const daemon = await Promise.race([starting, stopped]);
   if (daemon === undefined) {
     logger.info({}, 'stopped while starting');
@@ -109,7 +124,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
 }
 
 async function stop(
-  daemon: RenewingDaemon,
+  daemon: RestartingDaemon,
   manager: ServiceManager,
   logger: Logger,
 ): Promise<void> {
@@ -120,7 +135,7 @@ async function stop(
   logger.info({}, 'stopped');
 }
 
-/** Resolves at the first signal; the second ends the process. */
+/** Resolves on the first SIGTERM or SIGINT. A second one exits the process. */
 function stopSignal(): Promise<undefined> {
   return new Promise((resolve) => {
     let count = 0;
@@ -135,10 +150,10 @@ function stopSignal(): Promise<undefined> {
 }
 
 /**
- * Returns a function that tells whether the server is alive. The event loop is alive, since it calls the function. So the
- * function only checks whether Raft has answered lately.
+ * Returns a liveness check for the systemd watchdog. It only needs to test whether Raft has
+ * responded recently, since the check could not run at all if the main event loop were hung.
  */
-function raftIsAlive(daemon: RenewingDaemon, { environment }: RunOptions): () => boolean {
+function raftIsAlive(daemon: RestartingDaemon, { environment }: RunOptions): () => boolean {
   const periodMs = Number(environment.WATCHDOG_USEC ?? 0) / 1000;
   let answeredAt = performance.now();
   return () => {
@@ -152,7 +167,10 @@ function raftIsAlive(daemon: RenewingDaemon, { environment }: RunOptions): () =>
   };
 }
 
-/** Adds the next step to "permission denied". The usual cause is a file that root has created with a command. */
+/**
+ * Adds advice to a "permission denied" error. The usual cause is a file left by a command that was
+ * run as root.
+ */
 function explainDenial(error: NodeJS.ErrnoException, directory: string): never {
   if (error.code !== 'EACCES') throw error;
   throw new StartFailure(

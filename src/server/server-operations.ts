@@ -1,4 +1,4 @@
-import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
+import { logsFromLeader, membersFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
@@ -9,7 +9,7 @@ import type { Condition } from '../operations/observe/condition-table.ts';
 import { type Health, healthOf } from '../operations/observe/health.ts';
 import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
 import type { Load } from '../operations/observe/load.ts';
-import { LoadHistory, type LoadMoment } from '../operations/observe/load-history.ts';
+import { LoadHistory, type LoadSample } from '../operations/observe/load-history.ts';
 import type {
   ClientStatus,
   DatabaseStatus,
@@ -51,12 +51,12 @@ import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
 
 const PAGE_BYTES = 4096;
-/** Longer lists help nobody. */
+/** The maximum number of sessions listed. A longer list would be of no use to an operator. */
 const MAX_SESSIONS = 1000;
-/** The name of an operator who uses the command line. */
+/** How logs refer to an operator who uses the CLI. */
 const HERE = 'a command on this machine';
 
-/** The modules of a server that operators look at. */
+/** The modules whose state operators can inspect. */
 interface ObservedModules {
   readonly resources: Resources;
   readonly replication: Replication;
@@ -67,11 +67,11 @@ interface ObservedModules {
   readonly settings: LiveSettings;
   readonly slowStatements: SlowStatements;
   readonly subscriptions: Subscriptions;
-  /** Undefined: the cluster has no archive. */
+  /** Returns undefined if the cluster has no archive. */
   readonly archive: () => ArchiveStatus | undefined;
 }
 
-/** Looks at the modules of a server for its operators. */
+/** Implements `Operations` by collecting state from the server's modules. */
 export class ServerOperations implements Operations {
   readonly #deps: DaemonDependencies;
   readonly #modules: ObservedModules;
@@ -87,7 +87,7 @@ export class ServerOperations implements Operations {
     this.#history = new LoadHistory(() => this.#load());
   }
 
-  /** Ends the timers, which would keep the whole server in memory. */
+  /** Stops the timers, which would otherwise keep the whole server from being garbage collected. */
   close(): void {
     this.#history.close();
     this.#turns.close();
@@ -97,7 +97,7 @@ export class ServerOperations implements Operations {
     return this.#statusOf(await this.#modules.replication.raft.status());
   }
 
-  /** Adds what other members need for their overview to the report of this server. */
+  /** Extends this server's report with what other members need to build their cluster overview. */
   addTo(report: Report): Report {
     if (report.member === undefined) return report;
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
@@ -112,6 +112,7 @@ export class ServerOperations implements Operations {
       nowMs: Date.now(),
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       space: freeSpaceOf(directory.path),
+      damagedPlaces: this.#modules.replication.scrub.status.damaged,
       archive: this.#modules.archive(),
       certificateEnds: this.#certificateEnds(),
       hasSetAside,
@@ -127,13 +128,14 @@ export class ServerOperations implements Operations {
     return isLockedOut(this.#certificateEnds(), Date.now());
   }
 
-  /** The names of the conditions of this server, and of those that concern the whole cluster. */
+  /** Returns the names of the active conditions, both this server's and the cluster-wide ones. */
   async #conditionNames(status: Status, health: Health): Promise<ReadonlySet<string>> {
     const own = this.#ownConditions((status.setAside ?? []).length > 0);
     const { conditions = [] } = (await this.#recent.get()) ?? {};
-    // This server knows best whether it has a leader now, and the overview may be old.
+    // The cluster overview may be stale, so ignore its `no_leader` condition. Whether there is a
+    // leader is determined below, from this server's current state.
     const shared = conditions.filter(({ address, name }) => !address && name !== 'no_leader');
-    // As in `status`, an elected server counts as the leader before it is ready to serve.
+    // As in `status`, an elected server counts as the leader even before it is ready to serve.
     const hasLeader =
       this.#modules.gateway.shared.machine.leadershipPending ||
       health.checks.some(({ name, ok }) => name === 'leader' && ok);
@@ -162,14 +164,22 @@ export class ServerOperations implements Operations {
     const { raft } = this.#modules.replication;
     const self = this.addTo(await entry.report(undefined));
     const { configuration, leader } = raft.consensus.latest;
-    const { servers } = configuration;
-    // A member may have moved, and the log has its old address until there is a leader.
+    // While this server is still joining, its own member list may be out of date and omit it. In
+    // that case, fetch the current list from the leader.
+    const isListed = configuration.servers.some(({ id }) => id === self.id);
+    const current = isListed
+      ? undefined
+      : leader && (await membersFromLeader(leader.address, dial));
+    const servers = current ?? configuration.servers;
+    // Prefer the addresses of the live links. If a member has moved, the log keeps its old address
+    // until there is a leader.
     const { peers } = await raft.status();
     const found = servers.map(({ id, address }) => {
       return { id, address: peers.find((peer) => peer.id === id)?.address ?? address };
     });
     const answers = await reportsOfMembers(found, self, dial);
-    // The leader does not talk to spares, so a spare may only know it from the others.
+    // The leader doesn't contact spares, so a spare may learn of the leader only from the other
+    // servers' reports.
     const known = leader ?? [...answers.reports.values()].find((report) => report?.leader)?.leader;
     const logs = known === undefined ? [] : await logsFromLeader(known.address, dial);
     const { waitsBecause } = entry;
@@ -187,7 +197,7 @@ export class ServerOperations implements Operations {
     return this.#healthOf(await this.#modules.replication.raft.status());
   }
 
-  /** Loads the code for `metrics`, which would delay the start. */
+  /** Imports the metrics code lazily, to keep it from delaying startup. */
   async loadMetrics() {
     const { metricsText } = await import('../operations/metrics/metrics.ts');
     const { ProcessMeter } = await import('../runtime/process/process-sample.ts');
@@ -228,7 +238,7 @@ export class ServerOperations implements Operations {
     const { invitations } = this.#modules;
     if (!config.httpOnMainPort) {
       return {
-        refused: 'new servers need HTTP on the port of this one: start it without --no-http',
+        refused: "new servers need HTTP on this server's main port: start it without --no-http",
       };
     }
     access.audit.record('server invited', { hosts: request.hosts });
@@ -239,7 +249,7 @@ export class ServerOperations implements Operations {
     return this.#load();
   }
 
-  async history(): Promise<readonly LoadMoment[]> {
+  async history(): Promise<readonly LoadSample[]> {
     return this.#history.moments;
   }
 
@@ -324,7 +334,7 @@ export class ServerOperations implements Operations {
     const { latest: transition } = raft.consensus;
     const { servers } = transition.configuration;
     const isSpare = servers.find(({ id }) => id === identity.id)?.role === 'spare';
-    // The leader does not talk to spares. They ask the voters.
+    // The leader doesn't contact spares, so a spare asks the voters who the leader is.
     const leader =
       transition.leader ?? (isSpare ? await gateway.shared.cluster.findLeader() : undefined);
     return healthOf({

@@ -11,7 +11,7 @@ import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../protocol/parameters.ts';
 import { errorOfFailedCommit, failedCommitOf } from './failed-commit.ts';
-import type { Opening } from './idle-sessions.ts';
+import type { SessionTarget } from './idle-sessions.ts';
 import {
   hasLostDatabase,
   isConflict,
@@ -33,60 +33,80 @@ import {
   type WireSession,
 } from './wire-session.ts';
 
-/** How often a statement is sent again before the client gets the error. */
-const MAX_REPETITIONS = 10;
+/** How many times a statement is retried before the error is returned to the client. */
+const MAX_RETRIES = 10;
 
-// https://www.sqlite.org/rescode.html
+// SQLite's result codes: https://www.sqlite.org/rescode.html
 const sqliteCode = { readOnly: 8, constraint: 19 } as const;
 
-/** A request to a session. */
+/** A request to run on a `WireSession`, in a form that can be retried. */
 interface Question<T> {
   ask(session: WireSession): Promise<T>;
-  /** Gets the rows, if the request has any. */
+  /** Receives the rows, if the request returns any. */
   readonly reader: RowsReader | undefined;
-  /** The request may commit something. */
+  /** Whether the request may commit something. */
   readonly commits: boolean;
 }
 
 /**
- * The SQL connection of one client of a front end. It begins as a new connection, whichever session it gets. Between transactions it moves
- * to the next leader, together with its settings and counts. Then a statement that was certainly not executed is sent again, and
- * the client hears nothing of it.
+ * The SQL connection of one front-end client. It behaves like a fresh connection, regardless of
+ * which pooled session backs it. Between transactions it can fail over to a new leader, preserving
+ * its settings and counters. A statement that is known not to have been executed is then retried
+ * transparently.
  */
 export class ClientSession {
   readonly #sessions: Sessions;
-  #opening: Opening;
+  #opening: SessionTarget;
   /** The session on the leader. */
   #session: WireSession | undefined;
-  /** A session on this server, while it follows and the client has only read. */
+  /**
+   * A read-only session on this server. It is used instead of a session on the leader while this
+   * server is a follower and the client has not written anything.
+   */
   #reader: WireSession | undefined;
-  /** After the last statement whose answer has arrived. */
+  /** The session state after the last statement whose response arrived. */
   #state = newState;
-  /** The transaction or the temporary tables are gone. Every later statement fails, because it could rely on them. */
+  /**
+   * Set when the transaction or the temporary tables have been lost. All later statements fail,
+   * since they might depend on them.
+   */
   #lost: TransactionLost | undefined;
-  /** The client has not ended the transaction that is gone. */
+  /** Whether the client has yet to end the lost transaction. */
   #needsEnd = false;
-  /** An error that SQLite would never give, so no client expects it. The rest of the client's request fails with it. */
+  /**
+   * Set after an error that plain SQLite would never return, such as a lost leader. Clients are not
+   * prepared to handle such errors, so all remaining statements of the current request fail with
+   * the same error instead of running.
+   */
   #halted: Error | undefined;
-  /** The last statement was a COMMIT that failed and ended its transaction. */
+  /** Set if the last statement was a COMMIT that failed and ended its transaction. */
   #failedCommit: FailedCommit | undefined;
-  /** Those of the client's transaction, which tell whether a RELEASE commits. Stale outside of one. */
+  /**
+   * The savepoints of the client's transaction, used to tell whether a RELEASE commits. Meaningless
+   * outside a transaction.
+   */
   #savepoints: Savepoints = [];
-  /** The open transaction has begun as READONLY. */
+  /** Whether the open transaction was started as READONLY. */
   #onlyReads = false;
-  /** If the next statement is a BEGIN, it takes the write lock. */
+  /** Whether the next statement, if it is a BEGIN, takes the write lock. */
   #beginsExclusive = false;
   #closed = false;
-  /** How many statements may have committed something. See `runSteps`. */
+  /**
+   * The number of this client's statements that may have committed something. `runSteps` replays
+   * earlier statements only if this count has not changed since they began.
+   */
   commits = 0;
-  /** How many statements have failed because their transaction has lost against another one. */
+  /** The number of statements that failed because their transaction conflicted with another one. */
   conflicts = 0;
-  /** How new the data must be that this server answers with while it follows. */
+  /** The freshness that reads require when this server answers them as a follower. */
   #accepted = newest;
-  /** An entry of the log. A server that has applied it shows everything that the client has written. */
+  /**
+   * A log index that covers all of the client's writes. Any server that has applied it can serve
+   * read-your-writes.
+   */
   seen = 0;
 
-  constructor(sessions: Sessions, opening: Opening) {
+  constructor(sessions: Sessions, opening: SessionTarget) {
     this.#sessions = sessions;
     this.#opening = opening;
   }
@@ -95,16 +115,19 @@ export class ClientSession {
     return this.#sessions.maxStatementBytes;
   }
 
-  get opening(): Opening {
+  get opening(): SessionTarget {
     return this.#opening;
   }
 
-  /** The client has a transaction to end, although it may be gone already. */
+  /** Whether the client has a transaction to end, even one that has already been lost. */
   get inTransaction(): boolean {
     return this.#needsEnd || this.#session?.inTransaction === true;
   }
 
-  /** The state with which another session can take the place of this one. Undefined: none can, because of a transaction or temporary tables. */
+  /**
+   * The state that is needed to continue this client's work on a different session. Undefined if a
+   * transaction or temporary tables tie the client to the current one.
+   */
   get portableState(): SessionState | undefined {
     const isPortable =
       this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
@@ -114,22 +137,27 @@ export class ClientSession {
   }
 
   /**
-   * The session cannot be used any more. That waits until the client has ended its transaction:
-   * a client whose stream is closed would send the remaining statements on a new one.
+   * Whether the session is permanently unusable. After a transaction is lost, this stays false
+   * until the client has ended that transaction. The reason is that the front end closes the
+   * client's stream once this is true, and the client would then send the rest of the transaction
+   * on a new stream, where it would run outside any transaction.
    */
   get lost(): boolean {
     return this.#lost !== undefined && !this.#needsEnd;
   }
 
-  /** A request of the client begins. @param accepted how new the data must be that a follower answers it with */
+  /**
+   * Marks the start of a client request.
+   * @param accepted the freshness required if a follower answers the request
+   */
   beginRequest(accepted: Freshness): void {
     this.#accepted = accepted;
     this.#halted = undefined;
   }
 
   /**
-   * Runs a text with one statement.
-   * @throws DqliteError for a failure that the statement has caused; TransactionLost; OutcomeUnknown
+   * Runs a single SQL statement.
+   * @throws DqliteError if the statement itself fails; TransactionLost; OutcomeUnknown
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
@@ -156,15 +184,17 @@ export class ClientSession {
       const ran = await this.#ask(sql, { ask, reader, commits });
       this.seen = Math.max(this.seen, ran.index ?? 0);
       this.#savepoints = savepointsAfter(this.#savepoints, control);
-      // A BEGIN also succeeds in place of a transaction that the leader has aborted.
+      // Update this on every successful BEGIN, even if the client was already in a transaction,
+      // because a BEGIN can replace a transaction that the leader has aborted.
       if (action === 'begin') this.#onlyReads = isReadOnly;
       if (commits && !this.inTransaction) this.commits++;
       return ran;
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
-      // Only a BEGIN that succeeds replaces the lost transaction.
-      if (abandonsLost && this.#lost === undefined) this.giveUp();
+      // If the client tried to replace a lost transaction with a new BEGIN and that BEGIN failed,
+      // mark the transaction as lost again.
+      if (abandonsLost && this.#lost === undefined) this.markTransactionLost();
       if (action === 'rollback' || isCommit(this.#savepoints, control)) this.#endLostTransaction();
       const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
       if (hasEnded && (action === 'commit' || action === 'release')) {
@@ -177,8 +207,10 @@ export class ClientSession {
   }
 
   /**
-   * Does what the leader does after a failed COMMIT, because the next statement may reach another
-   * session. @throws the same error again for a retry of the COMMIT
+   * Handles the statement that follows a failed COMMIT. The leader responds to a retried COMMIT
+   * with the original error. This does the same, because the statement may go to a different
+   * session, which knows nothing of the failure.
+   * @throws the original error if the client retries the COMMIT
    */
   async #leaveFailedCommit(
     failedCommit: FailedCommit,
@@ -192,7 +224,10 @@ export class ClientSession {
     this.#failedCommit = undefined;
   }
 
-  /** Begins an empty transaction, so that the ROLLBACK of one that is gone succeeds. Returns false if the session cannot continue. */
+  /**
+   * Begins an empty transaction, so that the ROLLBACK of a lost one succeeds. Returns false if the
+   * session cannot continue.
+   */
   async #replaceLostTransaction(): Promise<boolean> {
     if (this.lost) return false;
     await this.#runOwn('BEGIN');
@@ -204,7 +239,10 @@ export class ClientSession {
     return this.#ask(sql, { ask, reader, commits: false });
   }
 
-  /** Describes the first statement of a text. @throws as `run` */
+  /**
+   * Describes the first statement in `sql`.
+   * @throws the same errors as `run`
+   */
   inspect(sql: string): Promise<StatementDetails> {
     this.#checkLength(sql);
     const ask = (session: WireSession) => session.inspect(sql);
@@ -212,47 +250,62 @@ export class ClientSession {
   }
 
   /**
-   * Goes back to an earlier `portableState`: the statements since then run again. See `runSteps`. Also begins with the state of a baton.
-   * @param withLock the transaction that begins next takes the write lock, so that it cannot lose
+   * Resets the session to an earlier `portableState`, so that the statements since then can be
+   * replayed (see `runSteps`). Also used to resume from the state in a baton, the token that a
+   * libSQL client sends back to continue its session.
+   * @param withLock makes the next transaction take the write lock, so that it cannot conflict
    */
-  startAgain(state: SessionState, withLock = false): void {
+  resetTo(state: SessionState, withLock = false): void {
     this.#giveBack();
     this.#beginsExclusive = withLock;
     this.#lost = undefined;
     this.#needsEnd = false;
     const { failedCommit, ...rest } = state;
     this.#failedCommit = failedCommit;
-    // Followers answer only sessions whose state is the very object `newState`.
+    // Use `state` itself rather than a copy where possible. Reads are served on a follower only if
+    // the session's state is the `newState` object, which is compared by identity.
     this.#state = failedCommit === undefined ? state : rest;
   }
 
-  /** The client has ended a transaction that was lost, so nothing can rely on it any more. Lost temporary tables stay an error. */
+  /**
+   * Called when the client ends a lost transaction. No later statement can depend on that
+   * transaction, so the session becomes usable again, unless temporary tables were lost as well.
+   */
   #endLostTransaction(): void {
     this.#needsEnd = false;
     if (this.#state.irreplaceable === 0) this.#lost = undefined;
   }
 
-  /** The transaction is gone, and the client has not heard of it: no statement runs until the client ends it. */
-  giveUp(): void {
+  /**
+   * Marks the transaction as lost, although the client has not been told yet. No statement runs
+   * until the client ends the transaction.
+   */
+  markTransactionLost(): void {
     this.#needsEnd = true;
     this.#lost ??= new TransactionLost(
       'the transaction was rolled back, run it again from its start',
     );
   }
 
-  /** Ends the rows of the running statement, which only reads. The session and its transaction go on. */
+  /**
+   * Interrupts the running statement, which must be a read. The session and its transaction stay
+   * open.
+   */
   stopRead(): void {
     this.#session?.stop();
     this.#reader?.stop();
   }
 
-  /** The client has logged in again, and goes on with other rights. Without a `portableState`, call `giveUp` first. */
+  /**
+   * Switches to the permissions of a client that has logged in again. This gives up the underlying
+   * session, so if `portableState` is undefined, the caller must call `markTransactionLost` first.
+   */
   changeIdentity(identity: Identity): void {
     this.#giveBack();
     this.#opening = { database: this.#opening.database, identity };
   }
 
-  /** Rolls back an open transaction. */
+  /** Returns the underlying sessions to their pools. An open transaction is rolled back. */
   close(): void {
     this.#closed = true;
     this.#giveBack();
@@ -267,7 +320,10 @@ export class ClientSession {
     if (session !== undefined) this.#sessions.leader.giveBack(this.#opening, session);
   }
 
-  /** The client has left. Stops the statement that runs. */
+  /**
+   * Closes the underlying sessions and stops any running statement. Call it when the client has
+   * disconnected.
+   */
   abort(): void {
     this.#closed = true;
     this.#session?.close();
@@ -276,7 +332,10 @@ export class ClientSession {
     this.#reader = undefined;
   }
 
-  /** SQLite would refuse the statement, too, but only after it was copied several times. */
+  /**
+   * Rejects an oversized statement early. SQLite would reject it too, but only after it had been
+   * copied several times.
+   */
   #checkLength(sql: string): void {
     if (sql.length > this.maxStatementBytes) throw DqliteError.of('statementTooLong');
   }
@@ -293,14 +352,16 @@ export class ClientSession {
     const isNew = this.#session === undefined && this.#state === newState;
     const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
     if (mayFollow()) {
-      const answer = await this.#askHere(question);
+      const answer = await this.#askFollower(question);
       if (answer !== undefined) return answer;
     }
     try {
       return await this.#askLeader(question, mayFollow);
     } catch (error) {
-      // The next steps may count on a PRAGMA or a BEGIN without a condition.
-      // In an aborted transaction the leader refuses them itself, and a ROLLBACK has to reach it.
+      // If the error comes from the cluster rather than from SQLite, fail the rest of the request
+      // too, because later statements may depend on a PRAGMA or BEGIN that didn't run. The
+      // exception is an aborted transaction that the client has yet to end: the leader rejects
+      // those statements itself, and a ROLLBACK must still get through.
       const isRolledBack = isRollbackByServer(error) && !this.inTransaction;
       const halts = error instanceof OutcomeUnknown || isRefusal(error) || isRolledBack;
       if (halts) this.#halted = error as Error;
@@ -308,8 +369,11 @@ export class ClientSession {
     }
   }
 
-  /** Asks this server, which follows. Undefined: the leader has to answer. */
-  async #askHere<T>({ ask, reader }: Question<T>): Promise<T | undefined> {
+  /**
+   * Runs the request on this server, as a follower. Returns undefined if it has to go to the leader
+   * instead.
+   */
+  async #askFollower<T>({ ask, reader }: Question<T>): Promise<T | undefined> {
     this.#reader ??= await this.#sessions.follower.take(this.#opening);
     if (this.#closed) this.abort();
     const session = this.#reader;
@@ -353,18 +417,20 @@ export class ClientSession {
           throw outcomeUnknown();
         }
         if (isSessionFailure(error)) {
-          if (!isPortable) this.giveUp();
+          if (!isPortable) this.markTransactionLost();
           throw error;
         }
         if (!isPortable) throw this.#lose(inTransaction);
-        // The statement itself may be what SQLite fails on.
+        // Don't retry, because this statement may be what caused SQLite to fail.
         if (hasLostDatabase(error)) throw error;
-        if (repetition === MAX_REPETITIONS || reader?.restart() === false)
+        if (repetition === MAX_RETRIES || reader?.restart() === false)
           throw DqliteError.of('notLeader');
       }
-      // This server may have stepped down for lack of a quorum, and its data may be new enough.
+      // Before retrying on the leader, try to serve the read locally. This server may be a former
+      // leader that stepped down after losing its quorum, and its data may still be fresh enough
+      // for a client that accepts stale reads.
       const acceptsOld = this.#accepted.maxStalenessMs > 0;
-      const answer = acceptsOld && mayFollow() ? await this.#askHere(question) : undefined;
+      const answer = acceptsOld && mayFollow() ? await this.#askFollower(question) : undefined;
       if (answer !== undefined) return answer;
     }
   }
@@ -375,7 +441,7 @@ export class ClientSession {
     this.#session = undefined;
   }
 
-  /** Gets a session on the leader that has the state of this client. */
+  /** Acquires a session on the leader and restores this client's state in it. */
   async #take(): Promise<WireSession> {
     const { inTransaction, portableState } = this;
     this.#session = undefined;
@@ -393,9 +459,9 @@ export class ClientSession {
         return session;
       } catch (error) {
         this.#drop(session);
-        // No statement may run without the settings.
-        if (repetition === MAX_REPETITIONS)
-          throw DqliteError.of('notLeader', (error as Error).message);
+        // If the client's settings could not be restored after all retries, fail rather than run a
+        // statement without them.
+        if (repetition === MAX_RETRIES) throw DqliteError.of('notLeader', (error as Error).message);
       }
     }
   }
@@ -417,13 +483,22 @@ export class ClientSession {
   }
 }
 
-/** A text with several statements is refused as a whole, so it neither begins nor ends anything. */
+/**
+ * Returns the transaction control that `sql` performs, such as BEGIN or COMMIT, if any. Returns
+ * undefined for SQL with several statements, which is rejected as a whole and so neither begins nor
+ * ends a transaction.
+ */
 function controlOf(sql: string): TransactionControl | undefined {
   const control = transactionControlOf(sql);
   return control !== undefined && isSingle(sql) ? control : undefined;
 }
 
-/** The outcome of a request with this error. `failed`: the session goes on. Otherwise it is gone, with its transaction. */
+/**
+ * Classifies the error of a request.
+ * - `failed`: an ordinary failure, after which the session remains usable.
+ * - `not committed`: the session and its transaction are lost, and the request committed nothing.
+ * - `unknown`: the session is lost, and the request may or may not have committed.
+ */
 async function outcomeOf(
   error: unknown,
   session: WireSession,
@@ -438,13 +513,19 @@ async function outcomeOf(
   return isGone ? 'not committed' : 'failed';
 }
 
-/** A statement with ON CONFLICT FAIL commits the rows before the one that fails. */
+/**
+ * Returns true if a failed statement may still have committed something. That includes constraint
+ * errors, because ON CONFLICT FAIL keeps the rows that precede the failing one.
+ */
 function mayHaveCommitted(error: unknown): boolean {
   if (error instanceof OutcomeUnknown) return true;
   return error instanceof DqliteError && (error.wire & 0xff) === sqliteCode.constraint;
 }
 
-/** A read ends with the same error after --statement-timeout and when its server stops leading. The next request tells. */
+/**
+ * Returns true if a read was interrupted because its server lost leadership. --statement-timeout
+ * produces the same error, so a probe request tells the two apart.
+ */
 async function wasInterruptedByLoss(error: unknown, session: WireSession): Promise<boolean> {
   if (!(error instanceof DqliteError) || error.wire !== errorTable.interrupted.wire) return false;
   try {
@@ -455,7 +536,10 @@ async function wasInterruptedByLoss(error: unknown, session: WireSession): Promi
   }
 }
 
-/** Ends what still runs for a client that is gone. No client sees this error. */
+/**
+ * Returns the error that unwinds any work still running for a disconnected client. No client ever
+ * sees it.
+ */
 function clientHasLeft(): TransactionLost {
   return new TransactionLost('the client has left');
 }

@@ -1,10 +1,13 @@
 import { openFlag } from '../protocol/open-flags.ts';
-import { IdleSessions, type Opening } from './idle-sessions.ts';
+import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
-import { isPassing } from './outcomes.ts';
+import { isTransient } from './outcomes.ts';
 import { WireSession } from './wire-session.ts';
 
-/** Lends sessions on this server that only read, while it follows a leader. So the reads of a cluster grow with its servers. */
+/**
+ * A pool of read-only sessions on this server, for use while it is a follower. This lets read
+ * throughput scale with the number of servers.
+ */
 export class FollowerSessions {
   readonly #links: Links;
   readonly #idle = new IdleSessions();
@@ -13,25 +16,32 @@ export class FollowerSessions {
     this.#links = links;
   }
 
-  /** This server follows, so `take` may find a session. */
+  /** Whether this server is a follower, so that `take` can succeed. */
   get available(): boolean {
     return this.#links.follows;
   }
 
-  /** A session with a database open. Undefined: the leader has to answer. @throws DqliteError when the client may not open it */
-  async take(opening: Opening): Promise<WireSession | undefined> {
+  /**
+   * Returns a session with the database open, or undefined if the request has to go to the leader.
+   * @throws DqliteError if the client is not allowed to open the database
+   */
+  async take(opening: SessionTarget): Promise<WireSession | undefined> {
     const idle = this.#idle.take(opening);
     if (idle !== undefined) return idle;
     const { database, identity } = opening;
     try {
-      return await WireSession.open(this.#links.toHere(identity), database, openFlag.readsAnywhere);
+      return await WireSession.open(
+        this.#links.toLocal(identity),
+        database,
+        openFlag.readsAnywhere,
+      );
     } catch (error) {
-      if (isPassing(error)) return undefined;
+      if (isTransient(error)) return undefined;
       throw error;
     }
   }
 
-  giveBack(opening: Opening, session: WireSession): void {
+  giveBack(opening: SessionTarget, session: WireSession): void {
     this.#idle.giveBack(opening, session);
   }
 }

@@ -1,16 +1,19 @@
 import { clientKey, type Identity } from '../gateway/ports/access.ts';
 import type { WireSession } from './wire-session.ts';
 
-/** The database and the client of a session. */
-export interface Opening {
+/** The database and the client identity for which a session is opened. */
+export interface SessionTarget {
   readonly database: string;
   readonly identity: Identity;
 }
 
-/** Sessions without a user are closed after this time, or a little later. */
+/** An idle session is closed at the first periodic check after it has been idle for this long. */
 const IDLE_MS = 10_000;
 const CHECK_MS = 1000;
-/** How many of them are kept for a client and a database. To open another one costs more than the statement. */
+/**
+ * The maximum number of idle sessions per client and database. It is generous because opening a
+ * session costs more than running a statement.
+ */
 const KEPT_SESSIONS = 256;
 
 interface Idle {
@@ -18,14 +21,17 @@ interface Idle {
   readonly since: number;
 }
 
-/** Keeps sessions without a user for the next request of the same client to the same database. */
+/** Pools idle sessions for the next request from the same client to the same database. */
 export class IdleSessions {
-  /** By client and database. The session that was used last is at the end. */
+  /**
+   * The idle sessions, keyed by client and database. In each list, the most recently used session
+   * is last.
+   */
   readonly #idle = new Map<string, Idle[]>();
   #timer: NodeJS.Timeout | undefined;
 
-  /** Takes out a session that can be used. */
-  take(opening: Opening): WireSession | undefined {
+  /** Removes and returns a usable session, if there is one. */
+  take(opening: SessionTarget): WireSession | undefined {
     const idle = this.#idle.get(keyOf(opening));
     for (;;) {
       const last = idle?.pop();
@@ -33,8 +39,8 @@ export class IdleSessions {
     }
   }
 
-  /** Keeps a session, or closes it when something of its client would reach the next one. */
-  giveBack(opening: Opening, session: WireSession): void {
+  /** Returns a session to the pool, or closes it if its state could leak to the next client. */
+  giveBack(opening: SessionTarget, session: WireSession): void {
     if (!session.reusable) {
       session.close();
       return;
@@ -47,7 +53,7 @@ export class IdleSessions {
     this.#timer ??= setInterval(() => this.#closeUnused(), CHECK_MS).unref();
   }
 
-  /** Closes all, because their server may not be the right one any more. */
+  /** Closes all idle sessions, because they may be connected to the wrong server by now. */
   forget(): void {
     for (const idle of this.#idle.values()) {
       for (const { session } of idle.splice(0)) session.close();
@@ -66,7 +72,7 @@ export class IdleSessions {
   }
 }
 
-function keyOf({ database, identity }: Opening): string {
-  // No name has this character.
+function keyOf({ database, identity }: SessionTarget): string {
+  // NUL is a safe separator, since it cannot occur in a name.
   return `${clientKey(identity)}\0${database}`;
 }

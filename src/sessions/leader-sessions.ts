@@ -1,20 +1,20 @@
-import { DqliteError } from '../base/errors.ts';
-import { IdleSessions, type Opening } from './idle-sessions.ts';
+import { DqliteError, errorTable } from '../base/errors.ts';
+import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
-import { isPassing } from './outcomes.ts';
+import { isTransient } from './outcomes.ts';
 import { WireSession } from './wire-session.ts';
 
 /** How long clients wait for a leader. */
 export const LEADER_WAIT_MS = 15_000;
 
-/** The pause between two attempts to reach the leader doubles up to this time. */
+/** The cap on the exponential backoff between attempts to reach the leader. */
 const LONGEST_PAUSE_MS = 50;
 
-/** Lends sessions on the leader, which is this server or another one. */
+/** A pool of sessions on the leader, which may be this server or another one. */
 export class LeaderSessions {
   readonly #links: Links;
   readonly #idle = new IdleSessions();
-  /** The credentials of this server with which each session was opened. */
+  /** The TLS credentials that this server used to open each session. */
   readonly #credentials = new WeakMap<WireSession, object | undefined>();
 
   constructor(links: Links) {
@@ -22,10 +22,12 @@ export class LeaderSessions {
   }
 
   /**
-   * A session with a database open, and without a transaction or settings. Waits for a leader if there is none.
-   * @throws DqliteError `notLeader` when there is no leader in time, or the reason why the database cannot be opened
+   * Returns a session with the database open and with no transaction or settings. Waits for a
+   * leader if there is none.
+   * @throws DqliteError `notLeader` if no leader is found in time, or the error from opening the
+   * database
    */
-  async take(opening: Opening): Promise<WireSession> {
+  async take(opening: SessionTarget): Promise<WireSession> {
     for (;;) {
       const session = this.#idle.take(opening);
       if (session === undefined) return this.#open(opening);
@@ -35,24 +37,25 @@ export class LeaderSessions {
   }
 
   /**
-   * This server has renewed its certificate since it opened the session. The leader closes the
-   * connection when the old one ends, so a client should leave it before that.
+   * Returns true if this server has renewed its certificate since it opened the session. The leader
+   * closes the connection when the old certificate expires, so clients should move off it before
+   * then.
    */
   isOutdated(session: WireSession): boolean {
     return this.#credentials.get(session) !== this.#links.credentials;
   }
 
-  /** Takes back a session. An open transaction is rolled back. */
-  giveBack(opening: Opening, session: WireSession): void {
+  /** Returns a session to the pool. An open transaction is rolled back. */
+  giveBack(opening: SessionTarget, session: WireSession): void {
     this.#idle.giveBack(opening, session);
   }
 
-  /** Closes the sessions without a user, because the leader may have changed. */
+  /** Closes the idle sessions, because the leader may have changed. */
   forget(): void {
     this.#idle.forget();
   }
 
-  async #open({ database, identity }: Opening): Promise<WireSession> {
+  async #open({ database, identity }: SessionTarget): Promise<WireSession> {
     const deadline = performance.now() + LEADER_WAIT_MS;
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
       let reason = '';
@@ -62,8 +65,9 @@ export class LeaderSessions {
         this.#credentials.set(session, credentials);
         return session;
       } catch (error) {
-        if (!isPassing(error)) throw error;
-        reason = (error as Error).message;
+        if (!isTransient(error)) throw error;
+        const { message } = error as Error;
+        reason = message === errorTable.notLeader.message ? 'no leader was found in time' : message;
       }
       if (performance.now() > deadline) throw DqliteError.of('notLeader', reason);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));

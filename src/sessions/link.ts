@@ -1,26 +1,34 @@
 /**
- * Carries messages of dqlite's protocol to the server that leads, which may be this one. So the clients of every front end have the same
- * sessions, with the same waiting, limits and checks, as clients that speak the protocol themselves.
+ * Carries dqlite protocol messages to the leader, which may be this server. Clients of every front
+ * end therefore get the same sessions, queueing, limits and checks as native dqlite clients.
  */
 export interface Link {
-  /** Sends whole messages. They must not change afterwards. */
+  /**
+   * Waits until this server has enough memory for a large response, reserves it, and returns a
+   * function that releases it. Undefined if the server has no memory limit.
+   */
+  readonly reserve?: ((bytes: number) => Promise<() => void>) | undefined;
+  /** Sends complete messages. The caller must not modify `bytes` afterwards. */
   send(bytes: Buffer): void;
-  /** All answers that have arrived are read: the server may send more. */
+  /** Signals that all received responses have been consumed, so the server may send more. */
   drained(): void;
-  /** The user has taken rows, and counts their memory itself from now on. */
+  /**
+   * Signals that the link's consumer has taken some rows and now accounts for their memory itself,
+   * so the server can stop counting them.
+   */
   taken?(): void;
   close(): void;
 }
 
-/** The receiver of the answers. */
+/** The consumer of a link's responses. */
 export interface LinkUser {
-  /** Bytes of answers have arrived, in pieces of any size. */
+  /** Called with response bytes, in chunks of any size. */
   received(bytes: Buffer): void;
-  /** The connection is gone, or the server has ended the session. */
+  /** Called when the connection is lost or the server has closed the session. */
   ended(): void;
-  /** Bytes that have arrived and are not read. */
+  /** The number of bytes received but not yet consumed. */
   readonly unreadBytes: number;
 }
 
-/** Opens a link. Rejects when there was no connection: then nothing was sent. */
+/** Opens a link. Rejects if no connection could be established, in which case nothing was sent. */
 export type OpenLink = (user: LinkUser) => Promise<Link> | Link;

@@ -5,14 +5,19 @@ import type { LinkUser, OpenLink } from './link.ts';
 import { LocalLink } from './local-link.ts';
 import { RemoteLink } from './remote-link.ts';
 
-/** The ends of `Links`. */
 export interface LinksDependencies {
   readonly gateway: Gateway;
   /** Opens connections to other servers. */
   readonly dial: Dial;
-  /** The certificates that `dial` presents. A renewal replaces the object. */
+  /**
+   * Returns the TLS certificates that `dial` presents. After a certificate renewal it returns a
+   * different object, so callers can detect a renewal by comparing identity.
+   */
   readonly credentials: () => object | undefined;
-  /** The name of the front end, which lists of running statements show as the client. */
+  /**
+   * The name of the front end. It appears in place of the client's address in lists of running
+   * statements.
+   */
   readonly frontEnd: string;
 }
 
@@ -24,32 +29,40 @@ export class Links {
     this.#deps = deps;
   }
 
-  /** This server follows a leader, so a link to it can read. */
+  /** Whether this server is following a leader, so that a local link can serve reads. */
   get follows(): boolean {
     return this.#deps.gateway.shared.machine.follows;
   }
 
-  /** See `LinksDependencies.credentials`. */
+  /**
+   * The TLS certificates that this server currently presents to others. See
+   * `LinksDependencies.credentials`.
+   */
   get credentials(): object | undefined {
     return this.#deps.credentials();
   }
 
-  /** The way to this server. */
-  toHere(identity: Identity): (user: LinkUser) => LocalLink {
+  /** Returns a function that opens a link to this server. */
+  toLocal(identity: Identity): (user: LinkUser) => LocalLink {
     return (user) => new LocalLink(this.#deps.gateway, this.#deps.frontEnd, identity, user);
   }
 
-  /** The way to the server that leads. Without a known leader it leads to this server, where the session waits until there is one. */
+  /**
+   * Returns a function that opens a link to the leader. If no leader is known, the link goes to
+   * this server, where the session waits for one.
+   */
   async toLeader(identity: Identity): Promise<OpenLink> {
     const { dial, gateway } = this.#deps;
     const { cluster, consensus, leaderWatch, machine, server } = gateway.shared;
     if (machine.leadingTerm !== undefined || machine.leadershipPending)
-      return this.toHere(identity);
-    // During an election the other voters may still name the old leader, and this server may win.
-    if (consensus.latest.leader === undefined && leaderWatch.pending) return this.toHere(identity);
-    // Spares hear nothing from the leader, so they ask.
+      return this.toLocal(identity);
+    // During an election, use the local link. The other voters may still report the old leader, and
+    // this server may itself win.
+    if (consensus.latest.leader === undefined && leaderWatch.pending) return this.toLocal(identity);
+    // A spare (a member that neither votes nor receives the log) hears nothing from the leader, so
+    // it has to ask other servers who the leader is.
     const leader = consensus.latest.leader ?? (await cluster.findLeader());
-    if (leader === undefined || leader.id === server.id) return this.toHere(identity);
+    if (leader === undefined || leader.id === server.id) return this.toLocal(identity);
     return (user) => {
       const isDeposed = (): boolean => {
         const { leader: present } = consensus.latest;
@@ -64,7 +77,8 @@ export class Links {
           },
         });
       const { address } = leader;
-      return RemoteLink.open({ address, dial, identity, isDeposed, whenSilent }, user);
+      const { reserve } = gateway.shared.memoryQueue;
+      return RemoteLink.open({ address, dial, identity, isDeposed, reserve, whenSilent }, user);
     };
   }
 }

@@ -4,20 +4,22 @@ import type { Output } from '../gateway/ports/output.ts';
 import type { RequestLoop } from '../gateway/request-loop.ts';
 import type { Link, LinkUser } from './link.ts';
 
-/** The first word of every connection: version 1 of the protocol. */
+/** The first word sent on every connection, which selects version 1 of the protocol. */
 export const handshakeWord: Buffer = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
 
 const nothing = Buffer.alloc(0);
 
-/** A session of this server, without a socket. */
+/** An in-process link to a session on this server. */
 export class LocalLink implements Link, Output {
   readonly client: string;
+  readonly reserve: Link['reserve'];
   readonly #user: LinkUser;
   readonly #requests: RequestLoop;
 
-  /** @param client shown in lists of running statements */
+  /** @param client the name to show for this client in lists of running statements */
   constructor(gateway: Gateway, client: string, identity: Identity, user: LinkUser) {
     this.client = client;
+    this.reserve = gateway.shared.memoryQueue.reserve;
     this.#user = user;
     this.#requests = gateway.accept(this, identity);
     this.#requests.receive(handshakeWord);
@@ -48,17 +50,20 @@ export class LocalLink implements Link, Output {
     return this.#user.unreadBytes;
   }
 
-  /** Nothing can arrive while a statement blocks the event loop. */
+  /**
+   * Always returns an empty buffer. The client runs on the same thread, so it cannot send anything
+   * while a statement blocks the event loop.
+   */
   readNow(): Buffer {
     return nothing;
   }
 
-  /** `WireSession` sends one request at a time. */
+  /** No backpressure is needed, because `WireSession` sends one request at a time. */
   pauseReading(): void {}
 
   resumeReading(): void {}
 
-  /** Called by `WireSession`, and by the session when it has ended by itself. */
+  /** Called by `WireSession`, or by the server's session when it closes on its own. */
   close(): void {
     this.#requests.close();
     this.#user.ended();

@@ -4,9 +4,12 @@ import type { Identity } from '../gateway/ports/access.ts';
 import type { Links } from './links.ts';
 import { handshakeWord } from './local-link.ts';
 
-/** A session of this server for code that expects a socket. It needs neither a certificate nor an entry for servers in the access file. */
+/**
+ * Wraps a session on this server in a socket, for code that expects one. Unlike a real connection,
+ * it needs neither a certificate nor a server entry in the access file.
+ */
 export function localSocket(links: Links, identity: Identity): Socket {
-  // The link has made the handshake.
+  // The link has already sent the handshake, so skip the client's.
   let skipped = 0;
   const socket = new Duplex({
     read() {
@@ -19,7 +22,9 @@ export function localSocket(links: Links, identity: Identity): Socket {
       const start = Math.min(handshakeWord.length - skipped, bytes.length);
       skipped += start;
       const requests = Buffer.from(bytes.subarray(start));
-      // A client takes an answer that comes before the end of its write for a refusal.
+      // Deliver the request on a later event loop turn. A local session could otherwise respond
+      // before this write has completed, and the client would take such an early response for a
+      // rejection.
       setImmediate(() => link.send(requests));
       done();
     },
@@ -28,7 +33,7 @@ export function localSocket(links: Links, identity: Identity): Socket {
       done(error);
     },
   });
-  const link = links.toHere(identity)({
+  const link = links.toLocal(identity)({
     received: (bytes) => void socket.push(Buffer.from(bytes)),
     ended: () => void socket.push(null),
     get unreadBytes() {

@@ -10,41 +10,53 @@ import { Writer } from '../protocol/words.ts';
 import type { Link, LinkUser } from './link.ts';
 import { handshakeWord } from './local-link.ts';
 
-/** How long another server may take to accept a connection. */
+/** The timeout for connecting to another server. */
 const CONNECT_MS = 3000;
 
-/** The socket pauses while more bytes than this wait to be read. */
+/** The socket is paused while more than this many bytes are unread. */
 const READ_AHEAD_BYTES = 256 * 1024;
 
-/** The answer to an introduction is short. */
+/**
+ * The maximum size of the remote server's response when `introduce` tells it which user the link
+ * acts for. A valid response is always short.
+ */
 const MAX_ANSWER_BYTES = 4096;
 
-/** Where a link leads, and for whom. */
+/** The destination of a link, and the client on whose behalf it is opened. */
 export interface RemoteLinkOptions {
   readonly address: string;
   readonly dial: Dial;
   readonly identity: Identity;
-  /** The cluster has another leader now. */
+  readonly reserve: Link['reserve'];
+  /** Returns true if another server has become the leader. */
   readonly isDeposed: () => boolean;
-  /** Calls `run` when the cluster replaces the server because it fell silent. Returns a function that cancels the call. */
+  /**
+   * Registers `run` to be called if the cluster replaces the remote server as leader because it
+   * stopped responding. Returns a function that unsubscribes.
+   */
   readonly whenSilent: (run: () => void) => () => void;
 }
 
-/** How often a link checks whether its server still leads. */
+/** How often a link checks whether its server is still the leader. */
 const CHECK_MS = 1000;
-/** A server that was deposed may still answer, if it is well. After so many checks in a row nobody waits for it any more. */
+/**
+ * The number of consecutive checks that must find the server deposed before the link is closed. The
+ * delay gives a deposed but healthy leader time to respond.
+ */
 const CHECKS_OF_DEPOSED = 3;
 
 /** A connection to another server. */
 export class RemoteLink implements Link {
+  readonly reserve: Link['reserve'];
   readonly #socket: Socket;
 
   /**
-   * Connects, and tells the server whose requests follow: it sees only the certificate of this server.
-   * @throws ClientError when the server cannot be reached, DqliteError when it refuses the user
+   * Connects to a server and tells it which user the requests are for, since it would otherwise see
+   * only this server's certificate.
+   * @throws ClientError if the server is unreachable, DqliteError if it rejects the user
    */
   static async open(
-    { address, dial, identity, isDeposed, whenSilent }: RemoteLinkOptions,
+    { address, dial, identity, isDeposed, reserve, whenSilent }: RemoteLinkOptions,
     user: LinkUser,
   ): Promise<RemoteLink> {
     const socket = await connect(address, dial, whenSilent);
@@ -52,17 +64,18 @@ export class RemoteLink implements Link {
       'close',
       whenSilent(() => socket.destroy()),
     );
-    // `close` follows.
+    // Errors are handled by the `close` event that follows.
     socket.on('error', () => {});
     closeWhenDeposed(socket, isDeposed);
     socket.write(handshakeWord);
     if (identity !== anybody) await introduce(socket, identity);
-    return new RemoteLink(socket, user);
+    return new RemoteLink(socket, user, reserve);
   }
 
-  private constructor(socket: Socket, user: LinkUser) {
+  private constructor(socket: Socket, user: LinkUser, reserve: Link['reserve']) {
+    this.reserve = reserve;
     this.#socket = socket;
-    // A server that has stopped ends, also while it keeps links for later.
+    // Pooled links must not keep the process alive after the server has stopped.
     socket.unref();
     socket.on('data', (bytes: Buffer) => {
       user.received(bytes);
@@ -103,7 +116,7 @@ async function connect(
   }
 }
 
-/** Says for whom this server speaks, and waits for the answer. */
+/** Tells the remote server which user this link acts for, and waits for the acknowledgement. */
 async function introduce(socket: Socket, { grant, name }: Identity): Promise<void> {
   const writer = new Writer();
   requests.write(
@@ -133,7 +146,10 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
   throw DqliteError.fromSqlite(response.code, response.message);
 }
 
-/** The host of a server may be gone without a word. Then only the next leader tells. */
+/**
+ * Closes the socket once its server is no longer the leader. If a host disappears without closing
+ * its connections, the election of a new leader is the only sign that it is gone.
+ */
 function closeWhenDeposed(socket: Socket, isDeposed: () => boolean): void {
   let deposed = 0;
   const timer = setInterval(() => {

@@ -1,29 +1,38 @@
-import { giveWay, UNKNOWN_WORK } from '../runtime/slices/time-slice.ts';
+import { UNKNOWN_WORK, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
 import type { SessionState } from './session-state.ts';
 
-/** How often the steps are run again with another leader. */
+/** How many times the steps are retried after a leader change. */
 const MAX_RESTARTS = 5;
 
-/** A transaction that has lost so often takes the write lock. */
+/** After this many conflicts, a transaction takes the write lock. */
 const CONFLICTS_BEFORE_LOCK = 2;
 
-/** The first steps do not give way, so usual requests never do. */
+/**
+ * The number of steps that run before the first yield to the event loop. Typical requests have no
+ * more steps than this, so they never yield.
+ */
 const STEPS_AT_ONCE = 4;
 
-/** The steps that `runSteps` runs. */
+/** A sequence of steps that can be rewound and replayed. */
 export interface Steps {
   readonly count: number;
   /** Runs one step. */
   run(step: number): Promise<void>;
-  /** Called before a step from which the steps may run again. */
+  /** Called before each step from which a replay may start. */
   mark?(): void;
-  /** Forgets the results of this step and of those after it: they run again. False: the client has seen some of them. */
+  /**
+   * Discards the results of this step and all later ones, so that they can be replayed. Returns
+   * false if the client has already seen some of them.
+   */
   rewind(step: number): boolean;
 }
 
-/** The last step before which the session had no transaction. */
+/**
+ * A point from which the steps can be replayed: the most recent step before which the session had
+ * no open transaction.
+ */
 interface Start {
   readonly step: number;
   readonly commits: number;
@@ -31,22 +40,23 @@ interface Start {
 }
 
 /**
- * Runs steps in order. A transaction that began with one of them runs again, with the settings and counts that it had, when the leader is
- * lost within it or when it loses against another transaction: nothing of it was committed. After two conflicts it takes the write lock.
- * @throws TransactionLost, and what `run` throws
+ * Runs the steps in order. If a transaction started by one of the steps is lost in a leader change
+ * or conflicts with another transaction, none of it has been committed, so it is replayed with its
+ * original settings and counters. After two conflicts, the replay takes the write lock.
+ * @throws TransactionLost, or whatever `run` throws
  */
 export async function runSteps(session: ClientSession, steps: Steps): Promise<void> {
   let start: Start | undefined;
   let restarts = 0;
-  /** Of the transaction that begins at `start`. */
+  /** Counts the conflicts of the transaction that begins at `start`. */
   let conflicts = 0;
   const goesBack = (): boolean => {
     if (start?.commits !== session.commits || !steps.rewind(start.step)) return false;
-    session.startAgain(start.state, conflicts >= CONFLICTS_BEFORE_LOCK);
+    session.resetTo(start.state, conflicts >= CONFLICTS_BEFORE_LOCK);
     return true;
   };
   for (let step = 0; step < steps.count; step++) {
-    const pause = step < STEPS_AT_ONCE ? undefined : giveWay(UNKNOWN_WORK);
+    const pause = step < STEPS_AT_ONCE ? undefined : yieldIfSliceExpired(UNKNOWN_WORK);
     if (pause !== undefined) await pause;
     const state = session.portableState;
     if (state !== undefined) {
@@ -54,7 +64,8 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
       start = { step, commits: session.commits, state };
       steps.mark?.();
     }
-    // A batch keeps the error of a step, and does not throw it.
+    // A step in a batch records its error instead of throwing it, so detect a conflict by checking
+    // whether the session's conflict counter increases.
     const conflictsBefore = session.conflicts;
     let failure: { readonly error: unknown } | undefined;
     try {

@@ -13,63 +13,93 @@ import type { Link, LinkUser, OpenLink } from './link.ts';
 import { decodeLong, LONG_BYTES } from './long-values.ts';
 import { haveSameCounts, newState, type SessionState } from './session-state.ts';
 
-/** Some of the rows of a result. */
+/** One batch of result rows. */
 export type Rows = ResponseOf<'describedRows'>['batch'];
-/** The counts of a statement, and the state of the session after it. */
+/** The counters of a completed statement, and the session's state after it. */
 export type Ran = ResponseOf<'ran'>;
 /** The description of a compiled statement. */
 export type StatementDetails = ResponseOf<'statementDetails'>;
 
-/** Gets the rows of a statement while they arrive. */
+/** Consumes the rows of a statement as they arrive. */
 export interface RowsReader {
-  /** No more rows are read until a returned promise is settled. */
+  /** If this returns a promise, no more rows are read until it settles. */
   take(rows: Rows): Promise<void> | void;
-  /** The statement runs again from its start. False: it cannot, because the client has seen some of the rows. */
+  /**
+   * Called before the statement is retried from the start. Returns false to prevent the retry, if
+   * the client has already seen some rows.
+   */
   restart(): boolean;
 }
 
-/** Drops the rows of a statement. */
+/** Discards the rows of a statement. */
 export const noReader: RowsReader = { take: () => {}, restart: () => true };
 
 /** SQLITE_ERROR */
 const sqliteError = 1;
 
-/** The longest answer, which has at least one row in each message. */
+/**
+ * The size of the largest possible response. It is this large because a row is never split across
+ * messages.
+ */
 const MAX_ANSWER_BYTES = 1024 ** 3 + 4096;
 
 /**
- * The connection to the server has ended before its answer. The request may have been carried out.
+ * If the server has a memory limit, memory must be reserved before a message of at least this size
+ * is received.
+ */
+const RESERVED_FROM_BYTES = 1024 ** 2;
+/**
+ * How many copies of a message may be allocated while it is consumed: the concatenated network
+ * chunks, the decoded pieces of a string, the flattened string, and the front end's encoded output.
+ */
+const COPIES_OF_MESSAGE = 4;
+
+/**
+ * Thrown when the connection closes before the response arrives. The request may have been
+ * executed.
  */
 export class SessionEnded extends Error {}
 
-/** One session on the leader, with a database open. Runs one request at a time. */
+/** A session on the leader, with a database open. It runs one request at a time. */
 export class WireSession implements LinkUser {
-  /** The client has a transaction to end. The server may have aborted it already. */
+  /** Whether the client has a transaction to end. The server may already have aborted it. */
   inTransaction = false;
-  /** The counts and settings that the statements so far have left in the session. */
+  /** The counters and settings left by the statements run so far. */
   state = newState;
   readonly #framer = new Framer(MAX_ANSWER_BYTES);
   readonly #writer = new Writer();
   #accepted = newest;
   #link: Link | undefined;
   #ended = false;
-  /** The last statement failed and ended a transaction. The server would repeat its error for a COMMIT. */
+  /**
+   * Whether the last statement failed and thereby ended a transaction. If so, the server would
+   * reject a following COMMIT with that statement's error.
+   */
   #hasJustFailed = false;
-  /** The server sends `sessionState`, and knows SET_COUNTS. Older versions of dqlited do neither. */
-  #tellsState = false;
-  /** A SET_COUNTS leaves together with the next request. Its answer has not been read. */
+  /**
+   * Whether the server sends `sessionState` and supports SET_COUNTS. Older releases of dqlited do
+   * neither.
+   */
+  #reportsState = false;
+  /** Whether a SET_COUNTS is pipelined with the next request and its response is still unread. */
   #setsCounts = false;
-  /** `stopped`: an INTERRUPT has been sent, whose answer follows that of the statement. */
+  /**
+   * The state of the current statement. `stopped` means that an INTERRUPT was sent, so the server
+   * will send a response to the INTERRUPT after the statement's own response.
+   */
   #statement: 'none' | 'running' | 'stopped' = 'none';
   #wake: (() => void) | undefined;
+  /** Releases the memory reserved for the message that is being received or consumed. */
+  #release: (() => void) | undefined;
 
   /**
-   * Opens a database, which the first write creates.
+   * Opens a database. If it doesn't exist, the first write creates it.
    * @param flags see `openFlag`
-   * @throws DqliteError, SessionEnded, or the error of `openLink`. No statement was executed
+   * @throws DqliteError, SessionEnded, or the error from `openLink`. No statement was executed
    */
   static async open(openLink: OpenLink, database: string, flags = 0n): Promise<WireSession> {
-    // The protocol would cut the name there, and open another database.
+    // Reject a name with a NUL, because the protocol would truncate it there and open a different
+    // database.
     if (database.includes('\0')) throw DqliteError.of('textWithNul');
     const session = new WireSession();
     session.#link = await openLink(session);
@@ -78,7 +108,7 @@ export class WireSession implements LinkUser {
       const all = openFlag.describedRows | openFlag.toldState | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
-      session.#tellsState = (described & heededFlag.toldState) !== 0;
+      session.#reportsState = (described & heededFlag.toldState) !== 0;
       if ((described & heededFlag.describedRows) !== 0) return session;
       throw DqliteError.of(
         'unrecognizedSchema',
@@ -90,27 +120,27 @@ export class WireSession implements LinkUser {
     }
   }
 
-  /** False: it has ended, and another one has to be opened. */
+  /** False once the session has been closed and must be replaced. */
   get usable(): boolean {
     return !this.#ended;
   }
 
-  /** `adopt` can make the session what another client expects. */
+  /** Whether `adopt` can prepare this session for another client. */
   get reusable(): boolean {
     const { inTransaction, state } = this;
     if (this.#hasJustFailed) return false;
     if (this.#ended || inTransaction || state.irreplaceable === 1 || state.settings.length > 0)
       return false;
-    return this.#tellsState || haveSameCounts(state, newState);
+    return this.#reportsState || haveSameCounts(state, newState);
   }
 
   /**
-   * Gives a reusable session the state of a client, which is `newState` unless the client comes from another session. Returns a
-   * promise only when it has to wait for the server.
+   * Restores a client's state in a reusable session. The state is `newState` unless the client is
+   * moving from another session. Returns a promise only if a round trip to the server is needed.
    * @throws DqliteError, SessionEnded
    */
   adopt(state: SessionState): Promise<void> | undefined {
-    if (this.#tellsState && !haveSameCounts(state, this.state)) {
+    if (this.#reportsState && !haveSameCounts(state, this.state)) {
       const { changes, lastInsertRowid, totalChanges } = state;
       requests.write(this.#writer, { kind: 'setCounts', changes, totalChanges, lastInsertRowid });
       this.#setsCounts = true;
@@ -124,7 +154,7 @@ export class WireSession implements LinkUser {
       try {
         await this.run(setting, noParameters, noReader);
       } catch (error) {
-        // SQLite has refused the client this setting, too.
+        // Ignore SQLITE_ERROR, since the setting failed the same way when the client first ran it.
         if (!(error instanceof DqliteError) || error.wire !== sqliteError) throw error;
       }
     }
@@ -134,7 +164,10 @@ export class WireSession implements LinkUser {
     return this.#framer.bufferedBytes;
   }
 
-  /** Sets how new the data must be that later statements read on a server that follows. @throws DqliteError, SessionEnded */
+  /**
+   * Sets the freshness that later reads require on a follower.
+   * @throws DqliteError, SessionEnded
+   */
   async accept(accepted: Freshness): Promise<void> {
     const { atLeast, maxStalenessMs } = accepted;
     const isSet =
@@ -146,11 +179,12 @@ export class WireSession implements LinkUser {
   }
 
   /**
-   * Runs a text with one statement. When the reader throws, the statement is stopped, and the session goes on.
-   * @throws DqliteError, SessionEnded, or the error of the reader
+   * Runs a single SQL statement. If the reader throws, the statement is interrupted and the session
+   * remains usable.
+   * @throws DqliteError, SessionEnded, or the reader's error
    */
   async run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
-    if (!this.#tellsState) this.#guessState(sql);
+    if (!this.#reportsState) this.#guessState(sql);
     this.#send({ kind: 'run', database: 0n, sql: Buffer.from(sql), parameters });
     this.#statement = 'running';
     let refusal: { readonly error: unknown } | undefined;
@@ -172,14 +206,18 @@ export class WireSession implements LinkUser {
     const ran = this.#expect(response, 'ran');
     this.#hasJustFailed = false;
     this.#noteEnd(ran);
-    if (!this.#tellsState && ran.rowsAffected > 0n) {
+    if (!this.#reportsState && ran.rowsAffected > 0n) {
       this.state = { ...this.state, changes: ran.rowsAffected, lastInsertRowid: ran.lastInsertId };
     }
     if (refusal !== undefined) throw refusal.error;
     return ran;
   }
 
-  /** Ends the rows of the running statement. It must be a read, or have sent rows: a write sends them when it is done. */
+  /**
+   * Stops the running statement from sending further rows. Call this only if the statement is a
+   * read or has already sent rows. That rule ensures that a write is never interrupted midway,
+   * because a write sends rows only after it has completed.
+   */
   stop(): void {
     if (this.#statement !== 'running' || this.#ended) return;
     this.#statement = 'stopped';
@@ -190,14 +228,17 @@ export class WireSession implements LinkUser {
     return this.#statement === 'stopped';
   }
 
-  /** Describes the first statement of a text. @throws DqliteError, SessionEnded */
+  /**
+   * Describes the first statement in `sql`.
+   * @throws DqliteError, SessionEnded
+   */
   async inspect(sql: string): Promise<StatementDetails> {
-    if (!this.#tellsState) this.#guessState(sql);
+    if (!this.#reportsState) this.#guessState(sql);
     this.#send({ kind: 'inspect', database: 0n, sql: Buffer.from(sql) });
     return this.#receive('statementDetails');
   }
 
-  /** Ends the session. An open transaction is rolled back. */
+  /** Closes the session. An open transaction is rolled back. */
   close(): void {
     this.#ended = true;
     this.#link?.close();
@@ -241,16 +282,30 @@ export class WireSession implements LinkUser {
 
   #noteEnd({ inTransaction, bound }: { inTransaction: number; bound: number }): void {
     this.inTransaction = inTransaction === 1;
-    if (!this.#tellsState && bound === 1) this.state = { ...this.state, irreplaceable: 1 };
+    if (!this.#reportsState && bound === 1) this.state = { ...this.state, irreplaceable: 1 };
   }
 
-  /** An older server leaves most settings out of `bound`. */
+  /**
+   * Used with older servers, which do not report a session's settings. Their `bound` flag, which
+   * says that the session has state that ties the client to it, misses most settings. So assume
+   * that any PRAGMA with an argument creates such state.
+   */
   #guessState(sql: string): void {
     if (pragmaOf(sql)?.argument !== undefined) this.state = { ...this.state, irreplaceable: 1 };
   }
 
   async #next(): Promise<Response> {
+    this.#release?.();
+    this.#release = undefined;
     for (;;) {
+      if (this.#link?.reserve !== undefined && this.#release === undefined) {
+        // The link is not drained while waiting for memory, so backpressure keeps the rest of the
+        // message on the sender's side.
+        const bytes = this.#framer.nextBodyBytes;
+        if (bytes >= RESERVED_FROM_BYTES) {
+          this.#release = await this.#link.reserve(COPIES_OF_MESSAGE * bytes);
+        }
+      }
       const frame = this.#framer.next();
       if (frame !== undefined) {
         const response =
@@ -265,7 +320,10 @@ export class WireSession implements LinkUser {
         else return response;
         continue;
       }
-      if (this.#ended) throw new SessionEnded('the connection to the leader has ended');
+      if (this.#ended) {
+        this.#release?.();
+        throw new SessionEnded('the connection to the leader has ended');
+      }
       const more = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

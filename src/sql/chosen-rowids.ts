@@ -3,15 +3,19 @@ import type { Connection, Statement } from './engine.ts';
 import { insertOf } from './insert-syntax.ts';
 import type { TableRowid } from './table-rowid.ts';
 
-/** Where an INSERT may leave the rowid to SQLite: always, or when one of these parameters is NULL. The first one has the index 1. */
+/**
+ * Describes when an INSERT lets SQLite assign the rowid: either always, or only if one of the
+ * listed parameters is NULL. Parameter indexes start at 1.
+ */
 type Choice = 'always' | readonly number[];
 
 const never: Choice = [];
 const rowidNames = ['rowid', 'oid', '_rowid_'];
 
 /**
- * Tells before an INSERT runs whether SQLite will choose a rowid for it, which the client then learns. It looks at the text and the
- * schema only, so an expression that gives NULL counts as a given rowid.
+ * Predicts whether an INSERT will let SQLite assign a rowid, which the client would then see. Only
+ * the SQL and the schema are examined, so an expression that happens to evaluate to NULL is treated
+ * as an explicit rowid.
  */
 export class ChosenRowids {
   readonly #connection: Connection;
@@ -23,7 +27,7 @@ export class ChosenRowids {
     this.#connection = connection;
   }
 
-  /** @param types those of the statement's parameters */
+  /** @param types the types of the statement's parameters */
   isChosenBy(statement: Statement, types: Uint8Array): boolean {
     const { schemaCookie } = this.#connection.database;
     if (schemaCookie !== this.#schemaCookie) {
@@ -46,9 +50,9 @@ export class ChosenRowids {
     const { alias, columns } = table;
     const isRowid = (column: string): boolean =>
       column === alias || (rowidNames.includes(column) && !columns.includes(column));
-    const place = (insert.columns ?? columns).findIndex(isRowid);
+    const place = (insert.columns ?? columns).findIndex((column) => isRowid(column.toLowerCase()));
     if (place < 0) return 'always';
-    const values = insert.rows.map((row) => row[place]);
+    const values = insert.rows.map((row) => row.values[place]?.value);
     return values.includes('null') ? 'always' : values.filter((value) => typeof value === 'number');
   }
 }

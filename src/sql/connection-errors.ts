@@ -1,25 +1,28 @@
 import { DqliteError } from '../base/errors.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
+import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 
-/** Says what may be nested too deeply: SQLite handles these by recursion and without a limit. */
+/**
+ * The part of the "nested too deeply" error message that lists the possible causes. SQLite
+ * processes these constructs recursively, with no depth limit of its own.
+ */
 const whatNests =
   'views, triggers, foreign keys, subqueries or expressions would exhaust the stack';
 const whatExpands = 'its views, table expressions or generated columns expand to millions of terms';
 
-/** Whether the compilation of a statement has used up its `CompileBudget`. */
+/** Returns true if the error means that compilation exhausted its `CompileBudget`. */
 export function expandsTooMuch(error: unknown): boolean {
   return error instanceof DqliteError && error.message.endsWith(whatExpands);
 }
 
 /**
- * The error for SQLite's `code` when a limit of this server is the reason: it names the limit. Undefined: SQLite has another
- * reason.
+ * If one of this server's limits caused SQLite's result `code`, returns an error that names the
+ * limit. Otherwise returns undefined.
  */
 export function limitError(
   { core, file }: CoreConnection,
   code: number,
-  doing: Doing,
+  doing: FailurePhase,
 ): DqliteError | undefined {
   switch (code) {
     case resultCode.noMemory: {
@@ -41,12 +44,12 @@ export function limitError(
   }
 }
 
-/** SQLite got no memory. */
+/** Returns the error for a failed allocation in SQLite. */
 export function outOfMemory({ vfs }: SqliteCore): DqliteError {
   return DqliteError.of(vfs.temporarySpace.takeRefusal() ?? 'engineFull');
 }
 
-/** SQLITE_RANGE with SQLite's message. */
+/** Returns an SQLITE_RANGE error with the same message that SQLite uses. */
 export function outOfRange(): DqliteError {
   return DqliteError.fromSqlite(resultCode.range, 'column index out of range');
 }

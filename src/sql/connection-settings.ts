@@ -2,8 +2,9 @@ import { databasePragmas } from '../base/sql-pragmas.ts';
 import { presentedPragmas } from './connection-pragmas.ts';
 
 /**
- * Pragmas whose argument changes nothing about the connection: it names a table, is stored in the database, or has no effect in
- * this server. Every other pragma with an argument is a setting, also one that is unknown here.
+ * Pragmas whose argument does not change the connection, because it names a table, is stored in the
+ * database, or has no effect on this server. Any other pragma with an argument is treated as a
+ * setting, even an unknown one.
  */
 const noSettings: ReadonlySet<string> = new Set([
   ...databasePragmas,
@@ -13,7 +14,7 @@ const noSettings: ReadonlySet<string> = new Set([
   'page_size',
 ]);
 
-/** Settings that each database of a connection has for itself. */
+/** Settings that apply separately to each database of a connection. */
 export const databaseSettings: ReadonlySet<string> = new Set([
   'auto_vacuum',
   'cache_spill',
@@ -32,7 +33,7 @@ export const confirmingPragmas: ReadonlySet<string> = new Set([
   'threads',
 ]);
 
-/** Settings that change what writes do. */
+/** Settings that affect the behavior of writes. */
 const writeSettings: ReadonlySet<string> = new Set([
   'analysis_limit',
   'auto_vacuum',
@@ -45,8 +46,8 @@ const writeSettings: ReadonlySet<string> = new Set([
   'secure_delete',
 ]);
 
-/** Settings that leave the answers to plain reads as they are. */
-export const settingsBesideReads: ReadonlySet<string> = new Set([
+/** Settings that do not affect the results of plain reads. */
+export const readNeutralSettings: ReadonlySet<string> = new Set([
   ...Object.keys(presentedPragmas),
   ...confirmingPragmas,
   ...writeSettings,
@@ -55,40 +56,50 @@ export const settingsBesideReads: ReadonlySet<string> = new Set([
   'fullfsync',
 ]);
 
-/** Whether the pragma changes the connection when it has an argument. */
+/** Returns true if the pragma changes the connection when given an argument. */
 export function isSetting(pragma: string): boolean {
   return !noSettings.has(pragma);
 }
 
-/** Pragmas that give a new connection the settings of another one. */
+/** The PRAGMA statements that reproduce a connection's settings on a new connection. */
 export type Settings = readonly string[];
 
-/** SQLite ends `defer_foreign_keys` with the transaction. */
+/** Returns false for `defer_foreign_keys`, which SQLite resets at the end of each transaction. */
 export function outlastsTransaction(setting: string): boolean {
   return !setting.startsWith('PRAGMA defer_foreign_keys=');
 }
 
-/** SQLite notes `auto_vacuum` for the next VACUUM when it compiles it. To run it would write to the database. */
+/**
+ * Returns true for a setting that must be compiled but not run. This applies to `auto_vacuum`:
+ * compiling the pragma is enough to record the value for the next VACUUM, whereas running it would
+ * write to the database.
+ */
 export function isOnlyCompiled(setting: string): boolean {
   return setting.startsWith('PRAGMA auto_vacuum=');
 }
 
-/** SQLite knows fewer than a hundred pragmas, and ignores the others. */
+/**
+ * The maximum number of settings recorded per connection. SQLite has fewer than a hundred pragmas
+ * and ignores unknown ones, so a legitimate client never reaches this.
+ */
 const maxSettings = 256;
-/** Names and values of settings are short words and numbers. */
+/** The maximum length of a setting. Valid names and values are short words or numbers. */
 const maxLength = 256;
 
-/** The settings that a client has made on one SQL connection. */
+/** The settings that a client has changed on one SQL connection. */
 export class ConnectionSettings {
   readonly #byName = new Map<string, string>();
   #all: Settings = [];
 
-  /** The same array until a setting changes. */
+  /** All settings. The same array instance is returned until one of them changes. */
   get all(): Settings {
     return this.#all;
   }
 
-  /** The pragma that repeats the setting of this name. Undefined: the client has not made it. */
+  /**
+   * Returns the PRAGMA statement that reproduces the named setting, or undefined if the client has
+   * not set it.
+   */
   get(name: string): string | undefined {
     return this.#byName.get(name);
   }

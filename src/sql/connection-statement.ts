@@ -19,19 +19,22 @@ import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
 
-/** SQLITE_TRANSIENT: SQLite copies the bound value. */
+/** SQLITE_TRANSIENT, which makes SQLite copy the bound value. */
 const transient = -1;
 
 /**
- * SQLITE_STMTSTATUS_REPREPARE: how often SQLite has compiled the statement again because the schema had changed.
- * SQLITE_STMTSTATUS_MEMUSED: the memory of the statement and its text.
+ * SQLITE_STMTSTATUS_REPREPARE counts how often a schema change made SQLite recompile the statement.
+ * SQLITE_STMTSTATUS_MEMUSED is the memory used by the statement and its SQL.
  */
 const status = { reprepare: 5, memoryUsed: 99 } as const;
 
-/** A statement keeps a copy of a text up to this length. An explicit transaction asks for the text each time it runs the statement. */
+/**
+ * A statement caches its SQL text if it is no longer than this, because an explicit transaction
+ * records the text every time the statement runs.
+ */
 const mostKeptSqlBytes = 1000;
 
-/** A compiled statement of SQLite: a `sqlite3_stmt *`. */
+/** Wraps a prepared statement, a `sqlite3_stmt *`. */
 export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
   readonly parameterCount: number;
@@ -44,22 +47,28 @@ export class SqliteStatement implements Statement {
   readonly repeats: boolean;
   readonly explains: boolean;
   readonly writesTemporaryOnly: boolean;
+  readonly inserts: boolean;
   readonly table: string | undefined;
   readonly #connection: CoreConnection;
-  /** See `ConnectionUses.drops`. */
+  /** The table that this statement drops, if any. See `ConnectionUses.drops`. */
   readonly #drops: string | undefined;
+  /** See `ConnectionUses.insertsInto`. */
+  #insertsInto: readonly string[];
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
   readonly #changesSchema: boolean;
-  /** 0 after `finalize`. */
+  /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
   #shape: RowShape | undefined;
-  /** The value of `status.reprepare` when `#shape` was read. */
+  /**
+   * How many times SQLite had recompiled the statement when its columns were cached in `#shape`. If
+   * the count changes, the cache is stale.
+   */
   #shapeOf = 0;
 
-  /** @param sql the client's text, if SQLite has compiled another one */
+  /** @param sql the client's original SQL, if SQLite compiled something else in its place */
   constructor(connection: CoreConnection, pointer: number, isPragma: boolean, sql?: Uint8Array) {
     this.#sql = sql;
     this.#connection = connection;
@@ -73,12 +82,16 @@ export class SqliteStatement implements Statement {
     this.volatile = connection.uses.volatile;
     this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
+    this.#insertsInto = [...connection.uses.insertsInto];
+    this.inserts = this.#insertsInto.length > 0;
     this.table = connection.uses.table;
     const { attaches, checksIntegrity, drops, introspects, showsSchema } = connection.uses;
     const explains = api.sqlite3_stmt_isexplain(pointer) !== 0;
     this.explains = explains;
     this.writesTemporaryOnly = connection.uses.writesTemporary && !connection.uses.writesMain;
-    // The server's own SQL runs inside a client's statement, whose schema must stay as it is.
+    // A statement that shows the schema, including any EXPLAIN, refreshes the cached schema before
+    // it runs. The exception is an EXPLAIN that the server runs internally (`uses.paused`), because
+    // that happens in the middle of a client's statement.
     this.#showsSchema = (explains && !connection.uses.paused) || (showsSchema && this.readOnly);
     this.#checksIntegrity = checksIntegrity && this.readOnly;
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
@@ -90,7 +103,8 @@ export class SqliteStatement implements Statement {
   }
 
   get memoryBytes(): number {
-    // Callers read this property also after a call that has broken the engine.
+    // Return 0 once the engine has failed. Callers may still read this property then, but SQLite
+    // must not be called.
     if (this.#connection.core.broken) return 0;
     return this.#api().sqlite3_stmt_status(this.#live(), status.memoryUsed, 0);
   }
@@ -144,7 +158,9 @@ export class SqliteStatement implements Statement {
 
   step(): boolean {
     if (this.#showsSchema || this.#checksIntegrity) this.#refreshCaches();
-    // SQLite compiles a pragma again for each run.
+    // SQLite recompiles a pragma on every run, and the authorizer denies `case_sensitive_like`
+    // while any statement is active. So first end any internal statement that an R*Tree has left
+    // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
     this.#willStep();
     const connection = this.#connection;
@@ -162,10 +178,17 @@ export class SqliteStatement implements Statement {
   }
 
   #step(): boolean {
-    const { core, shouldStop } = this.#connection;
+    const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
+    const known = uses.insertsInto.length;
     const code = core.step(this.#live());
-    // SQLite may have compiled the statement again, and a view in it may have another definition now.
+    // If SQLite has recompiled the statement, it may fire a new trigger.
+    if (uses.insertsInto.length > known) {
+      this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
+    }
+    for (const table of this.#insertsInto) insertedTables.add(table);
+    // SQLite may have recompiled the statement after a view was redefined, so it may now depend on
+    // the connection.
     if (this.#connection.uses.bound) this.connectionBound = true;
     return this.#onRow(code);
   }
@@ -229,7 +252,8 @@ export class SqliteStatement implements Statement {
   columnBytes(column: number): Uint8Array {
     const api = this.#api();
     const isText = api.sqlite3_column_type(this.#live(), column) === storageClass.text;
-    // sqlite3_column_text converts UTF-16 to UTF-8. So call it before sqlite3_column_bytes, which returns the new length.
+    // sqlite3_column_text converts UTF-16 to UTF-8, so it must be called before
+    // sqlite3_column_bytes, which then returns the converted length.
     const read = isText ? api.sqlite3_column_text : api.sqlite3_column_blob;
     const pointer = read(this.#live(), column) >>> 0;
     const length = api.sqlite3_column_bytes(this.#live(), column);
@@ -240,7 +264,7 @@ export class SqliteStatement implements Statement {
     return this.#connection.core.build.memory.bytes.subarray(pointer, pointer + length);
   }
 
-  /** A copy of a C string; empty for NULL. */
+  /** Copies a C string. Returns an empty array for a null pointer. */
   #bytesAt(pointer: number): Uint8Array {
     if (pointer === 0) return nothing;
     const { bytes } = this.#connection.core.build.memory;
@@ -256,7 +280,10 @@ export class SqliteStatement implements Statement {
     return this.#pointer;
   }
 
-  /** Before a transaction begins, chooses the version that it sees: the head or the committed version. */
+  /**
+   * Prepares for a step. If the step starts a transaction, chooses whether that transaction sees
+   * the newest version or the committed one.
+   */
   #willStep(): void {
     const connection = this.#connection;
     const { file } = connection;
@@ -272,7 +299,8 @@ export class SqliteStatement implements Statement {
     const { hasCommitted, hasInterrupted } = this.#connection.file;
     const wasPartial = this.#connection.discardPartialSchema();
     const hasEnded = code === resultCode.row || code === resultCode.done;
-    // PRAGMA integrity_check goes on after an interrupted read, and calls the page damaged.
+    // Report the interrupt explicitly. PRAGMA integrity_check carries on after an interrupted page
+    // read, and would otherwise report that page as corrupt.
     if (hasEnded && hasInterrupted && !hasCommitted) throw DqliteError.of('interrupted');
     if (code === resultCode.row) return true;
     if (code === resultCode.done) return false;
@@ -286,7 +314,11 @@ export class SqliteStatement implements Statement {
   }
 }
 
-/** Packs no rows. Makes a step if necessary, so that the caller can read the values of the next row one by one. */
+/**
+ * The fallback for `packRows` when rows cannot be encoded in bulk. It encodes nothing, and only
+ * steps the statement to a row if it is not on one already, so that the caller can read that row
+ * one value at a time.
+ */
 export function valueByValue(statement: Statement, onRow: boolean): PackedRows {
   return { rowCount: 0, end: onRow || statement.step() ? 'row' : 'done' };
 }

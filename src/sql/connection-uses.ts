@@ -1,12 +1,14 @@
 import { integrityPragmas, schemaPragmas, storedPragmas } from '../base/sql-pragmas.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
 import {
   ConnectionSettings,
   confirmingPragmas,
   databaseSettings,
   isSetting,
-  settingsBesideReads,
+  readNeutralSettings,
 } from './connection-settings.ts';
+import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
@@ -30,7 +32,7 @@ const action = {
   savepoint: 32,
 } as const;
 
-/** SQL functions whose result depends on earlier statements of the same SQL connection. */
+/** SQL functions whose result depends on earlier statements on the same connection. */
 const ownFunctions: ReadonlySet<string> = new Set([
   'changes',
   'total_changes',
@@ -38,87 +40,117 @@ const ownFunctions: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Built-in functions that can take long within one step of SQLite's virtual machine, where no progress handler is called: their time
- * grows with the length of their arguments or of their result. The functions that we add check the time themselves: see functions/meter.ts.
+ * Built-in functions that can run for a long time within a single VM step, during which the
+ * progress handler is not called. Their cost grows with the length of their arguments or result.
+ * The functions that this server adds check the time themselves (see functions/meter.ts).
  */
 const longFunctions: ReadonlySet<string> = new Set(
   `char concat concat_ws format glob group_concat hex highlight instr like lower ltrim printf quote randomblob
   replace rtrim snippet string_agg trim unhex upper zeroblob`.split(/\s+/),
 );
 
-/** SQL functions whose result differs from run to run. */
+/** Non-deterministic SQL functions. */
 const volatileFunctions: ReadonlySet<string> = new Set(
   `random randomblob date time datetime julianday strftime unixepoch timediff current_date current_time
   current_timestamp uuid4 uuid7`.split(/\s+/),
 );
 
-/** Virtual tables that show the state of the SQL connection. */
+/** Virtual tables that expose the state of the SQL connection. */
 const ownTables: ReadonlySet<string> = new Set(['sqlite_stmt', 'bytecode', 'tables_used']);
 const pragmaTables = 'pragma_';
 
 /**
- * Finds out whether the statements of an SQL connection depend on that connection, or change it. Other statements may run on
- * any connection to the same database.
+ * Tracks whether statements depend on or modify the state of their SQL connection. Statements that
+ * do neither can run on any connection to the same database.
  *
- * The information comes from SQLite's authorizer callback. SQLite calls it when it compiles a statement: in `prepare`, and
- * sometimes again in `step`.
+ * The information comes from the authorizer callback, which SQLite calls whenever it compiles a
+ * statement: in `prepare`, and sometimes again in `step`.
  */
 export class ConnectionUses {
   /**
-   * A client has compiled a statement that may change the answers to reads: such a setting, a temporary table, or ATTACH. This
-   * stays true, because some settings take effect as soon as the statement is compiled.
+   * True once the client has compiled a statement that may affect the results of reads, such as
+   * certain settings, a temporary table, or ATTACH. It is never reset, because some settings take
+   * effect at compile time.
    */
   customized = false;
-  /** A client has compiled a statement that changes a temporary or attached database. This stays true. */
+  /**
+   * True once the client has compiled a statement that modifies a temporary or attached database.
+   * It is never reset.
+   */
   hasTemporary = false;
   readonly settings = new ConnectionSettings();
-  /** A setting, a temporary table or the list of attached databases has changed. The owner sets it to false. */
+  /**
+   * Set when a setting, a temporary table or the list of attached databases changes. It is cleared
+   * when a captured state is applied to the connection (see `writeState`).
+   */
   changed = false;
-  /** The result of the present statement depends on the connection. */
+  /** True if the current statement's result depends on the connection. */
   bound = false;
-  /** The present statement begins or ends a transaction or a savepoint. */
+  /** True if the current statement begins or ends a transaction or savepoint. */
   controls = false;
-  /** One step of the present statement can take long. */
+  /** True if a single VM step of the current statement can take a long time. */
   hasLongSteps = false;
-  /** The present statement can have another result when it runs again on the same version. */
+  /**
+   * True if the current statement may return a different result when rerun on the same data,
+   * because it uses the clock or random numbers.
+   */
   volatile = false;
-  /** The present statement collects statistics for the query planner. */
+  /** True if the current statement collects statistics for the query planner. */
   analyzes = false;
-  /** The present statement sets a value, and its row only repeats that value. */
+  /** True if the current statement sets a value and merely echoes it in its result row. */
   confirms = false;
-  /** The present statement reads a virtual table that shows the connection. */
+  /** True if the current statement reads a virtual table that exposes connection state. */
   introspects = false;
-  /** The present statement uses one of `schemaPragmas`, as a statement or as a table. */
+  /**
+   * True if the current statement uses a pragma that reports the schema (see `schemaPragmas`),
+   * directly or as a table-valued function.
+   */
   showsSchema = false;
-  /** The same for `integrityPragmas`. */
+  /**
+   * True if the current statement uses a pragma that checks the database's integrity (see
+   * `integrityPragmas`), directly or as a table-valued function.
+   */
   checksIntegrity = false;
-  /** The present statement writes to a table of the schema, as CREATE, ALTER and DROP do. */
+  /** True if the current statement writes to a schema table, as CREATE, ALTER and DROP do. */
   changesSchema = false;
-  /** The databases to which the present statement writes rows, those of the schema included. */
+  /** Which databases the current statement writes to, including writes to their schema tables. */
   writesMain = false;
   writesTemporary = false;
-  /** The present statement is ATTACH or DETACH. */
+  /**
+   * The tables that the current statement inserts into, directly or through a trigger, decoded as
+   * Latin-1.
+   */
+  readonly insertsInto: string[] = [];
+  /** True if the current statement is ATTACH or DETACH. */
   attaches = false;
-  /** The table of the main database that the present statement drops, one character for each byte. */
+  /** The table in the main database that the current statement drops, decoded as Latin-1. */
   drops: string | undefined;
-  /** The first table that the present statement reads or writes, one character for each byte. */
+  /** The first table that the current statement reads or writes, decoded as Latin-1. */
   table: string | undefined;
-  /** The present statement calls `libsql_vector_idx`. */
+  /**
+   * True if the current statement calls `libsql_vector_idx`, which libSQL uses in CREATE INDEX to
+   * declare a vector index.
+   */
   namesVectorIndex = false;
-  /** How many pragmas SQLite has compiled for the present statement. Virtual tables run pragmas of their own. */
+  /**
+   * The number of pragmas that SQLite has compiled for the current statement. It can exceed one,
+   * because virtual tables run pragmas of their own.
+   */
   pragmaCount = 0;
 
-  /** The server itself uses the connection: nothing is noted. */
+  /** See `Connection.watchWrites`. */
+  watcher: WriteWatcher | undefined;
+  /** Suspends tracking while the server runs its own SQL on the connection. */
   paused = false;
   #isRunning = false;
   readonly #inTransaction: () => boolean;
 
-  /** @param inTransaction whether an explicit transaction is open */
+  /** @param inTransaction returns true if an explicit transaction is open */
   constructor(inTransaction: () => boolean) {
     this.#inTransaction = inTransaction;
   }
 
-  /** Call this before SQLite compiles another statement, or runs one. */
+  /** Resets the per-statement flags. Call this before SQLite compiles or runs a statement. */
   begin(what: 'compile' | 'run'): void {
     this.#isRunning = what === 'run';
     this.bound = false;
@@ -133,6 +165,7 @@ export class ConnectionUses {
     this.changesSchema = false;
     this.writesMain = false;
     this.writesTemporary = false;
+    if (this.insertsInto.length > 0) this.insertsInto.length = 0;
     this.attaches = false;
     this.drops = undefined;
     this.table = undefined;
@@ -140,7 +173,7 @@ export class ConnectionUses {
     this.pragmaCount = 0;
   }
 
-  /** Takes the arguments of the authorizer callback: see `authorize`. */
+  /** Records one authorizer callback. See `authorize` for the arguments. */
   note(memory: WasmMemory, code: number, first: number, second: number, database: number): void {
     if (this.paused) return;
     switch (code) {
@@ -159,9 +192,11 @@ export class ConnectionUses {
       case action.delete:
       case action.createVirtualTable:
         this.table ??= latin1At(memory.bytes, first);
+        this.#noteWrite(memory, code, first, second);
         this.changesSchema ||= isSchemaTable(memory, first);
         if (!isTemporary(memory, database)) this.writesMain = true;
-        // VACUUM attaches a database while it runs, and fills it.
+        // Track only writes that are authorized at compile time. Those authorized at run time come
+        // from VACUUM, which internally attaches a temporary database and fills it.
         else if (!this.#isRunning) {
           this.writesTemporary = true;
           this.#customize();
@@ -198,6 +233,15 @@ export class ConnectionUses {
     }
   }
 
+  #noteWrite(memory: WasmMemory, code: number, table: number, column: number): void {
+    if (code === action.insert) {
+      this.insertsInto.push(latin1At(memory.bytes, table));
+      this.watcher?.(nameAt(memory, table), undefined);
+    } else if (code === action.update) {
+      this.watcher?.(nameAt(memory, table), nameAt(memory, column));
+    }
+  }
+
   #customize(): void {
     this.customized = true;
     this.hasTemporary = true;
@@ -226,21 +270,25 @@ export class ConnectionUses {
       this.#customize();
       return;
     }
-    // SQLite ignores `foreign_keys` in a transaction.
+    // SQLite ignores changes to `foreign_keys` inside a transaction.
     if (!isSetting(name) || (name === 'foreign_keys' && this.#inTransaction())) return;
     this.settings.set(name, argument);
     this.changed = true;
-    this.customized ||= !settingsBesideReads.has(name);
+    this.customized ||= !readNeutralSettings.has(name);
   }
 }
 
-/** SQLite names the main database for every table that is not temporary. */
+/**
+ * Returns true if `database` points to a schema name other than `main`. Clients can attach only
+ * temporary databases, so every other schema is temporary.
+ */
 function isTemporary(memory: WasmMemory, database: number): boolean {
   return database !== 0 && textAt(memory, database) !== 'main';
 }
 
 function isOwnTable(memory: WasmMemory, name: number): boolean {
-  // This runs for every column of a statement: the first letter is enough for most names.
+  // Check the first letter before decoding the name. This runs for every column in a statement, and
+  // the first letter rules out most names.
   if (!ownInitials.has(memory.bytes[name] ?? 0)) return false;
   const text = textAt(memory, name);
   return ownTables.has(text) || text.startsWith(pragmaTables);
@@ -255,6 +303,10 @@ const ownInitials: ReadonlySet<number> = new Set(
     [name, name.toUpperCase()].map((spelling) => spelling.charCodeAt(0)),
   ),
 );
+
+function nameAt(memory: WasmMemory, pointer: number): string {
+  return textOfName(latin1At(memory.bytes, pointer));
+}
 
 function textAt(memory: WasmMemory, pointer: number): string {
   return pointer === 0 ? '' : latin1At(memory.bytes, pointer).toLowerCase();

@@ -21,45 +21,56 @@ import type {
   Counts,
   InSteps,
   Prepared,
+  ReservableTable,
   SqliteTransactionState,
   Statement,
   StopCheck,
+  WriteWatcher,
 } from './engine.ts';
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
-import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
+import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn } from './own-sql.ts';
+import { reservableTable } from './reservable-table.ts';
 import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';
 
-/** SQLite calls `shouldStop` after so many steps while each step may call a function that takes some microseconds. */
+/**
+ * The number of VM steps between calls to the progress handler while `Connection.confined` is set,
+ * that is, while the statement uses potentially slow SQL functions on the main thread. It is low
+ * because each step may then take several microseconds.
+ */
 const stepsWhileConfined = 32;
 
 interface CompiledText {
-  /** See `SqliteCore.prepare`. */
+  /** The `sqlite3_stmt *`, 0 if the text held no statement, or -1 if compilation failed. */
   readonly pointer: number;
-  /** The place behind the statement. */
+  /** The offset just past the statement. */
   readonly tail: number;
 }
 
-/** An SQL connection: a `sqlite3 *` with its main file. */
+/** Wraps an SQL connection: a `sqlite3 *` and its main file. */
 export class SqliteConnection implements CoreConnection {
   readonly core: SqliteCore;
   readonly file: MainFile;
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
   readonly rebuiltTables: string[] = [];
+  readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
   readonly #pragmas = new PresentedPragmas();
-  /** This server's answer to the first pragma of the statement that SQLite compiles. */
+  /**
+   * The server's emulated result for the first pragma that SQLite compiled for the current
+   * statement. Undefined if SQLite handles that pragma itself.
+   */
   #firstAnswer: PresentedAnswer | undefined;
   #schemaEpoch: number;
-  /** The schema cookie of the head when SQLite last read the schema. */
+  /** The schema cookie of the newest database version at the time SQLite last loaded the schema. */
   #schemaCookie: number;
   #hasPartialSchema = false;
   #allocations = maxAllocations;
@@ -126,7 +137,8 @@ export class SqliteConnection implements CoreConnection {
   get settings(): Settings {
     const { settings } = this.uses;
     const mayDefer = settings.all.length > 0 && settings.get('defer_foreign_keys') !== undefined;
-    // SQLite switches this setting off at the end of each transaction.
+    // Stop tracking `defer_foreign_keys` if it is no longer set. SQLite turns it off at the end of
+    // each transaction.
     if (mayDefer && this.autocommit && !this.holds('PRAGMA defer_foreign_keys')) {
       settings.delete('defer_foreign_keys');
     }
@@ -152,17 +164,21 @@ export class SqliteConnection implements CoreConnection {
   discardPartialSchema(): boolean {
     if (!this.mayHavePartialSchema) return false;
     this.file.hasInterrupted = false;
-    // The statement has not been reset yet, so `refreshSchema` does the rest.
+    // Only note that the schema must be reloaded. The interrupted statement has not been reset yet,
+    // so the reload itself is left to `refreshSchema`.
     this.#hasPartialSchema = true;
     return true;
   }
 
-  /** See `SqliteCore.holds`. */
+  /** Runs an internal query, and returns true if its first value is nonzero. */
   holds(sql: string): boolean {
     return this.#forServer(() => this.core.holds(this, sql));
   }
 
-  /** See `PresentedPragmas.answer`. */
+  /**
+   * Called by SQLite while it compiles a pragma. Returns the server's emulated result, or undefined
+   * to let SQLite handle the pragma.
+   */
   answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined {
     const answer = this.#pragmas.answer(this.file, name, argument);
     if (this.uses.pragmaCount === 1) this.#firstAnswer = this.#pragmas.answered;
@@ -181,7 +197,7 @@ export class SqliteConnection implements CoreConnection {
     return writeState(this, state);
   }
 
-  fixSeed(seed = this.core.chance.next()): ReplaySeed {
+  fixSeed(seed = this.core.replayableHost.next()): ReplaySeed {
     this.core.repeat(seed);
     return seed;
   }
@@ -225,12 +241,13 @@ export class SqliteConnection implements CoreConnection {
 
   prepare(sql: Uint8Array, offset = 0): Prepared {
     const { file } = this;
-    // The first call for an SQL text checks the whole text.
+    // Check the limits on SQL complexity only for the first statement (offset 0), because that
+    // check covers the whole SQL text, including the later statements in it.
     const excess = offset === 0 ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
     this.refreshSchema();
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
-    // Compile with the schema of the head: most statements run on the head.
+    // Compile against the newest version's schema, since most statements run on that version.
     if (file.idle) file.startsOnHead = true;
     let compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
@@ -238,7 +255,7 @@ export class SqliteConnection implements CoreConnection {
       compiled = this.#compile(sql, offset);
     const prepared =
       compiled.pointer < 0
-        ? this.#beyondSqlite(sql, offset)
+        ? this.#prepareExtension(sql, offset)
         : this.#prepared(compiled, sql, offset);
     const { statement } = prepared;
     if (statement?.readOnly === false && this.#readOnlyFor !== undefined) {
@@ -248,12 +265,16 @@ export class SqliteConnection implements CoreConnection {
     return prepared;
   }
 
-  /** The statement for a text that SQLite has compiled. Some are answered or carried out by this server. */
+  /**
+   * Wraps a successfully compiled statement. Some statements are emulated or executed by the server
+   * instead of SQLite.
+   */
   #prepared({ pointer, tail }: CompiledText, sql: Uint8Array, offset: number): Prepared {
     if (pointer === 0) return { statement: undefined, tail };
     const { namesVectorIndex, pragmaCount } = this.uses;
     const isPragma = pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
-    // The pragma of the client is the first one. Others, and those of other statements, come from virtual tables.
+    // Only the first pragma that SQLite compiled belongs to the client. Later pragmas, and any
+    // compiled for other kinds of statement, were issued by virtual tables.
     const answer = isPragma ? this.#firstAnswer : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
@@ -265,12 +286,17 @@ export class SqliteConnection implements CoreConnection {
     return { statement: new ServerStatement(text, answer ?? create), tail };
   }
 
-  /** The statement for a text that SQLite has refused. @throws DqliteError SQLite's, unless the text is BEGIN CONCURRENT or libSQL's ALTER COLUMN */
-  #beyondSqlite(sql: Uint8Array, offset: number): Prepared {
+  /**
+   * Handles SQL that SQLite failed to compile but that this server supports as an extension.
+   * @throws DqliteError SQLite's error, unless the statement is BEGIN CONCURRENT or libSQL's ALTER
+   * COLUMN
+   */
+  #prepareExtension(sql: Uint8Array, offset: number): Prepared {
     const failure = this.failure('compile');
     const end = endOfBeginConcurrent(sql, offset);
     if (end !== undefined) {
-      // For SQLite it is a plain BEGIN. The executor recognizes it by its text.
+      // Have SQLite compile a plain BEGIN. The executor recognizes BEGIN CONCURRENT from the
+      // original SQL text.
       const { pointer } = this.#compile(Buffer.from('BEGIN'), 0);
       if (pointer < 0) throw this.failure('compile');
       const text = Buffer.from(sql.subarray(offset, end));
@@ -302,8 +328,10 @@ export class SqliteConnection implements CoreConnection {
   }
 
   /**
-   * Whether SQLite may have compiled with a schema that another connection has changed. From now on it knows the new one. It finds out by itself when
-   * something is missing, but not when CREATE finds something that is gone.
+   * Reloads the schema if another connection has changed it, and returns true if SQLite may have
+   * compiled against a stale schema. SQLite reloads the schema automatically when a statement names
+   * an unknown object, but not when a CREATE collides with a cached object that has since been
+   * dropped.
    */
   #hasOldSchema(): boolean {
     const before = this.#schemaCookie;
@@ -311,7 +339,10 @@ export class SqliteConnection implements CoreConnection {
     return before !== this.#schemaCookie;
   }
 
-  /** Whether a DROP TABLE has failed for lack of a module, for which a placeholder stands from now on. */
+  /**
+   * If a DROP TABLE failed because of a missing module, registers a placeholder for that module and
+   * returns true.
+   */
   #replacesModule(sql: Uint8Array, offset: number): boolean {
     const name = /^no such module: (.+)$/s.exec(this.core.errorMessage(this.pointer))?.[1];
     if (name === undefined) return false;
@@ -342,8 +373,8 @@ export class SqliteConnection implements CoreConnection {
     return this.file.version;
   }
 
-  notePages(touched: TouchedPages | undefined): void {
-    this.file.notePages(touched);
+  trackPages(touched: TouchedPages | undefined): void {
+    this.file.trackPages(touched);
   }
 
   get touched(): TouchedPages | undefined {
@@ -376,6 +407,21 @@ export class SqliteConnection implements CoreConnection {
     );
   }
 
+  reservableTable(table: string): ReservableTable | undefined {
+    return this.#forServer(() =>
+      reservableTable((sql, ...values) => runOwn(this, sql, ...values), table),
+    );
+  }
+
+  watchWrites<Result>(watcher: WriteWatcher, compile: () => Result): Result {
+    this.uses.watcher = watcher;
+    try {
+      return compile();
+    } finally {
+      this.uses.watcher = undefined;
+    }
+  }
+
   changes(): bigint {
     return this.core.build.changes(this.pointer);
   }
@@ -406,17 +452,17 @@ export class SqliteConnection implements CoreConnection {
     }
   }
 
-  get leavesForPages(): boolean {
-    return this.file.leavesForPages;
+  get interruptsOnPageFault(): boolean {
+    return this.file.interruptsOnPageFault;
   }
 
-  set leavesForPages(leaves: boolean) {
-    this.file.leavesForPages = leaves;
+  set interruptsOnPageFault(leaves: boolean) {
+    this.file.interruptsOnPageFault = leaves;
   }
 
-  takeAbsentSlot(): number {
-    const slot = this.file.absentSlot;
-    this.file.absentSlot = 0;
+  takeFaultedSlot(): number {
+    const slot = this.file.faultedSlot;
+    this.file.faultedSlot = 0;
     return slot;
   }
 
@@ -436,8 +482,9 @@ export class SqliteConnection implements CoreConnection {
   }
 
   /**
-   * Makes SQLite read the schema again when a schema that it may know was dropped (see `Database.schemaEpoch`). SQLite itself
-   * would notice only another schema cookie. But a dropped transaction and a committed one may have set the same cookie.
+   * Makes SQLite reload the schema if it may have cached one from a discarded transaction (see
+   * `Database.schemaEpoch`). SQLite cannot detect this itself, because it only compares schema
+   * cookies, and a discarded transaction and a committed one may have set the same cookie.
    */
   refreshSchema(): void {
     if (this.#hasPartialSchema) this.forgetSchema();
@@ -447,19 +494,19 @@ export class SqliteConnection implements CoreConnection {
     this.forgetSchema();
   }
 
-  /** Makes SQLite read the schema again. */
+  /** Makes SQLite reload the schema. */
   forgetSchema(): void {
     this.#hasPartialSchema = false;
     const writable = this.uses.settings.get('writable_schema');
     this.#forServer(() => {
       this.core.forgetSchema(this);
-      // To forget the schema also ends this setting.
+      // Resetting the schema also turns `writable_schema` off, so restore it.
       if (writable !== undefined) this.core.holds(this, writable);
     });
   }
 
-  /** Runs SQL of this server itself: `uses` notes nothing of it. */
-  unnoted<Result>(run: () => Result): Result {
+  /** Runs the server's internal SQL without recording it in `uses`. */
+  untracked<Result>(run: () => Result): Result {
     const { paused } = this.uses;
     this.uses.paused = true;
     try {
@@ -469,19 +516,22 @@ export class SqliteConnection implements CoreConnection {
     }
   }
 
-  /** The same, and the time limit of a client's statement does not stop the SQL. */
+  /**
+   * Runs the server's internal SQL without recording it in `uses`, like `untracked`, and also
+   * exempts it from the time limit of the client's statement.
+   */
   #forServer<Result>(run: () => Result): Result {
     const { shouldStop } = this;
     this.shouldStop = undefined;
     try {
-      return this.unnoted(run);
+      return this.untracked(run);
     } finally {
       this.shouldStop = shouldStop;
     }
   }
 
-  /** The error that SQLite reports for its last call. */
-  failure(doing: Doing = 'run'): DqliteError {
+  /** Returns the error from the last call into SQLite. */
+  failure(doing: FailurePhase = 'run'): DqliteError {
     const code = this.core.build.api.sqlite3_extended_errcode(this.pointer);
     if (code === resultCode.notLeader) return DqliteError.of('notLeader');
     if (code === resultCode.leadershipLost) return DqliteError.of('leadershipLost');

@@ -11,59 +11,77 @@ import type { TableRowid } from './table-rowid.ts';
 
 export type { ReplaySeed, Settings };
 
-/** SQLite: the interface through which the rest of the server uses it. All calls are synchronous. */
+/** The interface through which the rest of the server uses SQLite. All calls are synchronous. */
 export interface Engine {
-  /** The name of the build and the version of SQLite, for `--version`, logs and metrics: "sqlite-wasm 3.55.0". */
+  /**
+   * The build name and SQLite version, such as "sqlite-wasm 3.55.0", for `--version`, logs and
+   * metrics.
+   */
   readonly build: string;
   /**
-   * Opens an SQL connection with the default settings (docs/configuration.md, "Connection defaults").
-   * A connection for a `reader` has a larger page cache and cannot write.
+   * Opens an SQL connection with the default settings (docs/configuration.md, "Connection
+   * defaults"). A `reader` connection has a larger page cache and cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;
   /**
-   * The fields by which SQLite sorts a table WITHOUT ROWID with this definition. They can differ from the declared key: of several keys with
-   * the same columns, SQLite builds only the first. Returns undefined if SQLite cannot read the definition, or if the table has rowids.
-   * @throws DqliteError if the engine has no memory left
+   * Returns the fields by which SQLite sorts the WITHOUT ROWID table that `sql` creates. They can
+   * differ from the declared primary key: if the table declares several keys on the same columns,
+   * SQLite builds only the first of them. Returns undefined if SQLite cannot parse the definition,
+   * or if the table has rowids.
+   * @throws DqliteError if the engine is out of memory
    */
   storedKeyOf(table: string, sql: string): readonly KeyField[] | undefined;
-  /** A call into the engine ended with an exception. Every later call throws `EngineBroken`. */
+  /**
+   * Returns the values that SQLite reads for columns that were added after a row was written, or
+   * undefined if it cannot parse them. SQLite evaluates such defaults by rules of their own, and
+   * converts numbers to text differently from release to release.
+   * @param columns column declarations without a name, such as `TEXT DEFAULT 1.5`
+   * @throws DqliteError if the engine is out of memory
+   */
+  defaultsOf(columns: readonly string[]): readonly DefaultValue[] | undefined;
+  /** True once a call into the engine has thrown. Every later call throws `EngineBroken`. */
   readonly broken: boolean;
   /** The size of the engine's memory. It never shrinks. */
   readonly memoryBytes: number;
   /**
-   * Releases the write locks and versions that the engine holds in the page store, without a call into SQLite. Its SQL
-   * connections and statements cannot be used any more. A new engine can take over the same page store.
+   * Releases the write locks and versions that the engine holds in the page store, without calling
+   * into SQLite. Its connections and statements become unusable, and a new engine can take over the
+   * page store.
    */
   discard(): void;
 }
 
 /** One field of a key, as `PRAGMA index_xinfo` reports it. */
 export interface KeyField {
-  /** The position among all declared columns. */
+  /** The column's index among all declared columns. */
   readonly column: number;
-  /** In lower case. */
+  /** The name of the collation, in lower case. */
   readonly collation: string;
   readonly isDescending: boolean;
 }
 
 /**
- * The engine cannot be used any more, because an earlier call ended with an exception inside SQLite. The owner calls
- * `discard`, creates a new engine with the same page store, and ends the sessions that used the old engine.
+ * Thrown when the engine is unusable because an earlier call raised an exception inside SQLite. The
+ * owner must call `discard`, create a new engine on the same page store, and end the sessions that
+ * used the old one.
  */
 export class EngineBroken extends Error {
   override readonly name = 'EngineBroken';
 }
 
-/** SQLite's storage classes, with the numbers of `sqlite3_column_type`. */
+/** SQLite's storage classes, numbered as in `sqlite3_column_type`. */
 export { storageClass };
 export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 
-/** The purpose of an SQL connection. `session`: one session owns it. `reader`: all sessions of a database share it, for plain reads. */
+/**
+ * A `session` connection is owned by one session. A `reader` connection is shared by all sessions
+ * of a database, for plain reads.
+ */
 export type ConnectionUse = 'session' | 'reader';
 
 export type SqliteTransactionState = 'none' | 'read' | 'write';
 
-/** What `changes()`, `total_changes()` and `last_insert_rowid()` return. */
+/** The values of `changes()`, `total_changes()` and `last_insert_rowid()`. */
 export interface Counts {
   readonly changes: bigint;
   readonly totalChanges: bigint;
@@ -71,154 +89,231 @@ export interface Counts {
 }
 
 /**
- * An SQL connection to one replicated database. Calls that run SQL throw a `DqliteError` with SQLite's extended result code
- * and message.
+ * An SQL connection to one replicated database. Calls that run SQL throw a `DqliteError` with
+ * SQLite's extended result code and message.
  *
- * Statements that write, and explicit transactions, see the head of the database. Plain reads see the committed version.
+ * Writes and explicit transactions see the newest version of the database, even if Raft has not
+ * committed it yet. Plain reads see the committed version.
  */
 export interface Connection {
   readonly database: PagedDatabase;
-  /** No explicit transaction is open. Some errors roll back the transaction: check this after every error. */
+  /**
+   * True if no explicit transaction is open. Check this after every error, because some errors roll
+   * back the transaction.
+   */
   readonly autocommit: boolean;
-  /** `sqlite3_txn_state`, of the main database or the highest of all databases. */
+  /** Returns `sqlite3_txn_state` for the main database, or the highest state of any database. */
   transactionState(of: 'main' | 'any'): SqliteTransactionState;
   /**
-   * Checks between two statements that SQLite and the file agree with the caller about the open transaction.
+   * Asserts, between statements, that both SQLite and the VFS file are in the transaction state
+   * that the caller expects.
    * @throws SessionBug
    */
   checkTransaction(expected: 'none' | 'local' | 'concurrent'): void;
-  /** No transaction is open, and no statement is between two rows. */
+  /** True if no transaction is open and no statement is partway through its rows. */
   readonly idle: boolean;
   /**
-   * A client has changed the connection with a setting, a temporary table or ATTACH, so that a plain read may have another
-   * answer on other connections. Never becomes false again.
+   * True once the client has changed the connection with a setting, a temporary table or ATTACH, so
+   * that a plain read might return a different result on another connection. It is never reset.
    */
   readonly customized: boolean;
-  /** A client may have made temporary tables or attached databases. Never becomes false again. */
+  /**
+   * True once the client may have created temporary tables or attached databases. It is never
+   * reset.
+   */
   readonly hasTemporary: boolean;
-  /** All settings that a client has made. The same array until one changes. */
+  /**
+   * All settings that the client has changed. The same array instance is returned until one of them
+   * changes.
+   */
   readonly settings: Settings;
-  /** Makes these settings, and keeps the others. */
+  /** Applies these settings, leaving all others unchanged. */
   applySettings(settings: Settings): void;
-  /** Tables that were dropped without the actions of foreign keys: see table-rebuild.ts. The caller removes them. */
+  /**
+   * Tables that were dropped without running foreign key actions (see table-rebuild.ts). The caller
+   * drains this list.
+   */
   readonly rebuiltTables: string[];
-  /** What the client has made of the connection. No transaction may be open. */
+  /**
+   * Tables that statements or their triggers may have inserted into, decoded as Latin-1. The caller
+   * clears this set.
+   */
+  readonly insertedTables: Set<string>;
+  /**
+   * Captures the state that the client has built up on this connection. No transaction may be open.
+   */
   readState(): InSteps<ConnectionState>;
-  /** Gives the connection the state of another one. */
+  /** Applies state captured from another connection. */
   writeState(state: ConnectionState): InSteps<void>;
-  /** The state has changed since `writeState`, or since the connection was opened. */
+  /** True if the state has changed since `writeState`, or since the connection was opened. */
   readonly stateChanged: boolean;
   /**
-   * All connections of the engine see this time and these random numbers from now on, or new ones that can be repeated.
-   * Returns them. Call `releaseSeed` before another session runs.
+   * Freezes the time and seeds the random number generator for all connections of the engine, so
+   * that a statement can be replayed with the same values. Uses `seed` if given, creates one
+   * otherwise, and returns it. Call `releaseSeed` before another session runs.
    */
   fixSeed(seed?: ReplaySeed): ReplaySeed;
   releaseSeed(): void;
   /**
-   * The name of a client that may only read the database. Statements that SQLite does not call read-only are not compiled,
-   * and the file takes no write lock, whatever a statement does. Undefined: the client may write.
+   * The client's name if it has read-only access, or undefined if it may write. While this is set,
+   * statements that SQLite does not consider read-only fail to compile. As a second line of
+   * defense, the VFS denies the write lock.
    */
   readOnlyFor: string | undefined;
-  /** The client has switched on `PRAGMA query_only`. */
+  /** True if the client has enabled `PRAGMA query_only`. */
   readonly isQueryOnly: boolean;
-  /** Call it before a statement that writes. @throws DqliteError `mayOnlyRead` */
+  /**
+   * Checks that the client may write. Call this before running a write.
+   * @throws DqliteError `mayOnlyRead`
+   */
   checkWrites(): void;
-  /** This connection has an open write transaction, and so holds the write lock of the database. */
+  /**
+   * True if this connection has an open write transaction, and therefore holds the database's write
+   * lock.
+   */
   readonly writing: boolean;
   /**
-   * Compiles the first statement of `sql` from byte `offset` on. For an SQL text with several statements, call it with offset
-   * 0 first and then with each `tail`. Do not change the bytes between these calls.
+   * Compiles the statement that starts at byte `offset` of `sql`. For multi-statement SQL, call
+   * this with offset 0 first and then with each `tail`, without modifying the bytes in between.
    */
   prepare(sql: Uint8Array, offset?: number): Prepared;
   /** Like `prepare`, but gives up and returns undefined if that would block the thread for long. */
   prepareBriefly(sql: Uint8Array, offset?: number): Prepared | undefined;
   /**
-   * Makes SQLite read the schema again if the head has another one. SQLite does so by itself when it runs a statement. Call
-   * this before `prepare` when a statement is only compiled, for example to describe its columns.
+   * Makes SQLite reload the schema if it differs from that of the newest database version. SQLite
+   * does this automatically when it runs a statement, so this is only needed before preparing a
+   * statement that will not run, for example to describe its columns.
    */
   catchUp(): void;
-  /** `sqlite3_last_insert_rowid`. Statements that insert nothing do not change it. */
+  /** Returns `sqlite3_last_insert_rowid`, which statements that insert nothing leave unchanged. */
   lastInsertRowid(): bigint;
-  /** What SQL functions tell of earlier statements. */
+  /** Returns the values of `changes()`, `total_changes()` and `last_insert_rowid()`. */
   counts(): Counts;
-  /** Another connection has run a statement for this one: takes over its counts. */
+  /**
+   * Overwrites the counters, after another connection has run a statement on behalf of this one.
+   */
   setCounts(counts: Counts): void;
-  /** The version that the open transaction sees. Undefined: none is open. */
+  /** The snapshot of the open transaction, or undefined if there is none. */
   readonly version: Version | undefined;
-  /** Adds each page that SQLite reads or writes from now on to `touched`, also those that its cache would have had. No transaction may be open. */
-  notePages(touched: TouchedPages | undefined): void;
-  /** See `notePages`. */
+  /**
+   * Starts recording in `touched` every page that SQLite reads or writes, including pages that it
+   * had already cached. No transaction may be open.
+   */
+  trackPages(touched: TouchedPages | undefined): void;
+  /**
+   * The pages recorded since `trackPages` was called, or undefined if pages are not being tracked.
+   */
   readonly touched: TouchedPages | undefined;
-  /** See `MainFile` for these four. */
+  /**
+   * The open concurrent transaction, if any. It and the next three methods, which begin, rebase and
+   * end such a transaction, are documented in `MainFile`.
+   */
   readonly concurrent: Concurrent | undefined;
   beginConcurrent(): void;
   continueOnHead(): void;
   endConcurrent(): void;
-  /** A COMMIT would fail now, because of a deferred foreign key. */
+  /** True if a COMMIT would currently fail because of a deferred foreign key violation. */
   readonly violatesForeignKeys: boolean;
-  /** See `tableRowid`. */
+  /** Looks up how a table's rows get their rowids. See `tableRowid`. */
   rowidOf(table: string): TableRowid | undefined;
-  /** `sqlite3_changes64`. */
+  /** See `reservableTable`. */
+  reservableTable(table: string): ReservableTable | undefined;
+  /** Reports every write that SQLite compiles during `compile`, including those of triggers. */
+  watchWrites<Result>(watcher: WriteWatcher, compile: () => Result): Result;
+  /** Returns the result of `sqlite3_changes64`. */
   changes(): bigint;
   /**
-   * Returns and removes the oldest speculative transaction that this connection has committed. One step can commit several
-   * (`PRAGMA optimize`): call this until it returns undefined, also after an error and after the engine broke.
+   * Dequeues the oldest transaction that SQLite has committed on this connection and that has yet
+   * to be proposed to Raft. A single step can commit several (`PRAGMA optimize` does), so call this
+   * until it returns undefined, even after an error or an engine failure.
    */
   takeCaptured(): SpeculativeTransaction | undefined;
   /**
-   * The newest version that this connection has read since the last call, or 0. The answer to the client must wait until
-   * that version is committed.
+   * Returns the newest version that this connection has read since the last call, or 0. The
+   * response to the client must wait until that version is committed.
    */
   takeDependency(): number;
   /**
-   * While true, SQL functions take only short arguments and patterns, so that each step of a statement is short. Others fail
-   * with 18 ("string or blob too big") or "LIKE or GLOB pattern too complex".
+   * While true, SQL functions accept only short arguments and patterns, which keeps every VM step
+   * short. A longer argument fails with SQLITE_TOOBIG ("string or blob too big"), and a longer
+   * pattern with "LIKE or GLOB pattern too complex".
    */
   confined: boolean;
   /**
-   * While true, a statement that needs a page from the disk fails with SQLITE_INTERRUPT, and `takeAbsentSlot` names the page. Otherwise the
-   * thread waits for the disk.
+   * While true, a statement that needs a page from disk fails with SQLITE_INTERRUPT, and
+   * `takeFaultedSlot` identifies the page. While false, the thread blocks on the disk read.
    */
-  leavesForPages: boolean;
-  /** The slot of the page that has interrupted the last statement, or 0. The next call returns 0. */
-  takeAbsentSlot(): number;
+  interruptsOnPageFault: boolean;
   /**
-   * Calls `shouldStop` regularly while a statement runs: every thousand steps of SQLite's virtual machine. When it returns
-   * true, the statement fails with SQLITE_INTERRUPT (9, "interrupted"). If the statement writes, SQLite rolls back the whole
-   * transaction. `shouldStop` must not throw.
+   * If the last statement was interrupted because a page was not in memory, returns that page's
+   * slot in the page store and clears the record. Otherwise returns 0.
+   */
+  takeFaultedSlot(): number;
+  /**
+   * Installs `shouldStop` as the progress handler, which is called every thousand VM steps. If it
+   * returns true, the statement fails with SQLITE_INTERRUPT (9, "interrupted"), and if the
+   * statement is a write, SQLite rolls back the whole transaction. `shouldStop` must not throw.
    */
   onProgress(shouldStop: StopCheck | undefined): void;
-  /** Rolls back the open transaction and frees the connection and its statements. Never throws. */
+  /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
 }
 
+/** A table in which an explicit, unused rowid has the same effect as one that SQLite chooses. */
+export interface ReservableTable {
+  /** The name as it is stored in the schema. */
+  readonly name: string;
+  readonly rootPage: number;
+  /** The root page of `sqlite_sequence`, if the table uses AUTOINCREMENT. */
+  readonly sequenceRootPage: number | undefined;
+  /** The columns that an INSERT without a column list fills. */
+  readonly columns: readonly string[];
+  /** All names that refer to the rowid, as `foldCase` returns them. */
+  readonly rowidNames: readonly string[];
+  /** One of `rowidNames`, quoted. */
+  readonly rowid: string;
+}
+
+/** Called for each INSERT with its table, and for each column that an UPDATE sets. */
+export type WriteWatcher = (table: string, column: string | undefined) => void;
+
 /**
- * Tells whether the running statement has to stop.
- * @param beforeLongStep an added SQL function is about to work for milliseconds without asking again
+ * Returns true if the running statement must stop.
+ * @param beforeLongStep true if one of the server's SQL functions is about to run for milliseconds
+ * without checking again
  */
 export type StopCheck = (beforeLongStep?: boolean) => boolean;
 
-/** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
+/**
+ * The contents of a temporary database, either `temp` (which holds the temporary tables) or an
+ * attached one.
+ */
 export interface TemporaryDatabase {
   readonly name: string;
   /** All pages in order, in shared memory. */
   readonly pages: Uint8Array;
 }
 
-/** What a client has made of its SQL connection. Another connection with the same state runs statements as this one does. */
+/**
+ * The state that a client has built up on its SQL connection. Any connection with the same state
+ * runs statements identically.
+ */
 export interface ConnectionState {
-  /** See `Connection.customized`. */
+  /**
+   * True if the client has changed the connection in a way that can affect reads. See
+   * `Connection.customized`.
+   */
   readonly customized: boolean;
   readonly settings: Settings;
   readonly temporary: readonly TemporaryDatabase[];
 }
 
-/** Work in steps. Other sessions may run between two steps. */
+/** Work that is done incrementally, so that other sessions can run between its steps. */
 export type InSteps<Result> = Generator<undefined, Result, undefined>;
 
-/** What one connection knows of a statement that another one has compiled. */
+/** The description of a statement that was compiled on a different connection. */
 export interface StatementDetails {
-  /** See `Statement`. */
+  /** These fields have the same meaning as in `Statement`. */
   readonly readOnly: boolean;
   readonly explains: boolean;
   readonly connectionBound: boolean;
@@ -231,72 +326,116 @@ export interface StatementDetails {
 }
 
 export interface Prepared {
-  /** Undefined when the rest of the SQL text holds only blanks and comments. */
+  /**
+   * The compiled statement, or undefined if the remaining SQL consists only of whitespace and
+   * comments.
+   */
   readonly statement: Statement | undefined;
-  /** The offset of the first byte behind the statement. */
+  /** The offset of the first byte after the statement. */
   readonly tail: number;
 }
 
-/** A compiled statement. The values of columns are valid after `step` has returned true, until the next call. */
+/**
+ * A compiled statement. Column values are valid from when `step` returns true until it is called
+ * again.
+ */
 export interface Statement extends ParameterSink {
   /** The memory that the compiled statement uses. */
   readonly memoryBytes: number;
-  /** The SQL text, without the values of parameters. Do not change it. */
+  /** The SQL text, without parameter values. The caller must not modify it. */
   readonly sql: Uint8Array;
   readonly parameterCount: number;
-  /** The name of a parameter, with the character before it: `:id`, `?2`. Undefined for `?`. The first one has the index 1. */
+  /**
+   * Returns a parameter's name including its prefix, such as `:id` or `?2`, or undefined for a bare
+   * `?`. Indexes start at 1.
+   */
   parameterName(index: number): string | undefined;
-  /** An EXPLAIN. */
+  /** True for an EXPLAIN statement. */
   readonly explains: boolean;
   readonly columnCount: number;
-  /** `sqlite3_stmt_readonly`. Also true for COMMIT and a plain BEGIN, but not for BEGIN IMMEDIATE. */
+  /**
+   * The result of `sqlite3_stmt_readonly`. This is also true for COMMIT and a plain BEGIN, but not
+   * for BEGIN IMMEDIATE.
+   */
   readonly readOnly: boolean;
   /**
-   * The result depends on the SQL connection, for example through `changes()` or `pragma_data_version`. May become true at
-   * the first step, when SQLite compiles the statement again and a view has changed.
+   * True if the result depends on the SQL connection, for example through `changes()` or
+   * `pragma_data_version`. This can become true on the first step, if SQLite recompiles the
+   * statement after a view has changed.
    */
   readonly connectionBound: boolean;
-  /** BEGIN, COMMIT, ROLLBACK, SAVEPOINT and their like. */
+  /** True for transaction control statements, such as BEGIN, COMMIT, ROLLBACK and SAVEPOINT. */
   readonly controls: boolean;
-  /** One step of SQLite's virtual machine can take long, so that nothing can stop the statement there. */
+  /** True if a single VM step, which cannot be interrupted, may take a long time. */
   readonly hasLongSteps: boolean;
-  /** The statement can have another result when it runs again on the same version. */
+  /**
+   * True if the statement may return a different result when rerun on the same data, because it
+   * uses the clock or random numbers.
+   */
   readonly volatile: boolean;
-  /** The statement may collect statistics for the query planner (ANALYZE, `PRAGMA optimize`). */
+  /**
+   * True if the statement may collect statistics for the query planner (ANALYZE,
+   * `PRAGMA optimize`).
+   */
   readonly analyzes: boolean;
-  /** The statement sets a value, and its row (if it has one) only repeats that value: `PRAGMA busy_timeout = 5000`. */
+  /**
+   * True if the statement sets a value and its result row, if any, merely echoes it, as with
+   * `PRAGMA busy_timeout = 5000`.
+   */
   readonly confirms: boolean;
   /**
-   * The statement runs again when its transaction does. Not so ATTACH and DETACH, which no rollback undoes, and statements that
-   * only show the connection.
+   * True if the statement is replayed along with its transaction. This is false for ATTACH and
+   * DETACH, which a rollback does not undo, and for statements that only report connection state.
    */
   readonly repeats: boolean;
-  /** The statement writes, but only to temporary or attached databases. */
+  /** True if the statement writes only to temporary or attached databases. */
   readonly writesTemporaryOnly?: boolean;
-  /** The first table that the statement names, one character for each byte. */
+  /** True if the statement, or a trigger that it may fire, inserts rows. */
+  readonly inserts?: boolean;
+  /** The first table that the statement refers to, decoded as Latin-1. */
   readonly table?: string | undefined;
   clearBindings(): void;
-  /** Runs the statement up to the next row. Returns true when there is a row, and false at the end. */
+  /**
+   * Advances to the next row. Returns true if there is one, and false when the statement is done.
+   */
   step(): boolean;
-  /** Prepares the statement to run again. Keeps the bound values. Does not throw the error of the last run again. */
+  /**
+   * Resets the statement so that it can run again, keeping its bindings. Does not rethrow the error
+   * from the last run.
+   */
   reset(): void;
   finalize(): void;
-  /** The first column has the number 0. */
+  /** Returns the name of a result column. Column indexes start at 0. */
   columnName(column: number): Uint8Array;
-  /** The type in the CREATE TABLE statement of a plain column. Undefined for expressions, and in some builds of SQLite. */
+  /**
+   * Returns a table column's declared type. The result is undefined for an expression, and in some
+   * builds of SQLite it is always undefined.
+   */
   columnDeclaredType(column: number): string | undefined;
-  /** The names and declared types of the columns. Another object after SQLite has compiled the statement again. */
+  /**
+   * The names and declared types of the columns. This is a new object after SQLite recompiles the
+   * statement.
+   */
   readonly shape: RowShape;
-  /** Makes steps and appends their rows to a message: see `RowSource`. */
+  /** Steps the statement and appends the rows to a message. See `RowSource`. */
   packRows(shape: RowShape, onRow: boolean, limitBytes: number, to: Writer): PackedRows;
   columnType(column: number): StorageClass;
   columnInteger(column: number): bigint;
   columnFloat(column: number): number;
-  /** The bytes of a text or a blob. They lie in the engine's memory: copy them before the next call into the engine. */
+  /**
+   * Returns the bytes of a TEXT or BLOB value. They point into the engine's memory, so copy them
+   * before the next call into the engine.
+   */
   columnBytes(column: number): Uint8Array;
 }
 
-/** Whether running a statement can write. SQLite calls an EXPLAIN read-only only if the explained statement is. */
+/**
+ * Returns whether running a statement can write. An EXPLAIN never writes, but needs a special case
+ * because SQLite reports the read-only flag of the statement being explained.
+ */
 export function isWrite({ explains, readOnly }: Pick<Statement, 'explains' | 'readOnly'>): boolean {
   return !readOnly && !explains;
 }
+
+/** A column's default. Text is given as bytes, because it need not be valid UTF-8. */
+export type DefaultValue = null | bigint | number | Uint8Array | { readonly text: Uint8Array };

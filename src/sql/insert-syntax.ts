@@ -2,20 +2,34 @@ import { mainKeyword } from '../base/sql-kinds.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
 import { SqlLexer } from '../base/sql-lexer.ts';
 
-/** A value of an INSERT: the word NULL, the index of a parameter, or any other expression. */
+/** A value in an INSERT: the NULL keyword, a parameter index, or any other expression. */
 export type InsertedValue = 'null' | number | 'other';
 
-/** An INSERT or a REPLACE that SQLite has compiled. */
+/** One row of a VALUES clause. Each `at` is the offset of the first token. */
+export interface InsertedRow {
+  readonly at: number;
+  readonly values: readonly { readonly at: number; readonly value: InsertedValue }[];
+}
+
+/** A parsed INSERT or REPLACE statement that SQLite has already compiled. */
 export interface Insert {
   readonly schema: string | undefined;
   readonly table: string;
-  /** In small letters. Undefined: all columns of the table. */
+  /** The listed columns, or undefined if the statement fills all columns. */
   readonly columns: readonly string[] | undefined;
-  /** Empty when a SELECT makes the rows. */
-  readonly rows: readonly (readonly InsertedValue[])[];
+  /** The offset of the column list, if there is one. */
+  readonly columnsAt: number;
+  /** The offset of the VALUES, DEFAULT VALUES or SELECT. */
+  readonly sourceAt: number;
+  /** The rows of the VALUES clause. Empty for DEFAULT VALUES and for a SELECT. */
+  readonly rows: readonly InsertedRow[];
+  /** True for DEFAULT VALUES. */
+  readonly isDefault: boolean;
+  /** True for DEFAULT VALUES, and for VALUES that are not part of a compound SELECT. */
+  readonly isPlain: boolean;
 }
 
-/** Undefined: the statement is something else. */
+/** Parses an INSERT or REPLACE. Returns undefined for any other statement. */
 export function insertOf(sql: SqlText): Insert | undefined {
   const keyword = mainKeyword(sql);
   if (keyword !== 'INSERT' && keyword !== 'REPLACE') return undefined;
@@ -24,49 +38,63 @@ export function insertOf(sql: SqlText): Insert | undefined {
   const first = tokens.name();
   const [schema, table] = tokens.take('.') ? [first, tokens.name()] : [undefined, first];
   if (tokens.take('AS')) tokens.next();
-  const columns = tokens.list(() => tokens.name().toLowerCase());
-  if (tokens.take('DEFAULT')) return { schema, table, columns: [], rows: [] };
-  const rows: InsertedValue[][] = [];
-  for (let more = tokens.take('VALUES'); more; more = tokens.take(',')) {
-    rows.push(tokens.list(() => tokens.value()) ?? []);
+  const columnsAt = tokens.start;
+  const listed = tokens.list(() => tokens.name());
+  const sourceAt = tokens.start;
+  const isDefault = tokens.take('DEFAULT');
+  const rows: InsertedRow[] = [];
+  for (let more = !isDefault && tokens.take('VALUES'); more; more = tokens.take(',')) {
+    const at = tokens.start;
+    rows.push({
+      at,
+      values: tokens.list(() => ({ at: tokens.start, value: tokens.value() })) ?? [],
+    });
   }
-  return { schema, table, columns, rows };
+  const ends = !tokens.more || [';', 'ON', 'RETURNING'].some((next) => tokens.lexer.is(next));
+  const isPlain = isDefault || (rows.length > 0 && ends);
+  const columns = isDefault ? [] : listed;
+  return { schema, table, columns, columnsAt, sourceAt, rows, isDefault, isPlain };
 }
 
-/** Reads tokens, and numbers the parameters among them as SQLite does. */
-class Tokens {
+/** A token stream that numbers parameters the way SQLite does. */
+export class Tokens {
   more = true;
-  readonly #lexer: SqlLexer;
+  /** Describes the current token. */
+  readonly lexer: SqlLexer;
+  /** The index of the current token, if it is a parameter. */
+  parameter: number | undefined;
   readonly #named = new Map<string, number>();
   #parameterCount = 0;
-  /** The index of the present token, if it is a parameter. */
-  #parameter: number | undefined;
 
-  constructor(sql: SqlText) {
-    this.#lexer = new SqlLexer(sql);
+  constructor(sql: SqlText, offset = 0) {
+    this.lexer = new SqlLexer(sql, offset);
     this.next();
   }
 
-  next(): void {
-    this.more = this.#lexer.next();
-    this.#parameter =
-      this.#lexer.kind === 'parameter' ? this.#indexOf(this.#lexer.text()) : undefined;
+  /** The offset of the current token. */
+  get start(): number {
+    return this.lexer.start;
   }
 
-  /** Goes on if the present token is this keyword or symbol. */
+  next(): void {
+    this.more = this.lexer.next();
+    this.parameter = this.lexer.kind === 'parameter' ? this.#indexOf(this.lexer.text()) : undefined;
+  }
+
+  /** Consumes the current token if it is the expected keyword or symbol. */
   take(expected: string): boolean {
-    const isThere = this.#lexer.is(expected);
+    const isThere = this.lexer.is(expected);
     if (isThere) this.next();
     return isThere;
   }
 
   name(): string {
-    const name = this.#lexer.unquoted();
+    const name = this.lexer.unquoted();
     this.next();
     return name;
   }
 
-  /** The items of a list in parentheses. Undefined: none begins here. */
+  /** Parses a parenthesized list. Returns undefined if none starts here. */
   list<Item>(item: () => Item): Item[] | undefined {
     if (!this.take('(')) return undefined;
     const items = [item()];
@@ -75,10 +103,10 @@ class Tokens {
     return items;
   }
 
-  /** Reads an expression of a list. */
+  /** Consumes one expression in a list. */
   value(): InsertedValue {
-    const lexer = this.#lexer;
-    const first = lexer.is('NULL') ? 'null' : (this.#parameter ?? 'other');
+    const lexer = this.lexer;
+    const first = lexer.is('NULL') ? 'null' : (this.parameter ?? 'other');
     let count = 0;
     for (let depth = 0; this.more && (depth > 0 || !(lexer.is(',') || lexer.is(')'))); count++) {
       if (lexer.is('(')) depth++;

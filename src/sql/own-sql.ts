@@ -3,12 +3,12 @@ import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { type Statement, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 
-/** A value of SQL. An integer is a BigInt. */
+/** An SQL value. Integers are represented as BigInts. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
 
 /**
- * Runs a statement of this server as a part of a client's statement, and returns its rows. Whatever stops the client's statement
- * stops this one, too.
+ * Runs an internal statement as part of a client's statement, and returns its rows. Anything that
+ * interrupts the client's statement interrupts this one too.
  * @throws DqliteError
  */
 export function runOwn(
@@ -21,14 +21,14 @@ export function runOwn(
   return rows;
 }
 
-/** Like `runOwn`, but passes on each row as it is found. */
+/** Like `runOwn`, but passes each row to a callback as it is produced. */
 export function ownRows(
   connection: CoreConnection,
   sql: string,
   values: readonly (bigint | string | Uint8Array)[],
   onRow: (row: SqlValue[]) => void,
 ): void {
-  connection.unnoted(() => {
+  connection.untracked(() => {
     const { statement } = connection.prepare(Buffer.from(sql));
     if (statement === undefined) return;
     try {
@@ -43,8 +43,8 @@ export function ownRows(
 }
 
 /**
- * Runs several statements of this server as one write of a client: completely or not at all, and on the version on which writes build.
- * @throws DqliteError
+ * Runs several internal statements atomically, as if they were a single write by the client. Like
+ * any write, they see the newest version of the database.
  */
 export function atomically(connection: CoreConnection, work: () => void): void {
   runOwn(connection, 'SAVEPOINT dqlited_own');
@@ -52,7 +52,8 @@ export function atomically(connection: CoreConnection, work: () => void): void {
     work();
     runOwn(connection, 'RELEASE dqlited_own');
   } catch (error) {
-    // After some errors SQLite has rolled back everything, the savepoint too.
+    // Skip the rollback if no transaction is open. After some errors, SQLite has already rolled
+    // back everything, including the savepoint.
     if (error instanceof DqliteError && !connection.autocommit) {
       connection.holds('ROLLBACK TO dqlited_own');
       connection.holds('RELEASE dqlited_own');
@@ -61,12 +62,12 @@ export function atomically(connection: CoreConnection, work: () => void): void {
   }
 }
 
-/** A name as a part of SQL. */
+/** Quotes an identifier for use in SQL. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** SQLITE_ERROR with a message of this server. */
+/** Returns SQLITE_ERROR with a custom message. */
 export function sqlError(message: string): DqliteError {
   return DqliteError.fromSqlite(resultCode.error, message);
 }

@@ -8,13 +8,16 @@ import { isAddedByServers, type MissingFeature, MissingFeatures } from './missin
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
 
-/** SQLite's page cache. The check looks up each row in each index, which is slow when the index is read from the disk again and again. */
+/**
+ * The size of SQLite's page cache. The integrity check looks up every row in every index, which is
+ * slow if index pages must be reread from disk.
+ */
 const cacheKibibytes = 256 * 1024;
-/** The header tells here how texts are encoded: 2 and 3 are UTF-16. */
+/** The offset of the text encoding in the file header. The values 2 and 3 mean UTF-16. */
 const encodingAt = 56;
 const notADatabase = 26;
 
-/** SQLite has found damage in a file. */
+/** Thrown if SQLite finds that a file is corrupt. */
 export class DamagedFile extends Failure {
   readonly finding: string;
 
@@ -26,9 +29,9 @@ export class DamagedFile extends Failure {
   }
 }
 
-/** A user's file that SQLite has opened. `name` is its path as the user has typed it. */
+/** A user-supplied file, opened with SQLite. `name` is its path as the user typed it. */
 export class ExaminedFile {
-  /** What was changed to make a file of libSQL usable, for the user. */
+  /** Notes for the user about the changes that were needed to make a libSQL file usable. */
   readonly conversions: string[] = [];
   readonly #sqlite: OverlaySqlite;
   readonly #name: string;
@@ -37,9 +40,11 @@ export class ExaminedFile {
   readonly #features: MissingFeatures;
 
   /**
-   * Takes the write-ahead log into the file, or rolls its hot journal back, and reads the schema.
-   * @param isImported what only libSQL understands is converted, in the overlay
-   * @throws UsageError when it is no database that a server can have, Failure when it is damaged
+   * Checkpoints the file's write-ahead log or rolls back its hot journal, and reads the schema. All
+   * writes go to a copy-on-write overlay, so the file itself is not modified.
+   * @param isImported whether to also convert libSQL-specific features
+   * @throws UsageError if the file is not a database that a server can use, or Failure if it is
+   * corrupt
    */
   constructor(sqlite: OverlaySqlite, path: string, name: string, isImported = false) {
     this.#sqlite = sqlite;
@@ -50,54 +55,63 @@ export class ExaminedFile {
     }
     this.#file = file;
     this.#refuseUtf16();
-    this.#database = this.#explained(() => {
+    this.#database = this.#translatingErrors(() => {
       const database = sqlite.connect(path);
-      if (isImported && !this.#isCutOff()) this.conversions.push(...removeRandomRowids(database));
+      if (isImported && !this.#isTruncated())
+        this.conversions.push(...removeRandomRowids(database));
       database.exec(`PRAGMA cache_size=-${cacheKibibytes}; PRAGMA wal_checkpoint`);
       return database;
     });
     this.#refuseUtf16();
-    if (file.state.sizeBytes < this.#sizeBytes()) throw this.#cutOff();
-    this.#features = this.#explained(() => new MissingFeatures(sqlite.api, this.#database));
+    if (file.state.sizeBytes < this.#sizeBytes()) throw this.#truncatedError();
+    this.#features = this.#translatingErrors(() => new MissingFeatures(sqlite.api, this.#database));
     if (!isImported) return;
-    // The stand-in for libsql_vector_idx returns NULL, which is also the key that servers compute.
-    this.#explained(() => {
+    // It is safe to rebuild the vector indexes here, although plain SQLite only has a stub for
+    // libsql_vector_idx. The stub returns NULL, and so does the servers' real function, so the
+    // index keys are the same.
+    this.#translatingErrors(() => {
       this.conversions.push(...convertVectorIndexes(this.#database));
       this.#database.exec('PRAGMA wal_checkpoint');
     });
   }
 
-  /** What the schema needs, and the servers lack. */
+  /** The features that the schema needs and the servers lack. */
   get missing(): MissingFeature[] {
     return this.#features.all.filter((feature) => !isAddedByServers(feature));
   }
 
-  /** What the schema needs, and only the servers have. */
+  /** The features that the schema needs, and that the servers provide but plain SQLite does not. */
   get added(): MissingFeature[] {
     return this.#features.all.filter(isAddedByServers);
   }
 
-  /** The file and its number of pages, if these have the size that servers need. */
+  /**
+   * The file and its page count, or undefined if its page size is not the one that the servers
+   * require.
+   */
   get image(): { file: OverlayFile; pageCount: number } | undefined {
     if (this.#pragma('page_size') !== pageBytes) return undefined;
     return { file: this.#file, pageCount: this.#pragma('page_count') };
   }
 
   /**
-   * Runs SQLite's integrity check. A row that breaks a CHECK constraint is no damage.
-   * @param isQuick the entries of indexes are counted, and not compared with the rows
+   * Runs SQLite's integrity check. A row that violates a CHECK constraint does not count as
+   * corruption.
+   * @param isQuick only count index entries, instead of comparing them with the rows
    * @throws Failure
    */
   check(isQuick: boolean): void {
     const kinds = new Set(this.#features.all.map(({ kind }) => kind));
-    // Stand-ins give wrong values for indexes and generated columns.
+    // A function or collation that the schema needs but SQLite lacks has been replaced with a stub.
+    // In that case fall back to a quick check, because stubs compute wrong values for indexes and
+    // generated columns, which a full check would report as corruption.
     const hasStandIns = kinds.has('function') || kinds.has('collation');
-    const findings = this.#explained(() => {
+    const findings = this.#translatingErrors(() => {
       this.#database.exec('PRAGMA ignore_check_constraints=ON');
       const pragma = isQuick || hasStandIns ? 'quick_check' : 'integrity_check';
       return this.#database.selectValues(`PRAGMA ${pragma}`).map(String);
     });
-    if (this.#file.hasGap) throw this.#cutOff();
+    if (this.#file.hasGap) throw this.#truncatedError();
     const isHarmless = (finding: string): boolean =>
       finding === 'ok' ||
       (hasStandIns && /^NULL value in |not in PRIMARY KEY order/.test(finding)) ||
@@ -107,12 +121,15 @@ export class ExaminedFile {
     throw new DamagedFile(this.#name, damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage);
   }
 
-  /** Makes a copy whose pages have the size that servers need. VACUUM INTO keeps the rowids, and VACUUM does not. */
+  /**
+   * Creates a copy with the page size that the servers require. Uses VACUUM INTO, which preserves
+   * rowids, unlike VACUUM.
+   */
   rebuild(): { file: OverlayFile; pageCount: number } {
     const path = `/dqlited-${randomUUID()}`;
     const features = this.#features;
     features.hasGuessedOrder = false;
-    return this.#explained(() => {
+    return this.#translatingErrors(() => {
       this.#database.exec(`PRAGMA page_size=${pageBytes}; VACUUM INTO '${path}'`);
       if (features.hasGuessedOrder) {
         throw new Failure(
@@ -126,7 +143,9 @@ export class ExaminedFile {
     });
   }
 
-  /** Each table of the copy must have the same number of rows, and the same sum of rowids. */
+  /**
+   * Verifies that each table in the copy has the same row count and sum of rowids as the original.
+   */
   #compareRows(): void {
     const database = this.#database;
     const tables = database.selectArrays(
@@ -146,7 +165,7 @@ export class ExaminedFile {
   }
 
   #pragma(name: string): number {
-    return this.#explained(() => Number(this.#database.selectValue(`PRAGMA ${name}`)));
+    return this.#translatingErrors(() => Number(this.#database.selectValue(`PRAGMA ${name}`)));
   }
 
   #sizeBytes(): number {
@@ -166,14 +185,14 @@ export class ExaminedFile {
     );
   }
 
-  #explained<T>(work: () => T): T {
+  #translatingErrors<T>(work: () => T): T {
     try {
       return work();
     } catch (error) {
       if (this.#sqlite.failure !== undefined) throw this.#sqlite.failure;
       if (!(error instanceof this.#sqlite.api.SQLite3Error)) throw error;
       if (error.resultCode === notADatabase) throw this.#otherFormat();
-      if (this.#isCutOff()) throw this.#cutOff();
+      if (this.#isTruncated()) throw this.#truncatedError();
       throw new DamagedFile(
         this.#name,
         error.message.replace(/^SQLITE_\w+: (sqlite3 result code \d+: )?/, ''),
@@ -182,9 +201,9 @@ export class ExaminedFile {
   }
 
   /** Whether the file is shorter than its header says. */
-  #isCutOff(): boolean {
+  #isTruncated(): boolean {
     const header = this.#header();
-    // The page size 65536 is written as 1.
+    // A page size of 65536 is encoded as 1.
     const pageSize = header.readUInt16BE(16) === 1 ? 65_536 : header.readUInt16BE(16);
     return this.#file.state.sizeBytes < pageSize * header.readUInt32BE(28);
   }
@@ -197,7 +216,7 @@ export class ExaminedFile {
     );
   }
 
-  #cutOff(): Failure {
+  #truncatedError(): Failure {
     return new DamagedFile(this.#name, 'the file is cut off');
   }
 }

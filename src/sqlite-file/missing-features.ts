@@ -2,18 +2,21 @@ import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { addedFunctionNames, addedTableFunctionNames } from '../base/added-sql.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
-/** Something that a schema needs, and that plain SQLite lacks. */
+/** A feature that a schema needs and plain SQLite lacks. */
 export interface MissingFeature {
   readonly kind: 'module' | 'function' | 'collation' | 'tokenizer';
   readonly name: string;
-  /** A table or view that needs it, by itself or through an index or a trigger. */
+  /** A table or view that needs the feature, directly or through an index or trigger. */
   readonly table: string;
-  /** `table` is a virtual table that cannot be opened. That alone affects no other table. */
+  /**
+   * Whether `table` is a virtual table that cannot be opened without the feature. Such a table does
+   * not by itself prevent the other tables from being used.
+   */
   readonly isVirtualTable: boolean;
 }
 
-/** SQLite's messages for each kind. */
-const complaints = {
+/** The error message that SQLite reports for each kind of missing feature. */
+const errorPatterns = {
   module: /no such module: (.+)$/s,
   function: /(?:no such|unknown) function: (.+?)(?:\(\))?$/s,
   collation: /no such collation sequence: (.+)$/s,
@@ -21,11 +24,15 @@ const complaints = {
 } as const;
 
 /**
- * Finds what a schema lacks: SQLite compiles reads and writes of each table, and with them its indexes, constraints and triggers. Each missing
- * function and collation gets a stand-in on the connection, so that SQLite goes on to the next.
+ * Finds the features that a schema needs and SQLite lacks. It compiles reads and writes of each
+ * table, which also compiles the table's indexes, constraints and triggers. Each missing function
+ * or collation is replaced with a stub, so that SQLite proceeds to the next error.
  */
 export class MissingFeatures {
-  /** A stand-in for a collation was asked for an order, which it cannot know. */
+  /**
+   * Set when a stub collation has been asked to compare values. The stub can only guess at the real
+   * collation's order.
+   */
   hasGuessedOrder = false;
   readonly #api: Sqlite3Static;
   readonly #database: Database;
@@ -67,13 +74,16 @@ export class MissingFeatures {
     compile(`INSERT INTO ${name} DEFAULT VALUES`);
     compile(`UPDATE ${name} SET ${assignments.join()}`);
     compile(`DELETE FROM ${name} WHERE 1`);
-    // FTS5 looks for its tokenizer only when it has a text.
+    // Run a search as well, because FTS5 loads its tokenizer only when it has text to tokenize.
     if (/^create virtual table\b.*\busing\s+fts5\b/is.test(definition)) {
       this.#attempt(table, () => database.exec(`SELECT 1 FROM ${name}('word') LIMIT 1`));
     }
   }
 
-  /** Other errors are no concern: a view cannot be written, and may name a table that was dropped. */
+  /**
+   * Runs `work` and records the missing features that it reveals. Other errors are ignored, because
+   * a view is read-only and may refer to a dropped table.
+   */
   #attempt(table: string, work: () => unknown): void {
     for (;;) {
       try {
@@ -82,23 +92,25 @@ export class MissingFeatures {
       } catch (error) {
         const missing = this.#missingIn((error as Error).message, table);
         if (missing === undefined) return;
-        // Without a stand-in, each table that needs a module or a tokenizer is listed.
+        // A missing function or collation is replaced with a stub and reported once. Modules and
+        // tokenizers cannot be stubbed, so they are reported once for each table that needs them.
         const hasStandIn = missing.kind === 'function' || missing.kind === 'collation';
         const key = `${missing.kind} ${missing.name.toLowerCase()} ${hasStandIn ? '' : table}`;
         if (this.#found.has(key)) return;
         const isVirtualTable = !hasStandIn && this.#virtualTables.has(table);
         this.#found.set(key, { ...missing, isVirtualTable });
-        this.#standIn(missing);
+        this.#installStub(missing);
       }
     }
   }
 
   #missingIn(message: string, table: string): Omit<MissingFeature, 'isVirtualTable'> | undefined {
-    for (const [kind, complaint] of Object.entries(complaints)) {
+    for (const [kind, complaint] of Object.entries(errorPatterns)) {
       const name = complaint.exec(message)?.[1];
       if (name !== undefined) return { kind: kind as MissingFeature['kind'], name, table };
     }
-    // A missing table with arguments, such as generate_series(1, 9), is a module.
+    // SQLite reports a missing table-valued function, such as generate_series(1, 9), as "no such
+    // table". If the schema calls that name with arguments, treat it as a missing module.
     const name = /no such table: (?:main\.)?(\w+)$/.exec(message)?.[1];
     if (name === undefined) return undefined;
     const call = new RegExp(`\\b(from|join|,)\\s*${name}\\s*\\(`, 'i');
@@ -110,7 +122,7 @@ export class MissingFeatures {
       : undefined;
   }
 
-  #standIn({ kind, name }: Pick<MissingFeature, 'kind' | 'name'>): void {
+  #installStub({ kind, name }: Pick<MissingFeature, 'kind' | 'name'>): void {
     const { capi } = this.#api;
     if (kind === 'function') {
       this.#database.createFunction(name, () => null, {
@@ -128,13 +140,13 @@ export class MissingFeatures {
   }
 }
 
-/** Whether the servers have the feature, unlike plain SQLite. */
+/** Reports whether the servers provide this feature on top of plain SQLite. */
 export function isAddedByServers({ kind, name }: MissingFeature): boolean {
   if (kind === 'function') return addedFunctionNames.includes(name.toLowerCase());
   return kind === 'module' && addedTableFunctionNames.includes(name.toLowerCase());
 }
 
-/** For a message: "the module fts4 (for notes) and …". */
+/** Formats the features for a message, as in "the module fts4 (for notes) and …". */
 export function describeMissing(missing: readonly MissingFeature[]): string {
   return missing.map(({ kind, name, table }) => `the ${kind} ${name} (for ${table})`).join(' and ');
 }

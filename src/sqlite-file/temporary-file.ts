@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../base/errors.ts';
 
-/** Opens a temporary file without a name: however the process ends, nothing is left. Returns its descriptor. */
+/**
+ * Creates and immediately unlinks a temporary file, so that nothing is left behind however the
+ * process exits. Returns its descriptor.
+ */
 export function openTemporaryFile(): number {
   const path = join(tmpdir(), `dqlited-${randomUUID()}`);
   try {
@@ -12,22 +15,25 @@ export function openTemporaryFile(): number {
     unlinkSync(path);
     return descriptor;
   } catch (error) {
-    throw noRoom(error as Error);
+    throw temporaryFileError(error as Error);
   }
 }
 
-/** Writes all of `bytes` to a temporary file. @throws Failure */
+/**
+ * Writes all of `bytes` to a temporary file.
+ * @throws Failure
+ */
 export function writeTemporary(descriptor: number, bytes: Uint8Array, position: number): void {
   try {
     for (let at = 0; at < bytes.length; ) {
       at += writeSync(descriptor, bytes, at, bytes.length - at, position + at);
     }
   } catch (error) {
-    throw noRoom(error as Error);
+    throw temporaryFileError(error as Error);
   }
 }
 
-function noRoom({ message }: Error): Failure {
+function temporaryFileError({ message }: Error): Failure {
   return new Failure(
     `a temporary file cannot be written in ${tmpdir()} (${message.split(',')[0]}): name another directory in TMPDIR`,
   );

@@ -1,12 +1,15 @@
 /**
- * A file in the data directory is damaged, in a way that no crash explains. The server refuses to start. The error names
- * the file, the place in it, what is wrong, and what the operator can do.
+ * A file in the data directory is corrupt in a way that a crash cannot explain, so the server
+ * refuses to start. The error gives the file, the offset, the problem, and what the operator can do
+ * about it.
  */
 export class StorageError extends Error {
   override readonly name = 'StorageError';
   readonly code = 'DQL_STORAGE';
   readonly path: string;
-  /** Where in the file the damage starts, in bytes; undefined when the damage has no such place. */
+  /**
+   * The byte offset at which the corruption starts, or undefined if it has no specific location.
+   */
   readonly offset: number | undefined;
   readonly what: string;
   readonly nextStep: string;
@@ -20,7 +23,7 @@ export class StorageError extends Error {
   }
 }
 
-/** The device is full, or the user's quota is used up. */
+/** The device is full, or the user's quota is exhausted. */
 export class DiskFullError extends Error {
   override readonly name = 'DiskFullError';
   readonly code = 'DQL_NO_SPACE';
@@ -32,10 +35,15 @@ export class DiskFullError extends Error {
   }
 }
 
-/** The code of a DiskStalledError. An error that is sent to another thread keeps its code and loses its class. */
+/**
+ * The error code of a `DiskStalledError`. Other threads must identify the error by this code,
+ * because an error that is sent between threads loses its class.
+ */
 export const stalledDisk = 'DQL_DISK_STALLED';
 
-/** A durable write did not end within the limit of StallWatch: the disk counts as failed. */
+/**
+ * A durable write did not complete within the `StallWatch` limit, so the disk is considered failed.
+ */
 export class DiskStalledError extends Error {
   override readonly name = 'DiskStalledError';
   readonly code = stalledDisk;
@@ -43,7 +51,7 @@ export class DiskStalledError extends Error {
 
   constructor(path: string, seconds: number) {
     super(
-      `${path}: a write has not ended for ${seconds} s. The disk has stalled: look at the kernel's log`,
+      `${path}: a write has not completed for ${seconds} s. The disk has stalled: check the kernel log`,
     );
     this.path = path;
   }

@@ -19,15 +19,16 @@ import { StoredSnapshot } from './snapshot/snapshot-files.ts';
 import { SnapshotKeeper } from './snapshot/snapshot-keeper.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
 
-/** The values of C dqlite. */
+/** The same defaults as in C dqlite. */
 const defaults = { segmentBytes: 8 * 1024 * 1024, spareSegments: 2 };
 
 /**
- * Keeps the log, the vote and the snapshots in a data directory, in C dqlite's format. `recover` reads the directory at a start, and
- * `SnapshotKeeper` has the snapshots and the checkpoint.
+ * Stores the log, the vote and the snapshots in a data directory, in C dqlite's format. `recover`
+ * reads the directory at startup, and `SnapshotKeeper` manages the snapshots and the checkpoint.
  *
- * The first failure of the disk is final: the store refuses every later call with the same error, and the process must
- * stop. A full device is not a failure: writes wait until there is space again.
+ * The first disk failure is permanent: the store rejects every later call with the same error, and
+ * the process must exit. A full device is not a failure; writes wait until space is available
+ * again.
  */
 export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly space: Space;
@@ -67,7 +68,11 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     this.#watch = new StallWatch(options.clock, nudge, (error) => this.#queue.fail(error));
   }
 
-  /** See `recover`. The result includes up to `trailingEntries` entries that the snapshot covers. */
+  /**
+   * Recovers the data directory (see `recover`) and loads the vote, the snapshot's metadata and the
+   * log. Besides the entries after the snapshot, the result includes up to `trailingEntries`
+   * entries that precede it.
+   */
   async load(onSnapshot?: (snapshot: Snapshot) => void): Promise<Loaded> {
     await this.#segments?.close();
     const found = await recover(this.#options, this.#checkpoint, onSnapshot);
@@ -97,7 +102,10 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return this.#queue.persist(write);
   }
 
-  /** The writes of the log wait only until the segment is open. */
+  /**
+   * Reads log entries from disk. Only opening the segment file goes through the write queue. The
+   * read itself runs outside it, so that it does not hold up log writes.
+   */
   async readEntries(from: Index, bytes: number): Promise<readonly Entry[]> {
     let opened: OpenedSegment | undefined;
     await this.#queue.between(async () => {
@@ -106,7 +114,10 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return opened === undefined ? [] : this.#entries.read(opened, from, bytes);
   }
 
-  /** When `data` cannot be read, or the device is full, this call rejects and the store stays usable. */
+  /**
+   * Writes a snapshot of the state machine. If the snapshot's data cannot be read or the device is
+   * full, this call rejects but the store remains usable.
+   */
   writeSnapshot(snapshot: OwnSnapshot): Promise<number> {
     return this.#snapshots.write(snapshot);
   }
@@ -124,19 +135,23 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return own instanceof CheckpointData ? own.hold() : undefined;
   }
 
-  /** See `SnapshotKeeper.repair`. */
+  /** Repairs corruption that was found in the data directory. See `SnapshotKeeper.repair`. */
   repair(damage: Damage, page?: Uint8Array): Promise<Repaired> {
     return this.#queue.watch(this.#snapshots.repair(damage, page));
   }
 
-  /** See `CheckpointKeeper.pageWith`. */
+  /**
+   * Finds a page with this checksum in the latest checkpoint, or returns undefined if there is
+   * none.
+   */
   pageWith(checksum: number): Promise<StoredPage | undefined> {
     return this.#checkpoint.pageWith(checksum);
   }
 
   /**
-   * Waits for the writes that were handed in, and closes the open segment. Snapshots that are still being written fail at
-   * their next chunk. Writes that wait for space fail, too: then the segment stays open, and the next `load` closes it.
+   * Waits for the submitted writes, and closes the open segment. Snapshots still being written fail
+   * at their next chunk. Writes waiting for space fail as well, in which case the segment stays
+   * open until the next `load` closes it.
    */
   async close(): Promise<void> {
     if (this.#closed) return;
@@ -158,19 +173,23 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return this.#segments;
   }
 
-  /** Stores what a write changes, then appends `entries`: those of the write and of the writes that are grouped with it. */
+  /**
+   * Persists the vote, snapshot and truncation in `write`, if it has any, and then appends
+   * `entries`. These are the entries of `write` followed by those of any later writes that were
+   * grouped with it.
+   */
   async #write(write: Persist, entries: readonly Entry[]): Promise<void> {
     const { vote, snapshot, truncateFrom } = write;
     if (vote) await this.#storeVote(vote);
     if (snapshot) await this.#snapshots.install(snapshot);
     if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
-    this.#snapshots.logGets(entries);
+    this.#snapshots.recordAppend(entries);
     if (entries.length > 0) await this.#log().append(entries);
   }
 
   async #storeVote(vote: Vote): Promise<void> {
     const { disk, directory } = this.#options;
-    this.#metadata = await this.space.patiently(() =>
+    this.#metadata = await this.space.retryWhileFull(() =>
       storeMetadata(disk, directory, this.#metadata, vote),
     );
   }

@@ -2,14 +2,22 @@ import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Linux keeps the files in this folder in memory. */
+/** A memory-backed directory on Linux. */
 const IN_MEMORY = '/dev/shm';
-/** What the logs of several servers take at first, and as much for data. Containers often have less there. */
+/**
+ * The free space required: the initial size of several servers' logs, plus as much again for data.
+ * In containers, /dev/shm is often smaller than this.
+ */
 const NEEDED_BYTES = 512 * 1024 ** 2;
 
-/** A folder for the data of a test cluster, in memory where there is room. It is removed at the latest when the process ends. */
+/**
+ * A directory for a test cluster's data, in memory if there is enough space. It is removed on
+ * process exit at the latest.
+ */
 export class DataFolder {
-  readonly path = mkdtempSync(join(isRoomy(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'dqlited-test-'));
+  readonly path = mkdtempSync(
+    join(hasEnoughSpace(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'dqlited-test-'),
+  );
   readonly #remove = (): void => rmSync(this.path, { recursive: true, force: true });
 
   constructor() {
@@ -22,7 +30,7 @@ export class DataFolder {
   }
 }
 
-function isRoomy(folder: string): boolean {
+function hasEnoughSpace(folder: string): boolean {
   try {
     const { bavail, bsize } = statfsSync(folder);
     return bavail * bsize >= NEEDED_BYTES;

@@ -5,25 +5,30 @@ import { DataFolder } from './data-folder.ts';
 import { freePorts } from './free-ports.ts';
 import { TestServer } from './test-server.ts';
 
-/** The servers notice a lost leader after half a second, and not after 3 s. */
-const usual: ServerSettings = { networkLatency: 30, roleInterval: 200 };
+/**
+ * Short timeouts for tests. The election timeout is 15 times `networkLatency`, so the servers
+ * detect a failed leader in about half a second instead of the default 3 s.
+ */
+const defaultSettings: ServerSettings = { networkLatency: 30, roleInterval: 200 };
 
-/** How often `leader` looks for a leader. */
-const LOOK_MS = 5;
-/** An election takes less than a second, but the machine may be busy. */
+/** The polling interval of `leader`. */
+const POLL_MS = 5;
+/**
+ * How long to wait for a leader. An election takes less than a second, but the machine may be busy.
+ */
 const ELECTION_TIMEOUT_MS = 30_000;
 
 /**
- * Starts a cluster for the tests of an application. The servers are real, on threads of this process, with free ports of this machine.
- * Resolves when one of them leads.
- * @param size how many servers
- * @param settings the same for all servers: see `startServer`
+ * Starts a cluster for an application's tests, and resolves once it has elected a leader. The
+ * servers are real. They run on threads of this process and listen on free local ports.
+ * @param size the number of servers
+ * @param settings applied to every server (see `startServer`)
  */
 export async function startTestCluster(
   size = 3,
   settings: Omit<ServerSettings, 'address' | 'cluster' | 'dataDir'> = {},
 ): Promise<TestCluster> {
-  const cluster = new TestCluster(await freePorts(size), { ...usual, ...settings });
+  const cluster = new TestCluster(await freePorts(size), { ...defaultSettings, ...settings });
   try {
     await Promise.all(cluster.servers.map((server) => server.start()));
     await cluster.leader();
@@ -34,12 +39,15 @@ export async function startTestCluster(
   }
 }
 
-/** A cluster of real servers, whose servers, network and clock a test can disturb. */
+/**
+ * A cluster of real servers, in which a test can kill servers, partition the network and advance
+ * the clock.
+ */
 export class TestCluster {
   readonly servers: readonly TestServer[];
   readonly #folder = new DataFolder();
   readonly #clockMovedMs = new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT);
-  /** For each server a byte for each server, which is 1 while the two cannot reach each other. */
+  /** The partition matrix: `#cuts[i][j]` is 1 while servers i and j cannot reach each other. */
   readonly #cuts: readonly Uint8Array[];
 
   /** @internal */
@@ -57,12 +65,12 @@ export class TestCluster {
     });
   }
 
-  /** The addresses of all servers, for the option `servers` of `connect`. */
+  /** The addresses of all servers, for the `servers` option of `connect`. */
   get addresses(): string[] {
     return this.servers.map(({ address }) => address);
   }
 
-  /** Opens a database of the cluster. */
+  /** Opens a database in the cluster. */
   connect(
     database: string,
     options: Omit<ConnectOptions, 'servers' | 'database'> = {},
@@ -71,31 +79,31 @@ export class TestCluster {
   }
 
   /**
-   * The server that leads. Waits for the end of an election.
-   * @throws Error when there is no leader after half a minute
+   * Returns the leader, waiting for an election to finish if necessary.
+   * @throws Error if there is no leader after 30 seconds
    */
   async leader(): Promise<TestServer> {
     for (const end = performance.now() + ELECTION_TIMEOUT_MS; performance.now() < end; ) {
       const leader = this.servers.find((server) => server.isLeader && this.#hasMajority(server));
       if (leader !== undefined) return leader;
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
     throw new Error('no server leads: more than half of the servers must run and reach each other');
   }
 
-  /** Kills a server at once, as `kill -9` does. */
+  /** Kills a server immediately, like `kill -9`. */
   async kill(server: TestServer): Promise<void> {
     await server.kill();
   }
 
-  /** Starts a server that was killed. It has its data. */
+  /** Restarts a killed server with its data intact. */
   async restart(server: TestServer): Promise<void> {
     await server.start();
   }
 
   /**
-   * Cuts all connections between these servers and the others. Clients still reach all servers. Another call adds to the cuts,
-   * `heal` ends them.
+   * Partitions the given servers from the rest. Clients can still reach every server. Partitions
+   * accumulate until `heal` is called.
    */
   partition(...servers: readonly TestServer[]): void {
     for (const [i, one] of this.servers.entries()) {
@@ -106,24 +114,30 @@ export class TestCluster {
     }
   }
 
-  /** All servers reach each other again. */
+  /** Removes all partitions. */
   heal(): void {
     for (const cut of this.#cuts) cut.fill(0);
   }
 
-  /** Moves the time that SQL sees, for example in `datetime('now')`, on all servers. It does not wait, and no timer runs earlier. */
+  /**
+   * Advances the time that SQL sees on all servers, for example in `datetime('now')`. Returns
+   * immediately, and does not affect timers.
+   */
   advanceClock(ms: number): void {
     const moved = new Float64Array(this.#clockMovedMs);
     moved[0] = (moved[0] ?? 0) + ms;
   }
 
-  /** Ends all servers and removes their data. */
+  /** Stops all servers and deletes their data. */
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.kill()));
     this.#folder.remove();
   }
 
-  /** A leader without a majority does not know for a moment that it leads no more. */
+  /**
+   * Reports whether a server can reach a quorum. A leader that has lost its quorum takes a moment
+   * to notice.
+   */
   #hasMajority(server: TestServer): boolean {
     const cuts = this.#cuts[this.servers.indexOf(server)];
     const reached = this.servers.filter(({ isRunning }, i) => isRunning && cuts?.[i] === 0);

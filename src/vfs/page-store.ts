@@ -1,53 +1,82 @@
-import { RepeatedLog } from './backing/repeated-log.ts';
+import { ReplayedLog } from './backing/repeated-log.ts';
 import { BufferPool, type BufferPoolDependencies } from './pool/buffer-pool.ts';
 import { Freeing } from './versions/freeing.ts';
 import { PageNodes } from './versions/page-map.ts';
 
-/** Limits on what clients may write. Entries of other leaders are applied in any case. */
+/** Limits on what clients may write. Entries from other leaders are applied regardless. */
 export interface PageStoreLimits {
-  /** Most pages that one transaction may change; more is SQLITE_FULL (13). */
+  /**
+   * The maximum number of pages that one transaction may change. Exceeding it fails with
+   * SQLITE_FULL (13).
+   */
   readonly transactionPages: number;
-  /** A transaction that changes more pages goes into the log in parts, if all members of the cluster know parts. */
+  /**
+   * A transaction that changes more pages than this is split into several log entries (parts),
+   * provided that all cluster members support that.
+   */
   readonly entryPages: number;
-  /** Most pages of one database. A database that has more may change, but not grow. */
+  /**
+   * The maximum number of pages in one database. A larger database may still be modified, but
+   * cannot grow.
+   */
   readonly databasePages: number;
   /**
-   * Most pages of all databases together. When there are more, databases may change, but not grow. The old versions
-   * of changed pages may take as much again: so one transaction can change everything.
+   * The maximum number of pages across all databases. At this limit, databases can still be
+   * modified but cannot grow. Old versions of changed pages have a separate allowance of the same
+   * size, so that a single transaction can rewrite everything.
    */
   readonly allPages: number;
-  /** The size of the page cache, if it is smaller than `allPages`. It never causes a refusal. */
+  /**
+   * The size of the page cache, if it is smaller than `allPages`. This limit never causes a write
+   * to be rejected.
+   */
   readonly cachedPages?: number;
-  /** Writers wait for a checkpoint while a start has applied more of the log: see `RepeatedLog`. */
+  /**
+   * If startup had to replay more than this many bytes of log, writers wait for a checkpoint to
+   * complete, so that the next restart has less to replay. See `ReplayedLog`.
+   */
   readonly repeatedLogBytes: number;
 }
 
 /**
- * A transaction may not change more pages if it has to go into the log as one entry: 480 MiB. An entry travels as one message, and C
- * servers take messages of up to 500 MiB.
+ * The maximum number of pages in a transaction that has to be logged as a single entry. At 4 KiB
+ * per page, this is 480 MiB. An entry is sent as one message, and C dqlite servers accept messages
+ * of up to 500 MiB.
  */
 export const largestEntryPages = 122_880;
 
-/** What a transaction may do that begins now. */
+/**
+ * How many pages a transaction that starts now may add and change before it hits the server's
+ * limits.
+ */
 export interface PageCapacity {
-  /** How many pages the memory for data still takes. */
+  /** The number of pages by which the data may still grow. */
   readonly growth: number;
-  /** How many pages it still takes when old versions of changed pages are counted. */
+  /**
+   * The number of pages that may still be changed, given that old versions of changed pages take up
+   * memory too.
+   */
   readonly changes: number;
-  /** All members of the cluster know transactions in parts. */
+  /** True if all cluster members support transactions that span several log entries. */
   readonly takesParts: boolean;
 }
 
 const defaultLimits: PageStoreLimits = {
   transactionPages: Number.POSITIVE_INFINITY,
-  /** 512 KiB. Small writes to other databases wait until such entries are on the disks. */
+  /**
+   * 128 pages are 512 KiB. Log entries are kept this small because a small write to another
+   * database has to wait until the entry ahead of it has been persisted.
+   */
   entryPages: 128,
   databasePages: Number.POSITIVE_INFINITY,
   allPages: Number.POSITIVE_INFINITY,
   repeatedLogBytes: Number.POSITIVE_INFINITY,
 };
 
-/** Why a database of `before` pages may not become `after` pages long. These are names of errors. */
+/**
+ * Returns the name of the error that prevents a database from growing from `before` to `after`
+ * pages, if any.
+ */
 export function refusalOfGrowth(
   limits: PageStoreLimits,
   capacity: PageCapacity,
@@ -59,7 +88,9 @@ export function refusalOfGrowth(
   return after - before > capacity.growth ? 'memoryFull' : undefined;
 }
 
-/** Why a transaction may not change another page. These are names of errors. */
+/**
+ * Returns the name of the error that prevents a transaction from changing one more page, if any.
+ */
 export function refusalOfChange(
   limits: PageStoreLimits,
   { changes, takesParts }: PageCapacity,
@@ -68,35 +99,44 @@ export function refusalOfChange(
   if (changed >= limits.transactionPages) return 'transactionTooLarge';
   const beyond = Math.max(0, changed - largestEntryPages);
   if (changed >= largestEntryPages && !takesParts) return 'tooLargeForMembers';
-  // The log keeps all parts in memory until the transaction has ended.
+  // Pages beyond `largestEntryPages` are counted twice, because the Raft log also keeps all entries
+  // of a large transaction in memory until the transaction ends.
   return changed + beyond >= changes ? 'memoryFull' : undefined;
 }
 
-/** What the databases of this server share: memory for pages, limits, and the permission to write. */
+/**
+ * The state shared by all databases on this server: page memory, limits, and whether writes are
+ * allowed.
+ */
 export class PageStore {
   readonly limits: PageStoreLimits;
   readonly memory: BufferPool;
   readonly nodes = new PageNodes();
   readonly freeing = new Freeing();
-  /** Pages of all databases together, without old versions. */
+  /** The total number of pages in all databases, excluding old versions. */
   dataPages = 0;
-  /** This server leads: while false, every attempt to write is refused with 10250 ("not leader"). */
+  /**
+   * True if this server is the leader. While false, every write fails with 10250 ("not leader").
+   */
   leading = false;
-  /** This server leads, but too many disks are full: see `Database.startVersion`. */
+  /**
+   * True if this server is the leader but rejects writes, because its own disk is full or too many
+   * disks in the cluster are. See `Database.startVersion`.
+   */
   refusesWrites = false;
-  /** Whether the log can store a transaction of so many pages. */
+  /** Returns whether the log has room for a transaction of this many pages. */
   logHasRoomFor: (pages: number) => boolean = () => true;
-  /** All members of the cluster know transactions in parts. */
+  /** True if all cluster members support transactions that span several log entries. */
   takesParts = false;
 
   constructor(limits: Partial<PageStoreLimits> = {}, deps?: BufferPoolDependencies) {
     this.limits = { ...defaultLimits, ...limits };
-    this.repeatedLog = new RepeatedLog(this.limits.repeatedLogBytes);
+    this.repeatedLog = new ReplayedLog(this.limits.repeatedLogBytes);
     this.memory = new BufferPool(deps);
     this.memory.mostFrames = this.limits.cachedPages ?? this.limits.allPages;
   }
 
-  /** How many pages the databases may grow, and how many they may change. */
+  /** How many pages the databases may still grow by, and how many may still be changed. */
   get capacity(): PageCapacity {
     const { allPages } = this.limits;
     const { livePages, dirtyPages } = this.memory;
@@ -107,22 +147,25 @@ export class PageStore {
     };
   }
 
-  /** The same for a transaction whose pages go to the disk while they arrive. */
+  /** Like `capacity`, but for a transaction whose pages spill to disk as they arrive. */
   get capacityOnDisk(): PageCapacity {
     if (this.memory.deps.createSpillFile === undefined) return this.capacity;
     const unlimited = Number.POSITIVE_INFINITY;
     return { ...this.capacity, growth: unlimited, changes: unlimited };
   }
 
-  /** Pages of all committed transactions so far. */
+  /** The cumulative number of pages changed by committed transactions. */
   changedPages = 0;
-  /** How many of `changedPages` the last checkpoint has. Infinite: pages never leave the memory. */
+  /** The value of `changedPages` as of the last checkpoint. Infinite if pages are never evicted. */
   checkpointedPages = Number.POSITIVE_INFINITY;
 
-  /** The part of the log that the start of this server has applied again. */
-  readonly repeatedLog: RepeatedLog;
+  /** Tracks how much of the log was replayed at startup. */
+  readonly repeatedLog: ReplayedLog;
 
-  /** So many pages have changed since the last checkpoint that writers should wait for the next one. */
+  /**
+   * True if so many pages have changed since the last checkpoint that writers should wait for the
+   * next one.
+   */
   get awaitsCheckpoint(): boolean {
     if (this.repeatedLog.isTooLong) return true;
     const allPages = this.limits.cachedPages ?? this.limits.allPages;
@@ -130,17 +173,20 @@ export class PageStore {
     return isCrowded && this.changedPages - this.checkpointedPages > allPages / 4;
   }
 
-  /** See `WriteStore`. */
+  /**
+   * The page store that holds a copy of a temporary database while it is being transferred between
+   * SQL connections. On the main thread, that is this store itself.
+   */
   get forCopies(): PageStore {
     return this;
   }
 
-  /** Pages in use by all versions of all databases and by open transactions. */
+  /** The number of pages in use by all versions of all databases and by open transactions. */
   get livePages(): number {
     return this.memory.livePages;
   }
 
-  /** Memory taken for pages, free ones included. */
+  /** The memory allocated for pages, including free frames. */
   get reservedBytes(): number {
     return this.memory.reservedBytes;
   }

@@ -11,7 +11,10 @@ import { hashOfFile, sqlite3 } from './restored.ts';
 
 t.setTimeout(240_000);
 
-/** A server has written 60 rows into an archive, and is gone. @returns the archive, and a hash of the database */
+/**
+ * Runs a server that writes 60 rows to an archive and then exits. Returns the archive and a hash of
+ * the database.
+ */
 async function writtenArchive(
   t: Test,
   flags: readonly string[] = [],
@@ -49,7 +52,15 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
   t.match(await dqlited(['backup', 'verify', ...from]), { code: 0, err: /app \(\d+ pages\)/ });
 
   const restore = ['restore', ...from, '--database', 'app', join(to, 'never.db')];
-  t.match(await dqlited([...restore, '--at', '2001-01-01']), { code: 2, err: /there were: none/ });
+  t.match(await dqlited([...restore, '--at', '2001-01-01']), {
+    code: 2,
+    err: /the databases were: none/,
+  });
+  const empty = join(await temporaryDirectory(t), 'data');
+  t.match(await dqlited(['restore', ...from, '--at', '2001-01-01', empty]), {
+    code: 0,
+    err: /warning: the cluster had no databases at that time/,
+  });
   const later = ['--at', new Date(Date.now() + 3_600_000).toISOString()];
   t.match(await dqlited([...restore, ...later]), { code: 2, err: /is in the future/ });
   t.match(await dqlited(['backup', 'list', '--from', join(to, 'none')]), { code: 2 });
@@ -97,7 +108,7 @@ t.test('an encrypted archive needs its key', async (t) => {
   writeFileSync(other, `${'2f'.repeat(32)}\n`);
   const { to } = await writtenArchive(t, ['--backup-key-file', key]);
   const verify = ['backup', 'verify', '--from', to];
-  t.match(await dqlited(verify), { code: 1, err: /encrypted: name the key/ });
+  t.match(await dqlited(verify), { code: 1, err: /encrypted: specify the key/ });
   t.match(await dqlited([...verify, '--backup-key-file', other]), { code: 1, err: /another key/ });
   t.match(await dqlited([...verify, '--backup-key-file', key]), { code: 0 });
   t.match(await dqlited([...verify, '--backup-key-file', folder]), { code: 2 });

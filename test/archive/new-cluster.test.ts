@@ -35,7 +35,8 @@ t.test('a cluster comes back from the archive alone', async (t) => {
   t.match(await dqlited(restoring), { code: 0 });
   t.match(await dqlited(restoring), { code: 2, err: /holds the data of a server/ });
 
-  // The same command starts all servers, as in a cluster without an archive.
+  // All servers get the same ordinary flags. The first one, which starts on the restored data
+  // directory, needs no special flag.
   const flags = ['--cluster', addresses.join(','), '--role-interval', '200'];
   for (const port of ports) {
     const data = port === ports[0] ? directory : await temporaryDirectory(t);
@@ -76,6 +77,6 @@ t.test('a restored server serves other machines only with TLS or --insecure', ci
     const starting = startServer({ command: 'unshare', args, port: 9001, ready: 'ready' });
     return starting.then((server) => server.kill());
   };
-  await t.rejects(start(), /without TLS, everybody who reaches/);
+  await t.rejects(start(), /without TLS, anyone who can reach/);
   await t.resolves(start('--insecure'));
 });

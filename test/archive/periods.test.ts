@@ -15,7 +15,10 @@ import { reader, SimulatedBucket } from './simulated-bucket.ts';
 const firstMs = Date.UTC(2026, 0, 1);
 const minute = 60_000;
 
-/** An archive whose log is one piece: a barrier, and then a transaction each minute. */
+/**
+ * Creates an archive whose log is a single object, holding a barrier followed by one transaction
+ * per minute.
+ */
 async function archiveOf(transactions: number): Promise<Archive> {
   const bucket = new SimulatedBucket(hurriedClock, seededRandom(1), true);
   const archive = new Archive(bucket.seenBy(reader), 'cluster', undefined);
@@ -57,7 +60,7 @@ t.test('a moment in a gap is refused, with the moments that can be restored', as
   const database = { applyRemote() {}, applyPart() {}, applyParts() {}, dropParts() {} };
   const restoreGap = () =>
     restore(archive, { beforeMs: firstMs + 3 * minute }, { open: () => database }, hurriedClock);
-  await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.000Z: choose a moment before$/);
+  await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.000Z: choose an earlier time$/);
 
   const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
   await timeline.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs, (put) => put());

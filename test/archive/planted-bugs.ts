@@ -1,6 +1,9 @@
 import type { Plantable } from '../sim/planted-bug.ts';
 
-/** A bug in the archive, the test that finds it, and a seed with which it does: `aims` in simulated-world.ts tells which seeds look for what. */
+/**
+ * A bug that is deliberately planted in the archive code, with the test and seed that find it.
+ * `aims` in simulated-world.ts explains what each seed exercises.
+ */
 interface ArchiveBug extends Plantable {
   readonly test: 'deaths' | 'simulation';
   readonly seed: number;
@@ -24,7 +27,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
     seed: 2,
-    fails: /the archive lacks what was written/,
+    fails: /the archive is missing the writes/,
   },
   'a piece counts as stored before the bucket has it': {
     file: 'src/archive/writing-tenure.ts',
@@ -44,8 +47,9 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     file: 'src/archive/writing-tenure.ts',
     patches: [
       {
-        find: '      this.#hear({ index, beforeMs, before });\n',
-        replace: '      this.#hear({ index, beforeMs: wallClockMs(), before: clock.now() });\n',
+        find: '      this.#addLeaderIndex({ index, beforeMs, before });\n',
+        replace:
+          '      this.#addLeaderIndex({ index, beforeMs: wallClockMs(), before: clock.now() });\n',
       },
     ],
     why: 'what was written while the answer was on its way counts as archived',
@@ -64,7 +68,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'moments that should be kept are lost',
     test: 'simulation',
     seed: 1,
-    fails: /the archive lacks what was written between/,
+    fails: /the archive is missing the writes between/,
   },
   'a server continues a timeline whose end it has not compared': {
     file: 'src/archive/continuity.ts',

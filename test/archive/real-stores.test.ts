@@ -23,7 +23,10 @@ async function namesOf(store, folder, after) {
   return names;
 }
 
-/** Runs the built `dqlited check backup` with only these variables, and a home without files of AWS. */
+/**
+ * Runs the built `dqlited check backup` with only the given environment, and a home directory
+ * without AWS files.
+ */
 async function check(t, flags, environment = mockEnvironment) {
   const env = {
     // biome-ignore lint/style/noProcessEnv: the program needs Node.js
@@ -88,7 +91,7 @@ t.test('a list that is truncated without a token is whole, or fails', async (t) 
     t.strictSame(await namesOf(await openPlace(bucket.place), 'log', 'd'), names.slice(4), lists);
   }
   bucket.lists = 'stuck';
-  await t.rejects(namesOf(await openPlace(bucket.place), 'log'), /cuts off the list/);
+  await t.rejects(namesOf(await openPlace(bucket.place), 'log'), /truncated the listing/);
 });
 
 t.test('each upload has the checksum that Object Lock needs', async (t) => {
@@ -134,8 +137,8 @@ t.test('a web server is no bucket', async (t) => {
   for (const page of ['<html>Welcome</html>', '<!DOCTYPE html><p>a<br>b', '{"ok":true}', '']) {
     const { url } = await serve(t, (request, response) => request.resume() && response.end(page));
     const store = await openPlace({ ...new MockBucket().place, endpoint: url });
-    await t.rejects(namesOf(store, ''), /not like a bucket/, page);
-    await t.rejects(store.put('a', some), /not like a bucket/, page);
+    await t.rejects(namesOf(store, ''), /not like an S3 service/, page);
+    await t.rejects(store.put('a', some), /not like an S3 service/, page);
   }
 });
 

@@ -1,13 +1,13 @@
 import type { LogSource } from '../../src/archive/log-source.ts';
 import { digestOf } from '../../src/archive/page-digests.ts';
 import type { Clock } from '../../src/base/clock.ts';
-import type { Index, Instant, Term } from '../../src/base/ids.ts';
+import type { Index, Instant, ServerId, Term } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';
 import { decodeCommand, encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
 import type { Entry } from '../../src/protocol/log.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 
-/** The simulated time of day when the simulated monotonic clock says 0. */
+/** The simulated wall-clock time at which the simulated monotonic clock reads 0. */
 export const wallStartMs = Date.UTC(2026, 11, 1);
 
 /** A transaction of the simulated cluster. */
@@ -17,10 +17,16 @@ export interface Write {
   readonly acknowledgedMs: number;
 }
 
-/** Each transaction writes one of these pages, so a state that mixes two histories is like none of them. */
+/**
+ * The number of pages in the database. Each transaction writes only one of them, so a restored
+ * state that mixes two histories matches neither.
+ */
 const pageCount = 4;
 
-/** A page says which entry has written it last, and how often the cluster had gone back before. */
+/**
+ * Builds a page that records the `index` of the log entry that wrote it and, as `history`, how many
+ * times the cluster had been restored to an earlier state by then.
+ */
 function pageOf(index: number, history: number): Buffer {
   const page = emptyDatabasePage();
   page.writeUInt32BE(pageCount, 28);
@@ -31,7 +37,7 @@ function pageOf(index: number, history: number): Buffer {
 
 const emptyPages = () => Array.from({ length: pageCount }, () => pageOf(0, 0));
 
-/** The pages of the database after the entry `index` of a log. */
+/** Returns the database's pages after the log entry at `index`. */
 export function pagesAfter(entries: readonly Entry[], index: number): Buffer[] {
   const pages = emptyPages();
   const written = new Set();
@@ -44,7 +50,7 @@ export function pagesAfter(entries: readonly Entry[], index: number): Buffer[] {
   return pages;
 }
 
-/** The databases of a restore, in memory. */
+/** An in-memory restore target. */
 export class SimulatedDatabases {
   readonly pages = emptyPages();
 
@@ -62,13 +68,19 @@ export class SimulatedDatabases {
   }
 }
 
-/** The log that the members of a cluster agree on. It grows by itself. */
+/**
+ * The simulated Raft log that a cluster's members agree on. `grow` generates its entries, so no
+ * real clients are needed.
+ */
 export class SimulatedLog {
   entries: Entry[] = [];
   writes: Write[] = [];
-  /** The histories that the cluster has given up, each with the time at which it did. */
+  /**
+   * The earlier versions of the log that `goBack` has discarded, each with the time at which it was
+   * discarded.
+   */
   readonly abandoned = [];
-  /** By how much the clock of the leader is wrong. */
+  /** The offset of the leader's clock from the true time. */
   clockErrorMs = 0;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -83,7 +95,7 @@ export class SimulatedLog {
     return wallStartMs + Math.floor(this.#clock.now());
   }
 
-  /** One entry is proposed now, and committed a little later. */
+  /** Proposes one entry, and commits it a little later. */
   async grow(): Promise<void> {
     const beganMs = this.wallMs;
     const history = this.abandoned.length;
@@ -101,14 +113,17 @@ export class SimulatedLog {
     const data = encodeFrames('app', [
       { number: 1 + (index % pageCount), content: pageOf(index, history) },
     ]);
-    // The time is behind the name, which takes 8 bytes.
+    // Overwrite the command's timestamp, which comes right after the 8-byte database name.
     data.writeBigUInt64LE(BigInt(proposedMs), 16);
     this.entries.push({ index, term: this.#term, type: 'command', data });
     await this.pause(1, 20);
     writes.push({ index, beganMs, acknowledgedMs: this.wallMs });
   }
 
-  /** All directories come back from a copy that has so many entries. The terms that follow are used again. */
+  /**
+   * Simulates restoring all data directories from a backup that holds the first `length` entries.
+   * The cluster then reuses the indexes and terms of the discarded entries.
+   */
   goBack(length: number): void {
     const { entries, writes } = this;
     this.abandoned.push({ entries, writes, untilMs: this.wallMs });
@@ -128,9 +143,10 @@ export class SimulatedLog {
   }
 }
 
-/** What one member has of the log. */
+/** One member's view of the log. */
 export class SimulatedMember implements LogSource {
   isLeader = false;
+  members = [0n, 1n, 2n] as ServerId[];
   readonly #log: SimulatedLog;
   readonly #clock: Clock;
   readonly #trailing: number;
@@ -138,14 +154,17 @@ export class SimulatedMember implements LogSource {
   #knownAt = Number.NEGATIVE_INFINITY as Instant;
   #snapshotIndex = 0;
 
-  /** @param trailing how many entries the member keeps before its snapshot */
+  /**
+   * @param trailing how many of the log entries that its snapshot covers the member keeps after
+   * compaction
+   */
   constructor(log: SimulatedLog, clock: Clock, trailing: number) {
     this.#log = log;
     this.#clock = clock;
     this.#trailing = trailing;
   }
 
-  /** A message of the leader, which was sent when `committed` was the end of the committed log. */
+  /** Receives a message that the leader sent when its commit index was `committed`. */
   hear(committed: number): void {
     this.#commitIndex = Math.min(Math.max(this.#commitIndex, committed), this.#log.entries.length);
     this.#knownAt = this.#clock.now();
@@ -165,7 +184,7 @@ export class SimulatedMember implements LogSource {
     };
   }
 
-  /** Replaces the beginning of the log by a snapshot. */
+  /** Compacts the committed log into a snapshot. */
   takeSnapshot(): void {
     this.#snapshotIndex = this.#commitIndex;
   }
@@ -186,12 +205,13 @@ export class SimulatedMember implements LogSource {
       lacksSpace: false,
       role: 'voter',
       others: 2,
+      members: this.members,
     };
   }
 
   async openSnapshot(): ReturnType<LogSource['openSnapshot']> {
     await this.#log.pause(0, 3);
-    // Some snapshots are newer than the log in the archive.
+    // Sometimes take a fresh snapshot first, so that it is newer than the archived log.
     if (this.#log.tossesCoin()) this.takeSnapshot();
     const index = this.#snapshotIndex as Index;
     if (index === 0) return undefined;

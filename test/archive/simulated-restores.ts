@@ -8,21 +8,30 @@ import { hurriedClock } from '../support/hurried-clock.ts';
 import { reader, SimulatedBucket } from './simulated-bucket.ts';
 import { pagesAfter, SimulatedDatabases } from './simulated-cluster.ts';
 
-/** What the seeds have shown, beside that nothing is wrong. */
+/** Statistics on what the seeds exercised. */
 export interface Findings {
   restored: number;
-  /** Moments that the archive has refused: the log was lost, or a clock has jumped. */
+  /**
+   * The number of restores that the archive rejected because it had lost that part of the log or a
+   * clock had jumped.
+   */
   lost: number;
-  /** Restores that have failed because of an object that the test had damaged. */
+  /** The number of restores that failed because the test had corrupted an object. */
   damageRefused: number;
   timelines: number;
 }
 
-/** Restores from a copy of a simulated bucket. Whatever succeeds must be a state that the cluster had, at the right moment. */
+/**
+ * Restores from a copy of a simulated bucket. Every successful restore must yield a state that the
+ * cluster really had at the requested time.
+ */
 export class RestoreCheck {
   #bucket = new SimulatedBucket(hurriedClock, seededRandom(1), true);
   #archive = new Archive(this.#bucket.seenBy(reader), 'cluster', undefined);
-  /** The oldest first. The last one goes on. */
+  /**
+   * Every version of the log that the cluster has had, oldest first. A new one begins when the
+   * cluster is restored from a backup, and the last one is current.
+   */
   #histories;
   #nowMs;
   #random;
@@ -33,14 +42,17 @@ export class RestoreCheck {
     const { abandoned, entries, wallMs, writes } = log;
     this.#histories = [...abandoned, { entries, writes, untilMs: Number.POSITIVE_INFINITY }];
     this.#nowMs = wallMs;
-    // The world goes on meanwhile, and must get the same numbers in each run.
+    // Use a separate random number generator, because the simulation keeps running and must stay
+    // deterministic.
     this.#random = seededRandom(random.int(1, 1_000_000));
     this.#findings = findings;
   }
 
   /**
-   * Restores the newest state, the moment that the lease calls complete, and an earlier one. Then again with a damaged object.
-   * `claimedMs`: a server says that everything before it is in the newest state.
+   * Restores the database to three points: the latest state, the time up to which the archive
+   * itself records that it is complete, and a random earlier time. Then corrupts an object and
+   * restores again. `claimedMs` is the latest time up to which any running server reports the
+   * archive as complete.
    */
   async run({ claimedMs, isChaotic, mayLoseEarlier, mayLoseNewest, oldestMs }) {
     const completeMs = (await holderOf(this.#archive))?.completeMs;
@@ -60,7 +72,9 @@ export class RestoreCheck {
 
     const damage = this.#damage();
     try {
-      // An object that no writer has vouched for yet may vanish unnoticed, and so may the lease that vouches.
+      // The restore must include every write up to the recovery point in the archive's lease (the
+      // `writer` object). Later writes may be lost without notice, and nothing is guaranteed if the
+      // lease itself is damaged.
       const isVouched = !damage.endsWith('/writer') && !isChaotic;
       this.#expectAllBefore(await this.#restore(undefined), isVouched ? completeMs : 0);
       if (earlierMs > oldestMs) await this.#checkMoment(earlierMs, () => true);
@@ -70,12 +84,15 @@ export class RestoreCheck {
     }
   }
 
-  /** Cuts an object, flips one of its bits, or removes it. Returns what it has done. */
+  /**
+   * Truncates an object, flips one of its bits, or deletes it. Returns a description of the damage.
+   */
   #damage() {
     const { objects } = this.#bucket;
     const { int } = this.#random;
     const names = [...objects.keys()].filter((name) => objects.get(name).length > 0);
-    // Most objects are old pieces of the log, which few restores read.
+    // Pick the kind of object first, because most objects are old log entries that few restores
+    // read.
     const kind = ['/log/', '/parts/', '/snapshots/', '/digests/', '/writer'][int(0, 4)];
     const pick = (list) => list[int(Math.max(0, list.length - 3), list.length - 1)];
     const ofKind = names.filter((name) => name.includes(kind));
@@ -134,10 +151,13 @@ function isStateOf({ entries }, { index, pages }) {
   return pagesAfter(entries, index).every((page, at) => page.equals(pages[at]));
 }
 
-/** The archive says itself that it has a gap there, or that the bucket was away at the beginning. */
+/**
+ * Returns true if a restore error says that the archive does not cover `momentMs`, because that
+ * time is before its start, after its end or inside a gap.
+ */
 function isLost({ message }, momentMs) {
   if (/^the archive (begins later|ends at)/.test(message)) return true;
   const [, from = '', until] =
-    /lacks what was written (?:between|after) (\S+?)(?: and (\S+))?: /.exec(message) ?? [];
+    /is missing the writes (?:between|after) (\S+?)(?: and (\S+))?: /.exec(message) ?? [];
   return momentMs >= Date.parse(from) && (until === undefined || momentMs <= Date.parse(until));
 }

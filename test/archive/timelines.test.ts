@@ -19,13 +19,13 @@ import { directoryPlace, sqlite3 } from './restored.ts';
 t.setTimeout(600_000);
 t.jobs = 2;
 
-/** One server with an archive, which a test stops and starts. */
+/** Sets up one server with an archive, which the test can stop and start. */
 async function site(t) {
   const folder = await temporaryDirectory(t);
   const [directory, to, out] = ['data', 'archive', 'out.db'].map((name) => join(folder, name));
   const port = await lastingPort();
   const status = async () => {
-    // Tests ask again and again, and must leave the processors to the server.
+    // Tests call this in a loop, so sleep first to leave the CPUs to the server.
     await sleep(100);
     return JSON.parse((await dqlited(['status', '--data-dir', directory, '--json'])).out).archive;
   };
@@ -58,7 +58,7 @@ async function site(t) {
       database.close();
       return rows;
     },
-    /** Waits until the status says that the archive has everything up to now. */
+    /** Waits until the status reports that everything up to now is archived. */
     async archived() {
       const now = performance.now();
       await until(
@@ -66,7 +66,7 @@ async function site(t) {
         () => 'the archive is up to date',
       );
     },
-    /** The values of the table t after a restore, or the error. */
+    /** Restores the database, and returns the values in table t or the error. */
     async restored(...flags) {
       const { code, err } = await dqlited([
         'restore',
@@ -85,7 +85,10 @@ async function site(t) {
   return self;
 }
 
-/** A moment between the writes before and after the call. */
+/**
+ * Returns the `--at` flag for a restore to the present moment, which is after all earlier writes
+ * and before all later ones.
+ */
 async function moment() {
   const ms = Date.now() + 1;
   await until(
@@ -117,7 +120,8 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
     await server.stop();
     rmSync(one.directory, { recursive: true });
     cpSync(copy, one.directory, { recursive: true });
-    // The writes come before the archive sees the server again.
+    // Point the server at a different archive while it inserts the `kept` rows. When it returns to
+    // the original archive, its log has therefore already diverged from the one stored there.
     server = await one.start(['--backup-to', join(one.folder, 'elsewhere')]);
     await one.sql(...inserts(...kept));
     await server.stop();
@@ -126,7 +130,7 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
     await one.sql(...inserts('!'));
     await one.archived();
 
-    t.match(server.log(), /another history.*new timeline|new timeline.*another history/);
+    t.match(server.log(), /history has diverged.*new timeline|new timeline.*another history/);
     t.match((await dqlited(['status', '--data-dir', one.directory])).out, /, timeline 2/);
     await server.stop();
     t.equal(await one.restored(), `a,${kept},!`);
@@ -178,7 +182,7 @@ t.test('moments stay in order when the clock is wrong for one write', async (t) 
     await one.archived();
     expected.push(seconds, 'b');
     t.equal(await one.restored(...after), expected.join());
-    t.match(await one.restored(...during), /has jumped over/);
+    t.match(await one.restored(...during), /clock jumped over/);
     expected.push('c');
   }
   rmSync(one.to, { recursive: true });
@@ -200,7 +204,7 @@ t.test('`backup verify` and `restore` compare with the digests of a server', asy
     async () => (await timeline.digestMarks()).length > 0,
     () => 'the archive has digests',
   );
-  t.match(await verify(), { code: 0, err: /the pages are those that a server had/ });
+  t.match(await verify(), { code: 0, err: /the pages match the digests/ });
 
   const broken = await site(t);
   const other = await broken.start();
@@ -209,14 +213,15 @@ t.test('`backup verify` and `restore` compare with the digests of a server', asy
   await other.stop();
   const ofBroken = await (await findArchive(directoryPlace(broken.to))).newestTimeline();
   const { index } = await ofBroken.end();
-  // Digests of another database stand for a server whose pages are not those of its log.
+  // Store the page digests (checksums) of another archive in the `broken` one, to simulate a server
+  // whose pages have diverged from its log.
   const { databases } = await timeline.readDigests((await timeline.digestMarks()).at(-1));
   await ofBroken.writeDigests({ index, databases }, Date.now());
   t.match(await built('backup', 'verify', '--from', broken.to), {
     code: 1,
-    err: /not the one that a server had/,
+    err: /does not match the digests/,
   });
-  t.match(await broken.restored(), /not the one that a server had/);
+  t.match(await broken.restored(), /does not match the digests/);
   t.equal(await broken.restored('--force'), '');
 });
 
@@ -228,7 +233,7 @@ t.test('`backup verify` fails for a database that SQLite calls damaged', async (
   await server.stop();
   const timeline = await (await findArchive(directoryPlace(one.to))).newestTimeline();
   const { index, timeMs } = await timeline.end();
-  // A transaction with a wrong page, under the right checksums.
+  // Forge a transaction with a corrupt page but valid checksums.
   const data = encodeFrames('app', [{ number: 2, content: Buffer.alloc(4096, 7) }]);
   const entries = [{ index: index + 1, term: 99, type: 'command', data }];
   const before = await timeline.chainAt(index);

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { effectsOf } from '../../packages/client/src/effects.ts';
-import { placesIn } from '../../packages/client/src/parameters.ts';
+import { parameterNamesIn } from '../../packages/client/src/parameters.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { firstKeyword, mainKeyword } from '../../src/base/sql-kinds.ts';
 import { isBlankFrom, StatementSplitter, statementSpans } from '../../src/base/sql-statements.ts';
@@ -11,7 +11,10 @@ import { numberSetting } from '../support/settings.ts';
 t.setTimeout(600_000);
 const SEEDS = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
 
-/** The answers of native SQLite. */
+/**
+ * Runs the check that `question` names on each SQL text in native SQLite (see
+ * native-statements.py), and returns the results.
+ */
 function native(question, texts) {
   const input = texts.map((text) => `${JSON.stringify([question, text])}\n`).join('');
   const script = join(import.meta.dirname, 'native-statements.py');
@@ -49,13 +52,16 @@ const fragments = [
   ],
 ];
 
-/** Any fragments in any order. */
+/** Generates a random sequence of SQL fragments, which need not be valid SQL. */
 function soup(seed) {
   const { one, some } = chooser(seed);
   return some(40, () => one(fragments)).join('');
 }
 
-/** Statements that compile, with everything in them that could be taken for something else. */
+/**
+ * Generates valid SQL statements whose literals and comments contain text, such as semicolons and
+ * keywords, that a lexer could mistake for tokens.
+ */
 function program(seed) {
   const { one, some } = chooser(seed);
   const noise = (without) =>
@@ -124,7 +130,10 @@ function spansInChunks(text, random) {
   return [...spans, ...splitter.end()];
 }
 
-/** Compares what `ours` and `theirs` make of each text, and reports the first seed where they differ. */
+/**
+ * Compares the results of `ours` and `theirs` for each text, and reports the first seed on which
+ * they differ.
+ */
 function agree(t, texts, ours, theirs) {
   for (const [seed, text] of texts.entries()) {
     const [found, wanted] = [ours(text, seed), theirs(text, seed)];
@@ -143,7 +152,7 @@ t.test('any text is cut where sqlite3_complete cuts it', async (t) => {
     t,
     soups,
     (text) => Array.from(new StatementSplitter().push(Buffer.from(text)), ({ end }) => end),
-    // A semicolon alone is no statement.
+    // A lone semicolon is not a statement.
     (text, seed) =>
       ends[seed].filter(
         (end, i) => !isBlankFrom(Buffer.from(text).subarray(0, end), ends[seed][i - 1] ?? 0),
@@ -160,7 +169,12 @@ t.test(
       return Array.from(statementSpans(bytes), ({ start, end }) => {
         const sql = bytes.subarray(start, end);
         const { onlyReads, returns } = effectsOf(sql);
-        return { end, onlyReads, hasRows: returns !== 'none', parameters: placesIn(String(sql)) };
+        return {
+          end,
+          onlyReads,
+          hasRows: returns !== 'none',
+          parameters: parameterNamesIn(String(sql)),
+        };
       });
     };
     agree(t, programs, described, (_, seed) => compiled[seed]);

@@ -14,7 +14,7 @@ interface Figures {
   readonly cell?: Cell;
 }
 
-/** A sample of two seconds, with three servers. */
+/** Builds a two-second sample with three servers. */
 function sample(kind: string, round: number, figures: Figures): Sample {
   const { operations, p99Us = 100, errors = {} } = figures;
   const cell = figures.cell ?? { workload: 'insert', connections: 64 };
@@ -76,7 +76,7 @@ t.test('a ratio compares with the fastest C version', (t) => {
   t.end();
 });
 
-t.test('processor time is the mean of the followers, memory is that of the largest server', (t) => {
+t.test('CPU time is the mean of the followers, memory is that of the largest server', (t) => {
   const { ours } = only([sample('ours', 0, { operations: 100 })]);
   t.equal(ours?.leaderUs.median, 40);
   t.equal(ours?.followerUs.median, 15);
@@ -117,7 +117,7 @@ t.test(
       tablesOf([
         only([sample('ours', 0, { operations: 1, p99Us }), sample('C', 0, { operations: 1 })]),
       ]);
-    t.match(reportOf(101), 'Cells with a higher p99 than the fastest other: insert, 64 (goal');
+    t.match(reportOf(101), 'Cells with a higher p99 than the fastest other: insert, 64\n');
     t.match(reportOf(101), 'Cells with a higher p99 wait than the fastest other: insert, 64');
     t.match(reportOf(100), 'Cells with a higher p99 than the fastest other: none');
     t.match(reportOf(100), 'at 64 connections: 2 MiB');
@@ -170,7 +170,7 @@ t.test('the picture leaves out a cell in which C did nothing', (t) => {
   t.end();
 });
 
-/** The position of a label on the axis of the picture. */
+/** Returns the position of a label on the chart's axis. */
 function position(svg: string, label: string): string | undefined {
   return new RegExp(`<text x="([\\d.]+)"[^>]*middle[^>]*>${label}<`).exec(svg)?.[1];
 }

@@ -8,11 +8,11 @@ import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { realDirectory } from '../conformance/disk.ts';
 import { Copy, changesOf } from './copy.ts';
-import { nativeContentOf, newDatabase, storedKeyOf } from './native.ts';
+import { nativeContentOf, newDatabase, schemaQueries } from './native.ts';
 
 const samples = join(import.meta.dirname, '..', 'fixtures', 'samples');
 
-/** The transactions in the log of a C server, which has all entries from the first one on. */
+/** Reads the transactions from a C server's log, which must not have been compacted. */
 async function transactionsIn(directory) {
   const transactions = [];
   for (const name of readdirSync(directory).sort()) {
@@ -35,7 +35,7 @@ for (const [archive, server] of [
     const directory = await realDirectory(t);
     execFileSync('tar', ['-xzf', join(samples, `${archive}.tar.gz`), '-C', directory]);
     const transactions = await transactionsIn(join(directory, server));
-    const [database, finder, copy] = [newDatabase(), new ChangeFinder(storedKeyOf), new Copy()];
+    const [database, finder, copy] = [newDatabase(), new ChangeFinder(schemaQueries), new Copy()];
     const own = transactions.filter(({ name }) => name === transactions[0].name);
     let rows = 0;
     for (const [at, { pages }] of own.entries()) {

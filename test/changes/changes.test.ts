@@ -1,19 +1,24 @@
+import { inspect, isDeepStrictEqual } from 'node:util';
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { ChangeFinder } from '../../src/changes/change-finder.ts';
 import { DamagedDatabaseError } from '../../src/changes/pages.ts';
 import { changesOf } from './copy.ts';
-import { follow, newDatabase, storedKeyOf } from './native.ts';
+import { follow, newDatabase, schemaQueries } from './native.ts';
 import { asPages, readTable } from './read-at-once.ts';
 
 const series = (count) =>
   `WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < ${count})`;
 
-/** For each step after the first: its changes, and how many pages were read for them. The finder begins after the first step. */
+/**
+ * Runs each SQL step in native SQLite. For every step but the first, which only sets up the
+ * database, returns the changes that `ChangeFinder` reports and the number of page reads that it
+ * needed.
+ */
 async function watch(...steps) {
   const database = newDatabase();
-  const finder = new ChangeFinder(storedKeyOf);
+  const finder = new ChangeFinder(schemaQueries);
   const results = [];
   let before: unknown;
   let reads = 0;
@@ -158,7 +163,10 @@ t.test('a small commit reads few pages of a large database, also as the first on
 
 const sqlite3 = await sqlite3InitModule();
 
-/** Runs `sql` in the release of SQLite that servers have. */
+/**
+ * Creates an in-memory database by running `sql` in the SQLite version that servers use. Returns
+ * the connection, the database's bytes and a page-by-page view of them.
+ */
 function made(sql) {
   const db = new sqlite3.oo1.DB();
   db.exec(`PRAGMA page_size=4096; ${sql}`);
@@ -166,6 +174,37 @@ function made(sql) {
   const page = (number) => bytes.subarray((number - 1) * 4096, number * 4096);
   return { db, bytes, pages: { pageCount: bytes.length / 4096, page } };
 }
+
+t.test('an added column is an alter only if it can be added to the old rows', async (t) => {
+  const columns = `DEFAULT 'x'|DEFAULT 1.5|DEFAULT x'00'|DEFAULT 1|NOT NULL|NOT NULL DEFAULT NULL
+    |NOT NULL DEFAULT 1|DEFAULT (random())|DEFAULT CURRENT_TIME|CHECK (a > 1)|DEFAULT 0 CHECK (b)
+    |AS (NULL) NOT NULL|AS ('x')|AS (json(char(123, a)))|AS (a) STORED|DEFAULT 1 REFERENCES other`;
+  const tables = ['(a INT)', '(a INT) STRICT', '(a INT PRIMARY KEY) WITHOUT ROWID, strict'];
+  const cases = tables.flatMap((table) => columns.split('|').map((column) => ({ table, column })));
+  const setup = cases.flatMap(({ table }, at) => [
+    `CREATE TABLE t${at} ${table}`,
+    `INSERT INTO t${at} VALUES (1)`,
+  ]);
+  const [{ changes }] = await watch(
+    setup,
+    cases.flatMap(({ column }, at) => [
+      `DELETE FROM t${at}`,
+      `ALTER TABLE t${at} ADD COLUMN b INT ${column.trim()}`,
+    ]),
+  );
+  const { db } = made(setup.join(';'));
+  const statements = changes.flatMap((change) => change.statements ?? []);
+  t.ok(statements.length > 0);
+  for (const statement of statements) t.doesNotThrow(() => db.exec(statement), statement);
+});
+
+t.test('a column added to a STRICT table is an alter if the rows are unchanged', async (t) => {
+  const [result] = await watch(
+    ['CREATE TABLE t (a INT) STRICT', 'INSERT INTO t VALUES (1)'],
+    ['ALTER TABLE t ADD COLUMN b INT DEFAULT 2'],
+  );
+  t.strictSame(brief(result), ['alter table t']);
+});
 
 t.test('one delete is one change, however native SQLite sorts the key', async (t) => {
   const keys = ['a', 'a DESC', 'a COLLATE nocase DESC', 'b DESC, a', 'a DESC, a COLLATE rtrim, b'];
@@ -195,16 +234,25 @@ t.test('one delete is one change, however native SQLite sorts the key', async (t
 t.test('SQLite reports a key whose collation or functions it lacks', (t) => {
   const sql =
     'CREATE TABLE "a b" (v CHECK (own(v)), k COLLATE Own UNIQUE, PRIMARY KEY (k DESC)) WITHOUT ROWID';
-  t.strictSame(storedKeyOf('a b', sql), [{ column: 1, collation: 'own', isDescending: false }]);
-  t.equal(storedKeyOf('t', 'CREATE TABLE t (k) WITHOUT ROWID'), undefined, 'a damaged definition');
+  t.strictSame(schemaQueries.storedKeyOf('a b', sql), [
+    { column: 1, collation: 'own', isDescending: false },
+  ]);
+  t.equal(
+    schemaQueries.storedKeyOf('t', 'CREATE TABLE t (k) WITHOUT ROWID'),
+    undefined,
+    'a damaged definition',
+  );
   t.end();
 });
 
 t.test('SQLite is asked once for a definition, however often the schema changes', async (t) => {
   const asked = [];
-  const finder = new ChangeFinder((table, sql) => {
-    asked.push(table);
-    return storedKeyOf(table, sql);
+  const finder = new ChangeFinder({
+    defaultsOf: (columns) => schemaQueries.defaultsOf(columns),
+    storedKeyOf(table, sql) {
+      asked.push(table);
+      return schemaQueries.storedKeyOf(table, sql);
+    },
   });
   const database = newDatabase();
   const steps = ['a', 'b', 'c'].map((name) => [
@@ -223,8 +271,18 @@ t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => 
   const defaults = `1|-1|+1|007|1.0|1.50|-1.50|1e3|1e999|1e17|-15e-6|.5|0x10|-0x10|0x7fffffffff|1_000|3000000000|9223372036854775807|-9223372036854775808
     |9223372036854775808|'1'|' 1 '|'1.0'|'1e2'|'1x'|'0x10'|''|'it''s'|"quoted"|bare|x'4142'|NULL|TRUE|false|(1)|((-(2.5)))|(- -3)|-'4x'|-NULL
     |(CAST('12.7x' AS INTEGER))|(CAST(1 AS REAL))|(CAST(1.50 AS TEXT))|(CAST('a' AS BLOB))|(CAST('3.0' AS NUMERIC))|5 NOT NULL COLLATE NOCASE`;
+  const numbers = `0|0.0|-0|-0.0|'-0'|'-0.0'|'-1e-999'|-1e-999|1.0|-1.0|'1.0'|'x'|x'31'|TRUE|1e15|1e18|1e19|-9223372036854775808|'1e2'|'1e18'|0.1|0.30000000000000004|0.1234567890123456|0.3333333333333333|870010.15517664|1.34056335249978e-11|123456789.12345678|9007199254740993|'99999999999999999999'`;
+  const casts = ['INTEGER', 'REAL', 'NUMERIC', 'TEXT', 'BLOB'];
+  const nested = numbers
+    .split('|')
+    .flatMap((n) => [
+      n,
+      `(-(${n}))`,
+      `(-(-(${n})))`,
+      ...casts.map((to) => `(CAST(${n} AS ${to}))`),
+    ]);
   const columns = ['', 'TEXT', 'INT', 'REAL', 'DATE'].flatMap((type) =>
-    defaults.split('|').map((value) => `${type} DEFAULT ${value.trim()}`),
+    [...defaults.split('|'), ...nested].map((value) => `${type} DEFAULT ${value.trim()}`),
   );
   const added = columns.map((column, at) => `ALTER TABLE t ADD c${at} ${column};`);
   const { db, pages } = made(`CREATE TABLE t (a); INSERT INTO t VALUES (1); ${added.join('')}`);
@@ -236,10 +294,12 @@ t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => 
     if (type === 'integer') return [column, BigInt(text)];
     return [column, type === 'blob' ? Buffer.from(value) : value];
   });
-  t.strictSame(
-    columns.map((column, at) => [column, row[at]]),
-    expected,
+  const wrong = expected.flatMap(([column, value], at) =>
+    isDeepStrictEqual(row[at], value)
+      ? []
+      : `${column}: ${inspect(row[at])}, not ${inspect(value)}`,
   );
+  t.strictSame(wrong, []);
   t.end();
 });
 
@@ -262,7 +322,7 @@ t.test('damaged pages give changes or the error for damage, and no other', async
     }
     const page = (one) => damaged.subarray((one - 1) * 4096, one * 4096);
     const after = asPages({ pageCount: pages.pageCount, page });
-    await changesOf(new ChangeFinder(storedKeyOf).between(asPages(pages), after, [number])).catch(
+    await changesOf(new ChangeFinder(schemaQueries).between(asPages(pages), after, [number])).catch(
       (error) => {
         if (!(error instanceof DamagedDatabaseError)) throw error;
         refused++;

@@ -8,8 +8,8 @@ import { Database } from '../../src/vfs/versions/database.ts';
 
 const engine = loadEngine('sqlite-wasm')();
 
-/** Asks SQLite as a server does. */
-export const storedKeyOf = (table, sql) => engine.storedKeyOf(table, sql);
+/** The engine answers questions about table definitions, as it does in a server. */
+export const schemaQueries = engine;
 
 function python(argumentsIn, input = '') {
   const folder = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));
@@ -23,7 +23,10 @@ function python(argumentsIn, input = '') {
   }
 }
 
-/** Runs steps in native SQLite (see native.py), and applies the pages of each to `database` as a follower does. Yields after each. */
+/**
+ * Runs steps in native SQLite (see native.py), and applies each step's pages to `database` as a
+ * follower would. Yields after each step.
+ */
 export function* follow(database, steps, setup = []) {
   for (const line of python(() => [], JSON.stringify({ setup, steps }))) {
     const { pages, pageCount, content, failed } = JSON.parse(line);
@@ -40,7 +43,7 @@ export function newDatabase() {
   return new Database(new PageStore(), 'app');
 }
 
-/** The content that native SQLite reads from these pages. */
+/** Returns the content that native SQLite reads from these pages. */
 export function nativeContentOf(image) {
   const bytes = Buffer.alloc(image.pageCount * 4096);
   for (let page = 1; page <= image.pageCount; page++)

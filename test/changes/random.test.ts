@@ -3,13 +3,16 @@ import { seededRandom } from '../../src/base/random.ts';
 import { ChangeFinder, contentOf } from '../../src/changes/change-finder.ts';
 import { numberSetting } from '../support/settings.ts';
 import { Copy, changesOf } from './copy.ts';
-import { follow, newDatabase, storedKeyOf } from './native.ts';
+import { follow, newDatabase, schemaQueries } from './native.ts';
 import { randomProgram } from './program.ts';
 
 const firstSeed = numberSetting('CHANGES_SEED', 1);
 const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 8, nightly: 16 });
 
-/** Some pages are on a disk: the target has other bytes until the promise has resolved. */
+/**
+ * Simulates pages that have to be read from disk. The target buffer holds garbage until the promise
+ * resolves.
+ */
 function partlyAbsent(image, random) {
   return {
     ...image,
@@ -21,7 +24,7 @@ function partlyAbsent(image, random) {
   };
 }
 
-/** Fewer pages than SQLite has written: those whose bytes differ. */
+/** Returns only the pages whose bytes differ, which is a subset of those that SQLite wrote. */
 function differing(before, after) {
   const [old, now] = [Buffer.alloc(4096), Buffer.alloc(4096)];
   return [...after.changedSince(before.version)].filter((page) => {
@@ -37,14 +40,16 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const { setup, steps } = randomProgram(random, 80);
     const database = newDatabase();
     const copy = new Copy();
-    let finder = new ChangeFinder(storedKeyOf);
+    let finder = new ChangeFinder(schemaQueries);
     let before = database.pinCommitted();
     let [count, at] = [0, -1];
     for (const { content } of follow(database, steps, setup)) {
       at++;
-      // Transactions that share an entry of the log, and a server that starts again.
+      // Occasionally skip comparing the database with its previous version, so that the next
+      // comparison spans several transactions, as it does when they share a log entry. Also replace
+      // the finder occasionally, to simulate a server restart.
       if (random.int(0, 9) === 0) continue;
-      if (random.int(0, 7) === 0) finder = new ChangeFinder(storedKeyOf);
+      if (random.int(0, 7) === 0) finder = new ChangeFinder(schemaQueries);
       const after = database.pinCommitted();
       const changed =
         seed % 2 === 0 ? differing(before, after) : after.changedSince(before.version);
@@ -57,7 +62,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
         copy.check(content);
         if (at % 20 === 0) {
           const fresh = new Copy();
-          for (const change of await changesOf(contentOf(versions[1], storedKeyOf)))
+          for (const change of await changesOf(contentOf(versions[1], schemaQueries)))
             fresh.apply(change);
           fresh.check(content);
         }

@@ -2,25 +2,32 @@ import type { SqlValue } from '../../src/changes/change.ts';
 import { contentOf } from '../../src/changes/change-finder.ts';
 import type { Pages } from '../../src/changes/pages.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { storedKeyOf } from './native.ts';
+import { schemaQueries } from './native.ts';
 
-/** One version of a database, for little work that does not give way. */
+/** Synchronous access to one version of a database, for short tasks that do not yield. */
 export interface PagesAtOnce {
   readonly pageCount: number;
-  /** Valid until the next call. Undefined: the page was never written. */
+  /**
+   * Returns a page that is valid until the next call, or undefined if the page was never written.
+   */
   page(number: number): Uint8Array | undefined;
 }
 
-/** All rows of a small table. None if there is no such table. @throws DamagedDatabaseError */
+/**
+ * Returns all rows of a small table, or none if the table does not exist.
+ * @throws DamagedDatabaseError
+ */
 export function readTable(pages: PagesAtOnce, name: string): (readonly SqlValue[])[] {
   const rows: (readonly SqlValue[])[] = [];
-  for (const step of contentOf(asPages(pages), storedKeyOf, (table) => table === name)) {
+  for (const step of contentOf(asPages(pages), schemaQueries, (table) => table === name)) {
     if (step !== undefined && 'new' in step && step.new !== undefined) rows.push(step.new);
   }
   return rows;
 }
 
-/** Generators that read these pages never yield a promise. */
+/**
+ * Adapts `pages` to the `Pages` interface. Generators that read the result never yield a promise.
+ */
 export function asPages(pages: PagesAtOnce): Pages {
   return {
     version: 0,

@@ -62,7 +62,8 @@ t.test('a database gets another name, and loses no write', async (t) => {
   let isOver = false;
   let written = 0;
   const writing = (async () => {
-    // After the rename the table is missing.
+    // Keep inserting during the rename. Once the rename is done, the table is gone and the loop
+    // ends with an error.
     while (!isOver) {
       await writer.exec('INSERT INTO t VALUES (1)');
       written++;
@@ -129,7 +130,8 @@ t.test('when the leader changes or followers are slow', async (t) => {
         async () => (await cluster.status(leader)).lastIndex > lastIndex,
         () => 'the write in the log of the leader',
       );
-      // The rename has this time to copy too early.
+      // Keep the followers paused for 1.5 s, so that the write cannot commit until then. A buggy
+      // rename that did not wait for the commit would have copied the database in that time.
       void setTimeout(1500).then(() => signal('SIGCONT'));
     },
   });
@@ -172,7 +174,7 @@ t.test('vacuum gives back space', async (t) => {
   await run('sql', 'app', 'DROP TABLE u');
   t.match(await run('database', 'vacuum', 'app'), {
     code: 0,
-    err: /^app has 8192 bytes now, and had \d{6}\n/,
+    err: /^app now takes 8192 bytes \(was \d{6}\)\n/,
   });
 });
 

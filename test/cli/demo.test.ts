@@ -8,13 +8,13 @@ import { outside } from '../support/outside.ts';
 
 const DEADLINE_MS = 60_000;
 
-/** `dqlited demo` as a process of its own, and what it has printed. */
+/** Runs `dqlited demo` in a separate process, and captures its output. */
 class Demo {
   output = '';
   readonly #child: ChildProcess;
   readonly #ended: Promise<number | null>;
 
-  /** `onTerminal`: the demo reads keys, and draws its live view. */
+  /** With `onTerminal`, the demo reads keypresses and draws its live view. */
   constructor(t: Test, args: readonly string[] = [], onTerminal = false) {
     const [command, words] = outside(program, ['demo', ...args]);
     const line = ['env -u NO_COLOR TERM=xterm', command, ...words].join(' ');
@@ -34,13 +34,13 @@ class Demo {
     this.#child.stdin?.write(keys);
   }
 
-  /** Sends a signal to the demo alone, and not to its servers; resolves with the exit code. */
+  /** Sends a signal to the demo only, not to its servers, and resolves to the exit code. */
   end(signal?: NodeJS.Signals): Promise<number | null> {
     if (signal !== undefined) this.#child.kill(signal);
     return this.#ended;
   }
 
-  /** Waits until the demo has printed `text` after the first `from` characters, and returns what the groups of `text` matched. */
+  /** Waits until the output after offset `from` matches `text`, and returns the captured groups. */
   async until(text: RegExp, from = 0): Promise<string[]> {
     return until(
       () => text.exec(this.output.slice(from))?.slice(1),
@@ -48,7 +48,9 @@ class Demo {
     );
   }
 
-  /** The processes of the three servers, which the demo prints when it has started them. */
+  /**
+   * Returns the process ids of the three servers, which the demo prints once it has started them.
+   */
   async processIds(): Promise<number[]> {
     const ids = await this.until(/kill -9 (\d+)[\s\S]*kill -9 (\d+)[\s\S]*kill -9 (\d+)/);
     return ids.map(Number);
@@ -65,12 +67,12 @@ async function until<T>(look: () => T | undefined, wanted: () => string): Promis
   }
 }
 
-/** The folder with the data of the demo that a server belongs to. */
+/** Returns the data directory of the demo that a server process belongs to. */
 function folderOf(processId: number): string {
   return readFileSync(`/proc/${processId}/cmdline`, 'utf8').split('\0')[2] ?? '';
 }
 
-/** Resolves when the processes and the folder are gone. */
+/** Resolves once the processes have exited and the directory has been removed. */
 async function nothingRemains(processIds: readonly number[], folder: string): Promise<boolean> {
   const left = (): string[] =>
     [...processIds.map((id) => `/proc/${id}`), folder].filter(existsSync);
@@ -113,12 +115,12 @@ t.test('another server leads after kill -9 of the leader, and no write is lost',
 
 t.test('keys kill a server and start it again', async (t) => {
   const demo = new Demo(t, [], true);
-  await demo.until(/Server \d leads\. A write/);
+  await demo.until(/Server \d is the leader\. A write/);
   demo.press('k');
-  const [dead = ''] = await demo.until(/Server (\d) is dead\. Server \d leads/);
+  const [dead = ''] = await demo.until(/Server (\d) is dead\. Server \d is the leader/);
   const restartedAt = demo.output.length;
   demo.press(dead);
-  await demo.until(/Server \d leads\. A write/, restartedAt);
+  await demo.until(/Server \d is the leader\. A write/, restartedAt);
   demo.press('\u0003');
 
   t.equal(await demo.end(), 0, 'exit code', { output: demo.output });

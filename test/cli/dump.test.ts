@@ -62,7 +62,7 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
     await connection.exec(`CREATE TABLE t AS SELECT ${i} AS x`);
     connection.close();
   }
-  // Two names that are no UTF-8.
+  // Also create two databases whose names are not valid UTF-8.
   for (const [i, filename] of ['\xfe', '\xff'].entries()) {
     const connection = await Connection.open(daemon.address);
     await connection.ask({ kind: 'open', filename, flags: 0n, vfs: '' }, 'database');
@@ -84,7 +84,7 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
   mkdirSync(join(all, 'app.db'));
   t.match(await run(['dump', '--all', all]), {
     code: 1,
-    err: /app was not dumped: .*no regular file.*1 of 11 databases/s,
+    err: /app was not dumped: .*not a regular file.*1 of 11 databases/s,
   });
   t.equal(valuesIn(all), '0123456789');
 

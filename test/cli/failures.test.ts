@@ -18,7 +18,10 @@ import { withTimerWaits } from '../support/timer-waits.ts';
 
 const executable = join(import.meta.dirname, '../../bin/dqlited');
 const TIMEOUT_MS = 300;
-/** Much more than TIMEOUT_MS, and much less than the default time-out of some commands. */
+/**
+ * A command must fail within this time. The limit is generous compared with the TIMEOUT_MS that the
+ * test gives the commands, yet short enough to catch one that falls back to a long default timeout.
+ */
 const LONGEST_MS = 20_000;
 
 interface Ended {
@@ -36,7 +39,7 @@ async function dqlited(
   return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
-/** Servers that do not answer a request as they should. */
+/** The ways in which a server can misbehave. */
 const behaviours: Readonly<Record<string, (socket: Socket, address: string) => void>> = {
   'never answers': () => {},
   'closes every connection': (socket) => socket.destroy(),
@@ -93,7 +96,10 @@ const onDirectory: Readonly<Record<string, (directory: string) => readonly strin
   recover: (directory) => [directory, '--member', '1=10.0.0.1:9001'],
 };
 
-/** `demo` starts its own servers: see demo.test.ts. The others use neither a server nor its data. */
+/**
+ * The commands that this test does not cover. `demo` starts its own servers (see demo.test.ts), and
+ * the others use neither a server nor its data.
+ */
 const withoutTarget = [
   'check backup',
   'access key',
@@ -102,7 +108,7 @@ const withoutTarget = [
   ...['cert init', 'cert issue', 'cert renew', 'cert rotate', 'cert show'],
 ];
 
-/** The full names of a command's subcommands, or its own name. */
+/** Returns the full names of a command's subcommands, or its own name if it has none. */
 function namesOf(command: Command, prefix = ''): string[] {
   const name = `${prefix}${command.name()}`;
   if (command.commands.length === 0) return [name];
@@ -169,7 +175,7 @@ async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void>
 }
 
 t.test('commands fail with one line when the data directory is damaged or a file', async (t) => {
-  // More than 40 processes start one after the other.
+  // This test starts more than 40 processes in sequence.
   t.setTimeout(300_000);
   const base = await temporaryDirectory(t);
   const file = join(base, 'file');
@@ -180,7 +186,7 @@ t.test('commands fail with one line when the data directory is damaged or a file
   await writeFile(join(damaged, '0000000000000001-0000000000000009'), 'x'.repeat(100));
   for (const [name, argumentsFor] of Object.entries(onDirectory)) {
     for (const directory of [file, damaged, join(file, 'below'), '/proc/nope']) {
-      // check disk does not read the files in the directory.
+      // `check disk` does not read the files in the directory.
       if (name === 'check disk' && directory === damaged) continue;
       const { code, err } = await dqlitedProcess([...name.split(' '), ...argumentsFor(directory)]);
       t.ok(code === 1 || code === 2, `${name} ${directory}: exit code ${code}`);
@@ -206,7 +212,7 @@ t.test('a bug is reported in one line, and with its stack when DQLITED_STACK is 
   t.equal(plain.code, 1);
   t.match(
     plain.err,
-    /^dqlited: this is a bug of dqlited, please report it: TypeError: broken on purpose \(DQLITED_STACK=1 [^\n]*\n$/,
+    /^dqlited: this is a bug in dqlited, please report it: TypeError: broken on purpose \(DQLITED_STACK=1 [^\n]*\n$/,
   );
   t.match((await versionWith({ DQLITED_STACK: '1' })).err, /broken on purpose\n {4}at /);
 });
@@ -215,7 +221,8 @@ t.test('an unhandled rejection is reported in one line', async (t) => {
   const server = createServer((socket) => socket.on('error', () => {}));
   const address = await listening(t, server, { port: 0, host: '127.0.0.1' });
   const connected = once(server, 'connection');
-  // The test sends SIGUSR2 when the program has connected. Then the program certainly runs.
+  // A preload script that causes an unhandled rejection on SIGUSR2. The test sends the signal only
+  // after the program has connected, so the handler is certain to be installed.
   const failure = `
     process.on('SIGUSR2', () => Promise.reject(new TypeError('broken on purpose')));
   `;
@@ -234,7 +241,7 @@ t.test('an unhandled rejection is reported in one line', async (t) => {
   child.kill('SIGUSR2');
 
   t.strictSame(await closed, [1, null]);
-  t.match(err, /^dqlited: this is a bug of dqlited[^\n]*broken on purpose[^\n]*\n$/);
+  t.match(err, /^dqlited: this is a bug in dqlited[^\n]*broken on purpose[^\n]*\n$/);
 });
 
 function dqlitedProcess(args: readonly string[]): Promise<Ended> {
@@ -249,7 +256,7 @@ function dqlitedProcess(args: readonly string[]): Promise<Ended> {
   return new Promise((resolve) => child.on('close', (code) => resolve({ code, out, err })));
 }
 
-/** Makes a server listen until the test ends. Returns its address. */
+/** Makes a server listen until the test ends, and returns its address. */
 async function listening(
   t: Test,
   server: Server,

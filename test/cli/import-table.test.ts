@@ -29,14 +29,17 @@ function fileWith(content: string | Buffer): string {
   return path;
 }
 
-/** What native SQLite prints for statements on a dump of a database. */
+/** Dumps a database, runs statements on the dump with native SQLite, and returns the output. */
 async function judged(database: string, ...statements: string[]): Promise<string> {
   const path = join(folder, 'dump');
   const { code } = await dqlited(['dump', database, path, ...servers]);
   return code === 0 ? sqlite(path, ...statements).trim() : 'no database';
 }
 
-/** Loads a file into the table `t` of a new database, which begins with `schema`. `rows` has a line of SQL values for each row. */
+/**
+ * Imports a file into table `t` of a new database that is initialized with `schema`. In the result,
+ * `rows` has one line of SQL values per row.
+ */
 async function load(content: string | Buffer, flags: string[] = [], schema = '') {
   const path = fileWith(content);
   const database = `database-${files}`;
@@ -256,15 +259,15 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
     [`${start}1,2,3\n${end}`, '3 cells instead of 2'],
     [`${start}40000\n${end}`, '1 cell instead of 2'],
     [`${start}40000,"open\n${end}`, 'a quote is never closed'],
-    [`${start}40000,"a"b"\n${end}`, 'a cell goes on behind its closing quote'],
-    [`${start}many,x\n${end}`, '"many" is no number'],
+    [`${start}40000,"a"b"\n${end}`, 'a cell continues after its closing quote'],
+    [`${start}many,x\n${end}`, '"many" is not a number'],
     [`${start}77,x\n${end}`, 'UNIQUE constraint failed: t.id'],
     [`${start}40000,never\n${end}`, 'not this one'],
     [
       Buffer.concat([Buffer.from(start.replace('two', 'é')), inWindows('40000,é\n')]),
       'the text is not in UTF-8',
     ],
-    [`${json}{"id":}\n`, 'no valid JSON'],
+    [`${json}{"id":}\n`, 'invalid JSON'],
     [`${json}{"id":1\n`, 'an object is never closed'],
     [`${json}[1]\n`, '"[1]" where "{" must come'],
     [`${json}{"id":5}\n`, 'UNIQUE constraint failed'],

@@ -13,8 +13,9 @@ import { numberSetting } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
-// Import, dump, copy, rename and restore, each with a fault that the seed chooses. Native SQLite judges: exit code 0 means the new
-// content, and every other code means the old state. A command that is killed leaves one of both.
+// Runs import, dump, copy, rename and restore, each with a fault that the seed chooses, and checks
+// the result with native SQLite. A command that exits with code 0 must leave the new content, and
+// one that fails must leave the old content. A command that is killed may leave either.
 
 t.setTimeout(900_000);
 
@@ -31,7 +32,10 @@ const direct = (...args: string[]) => dqlited([...args, '-s', cluster.addresses.
 let files = 0;
 const newPath = (): string => join(folder, `file-${++files}`);
 
-/** A short form of what native SQLite finds in a file. Opening a file recovers it, so call this after the command. */
+/**
+ * Returns a short digest of a file's content according to native SQLite. Opening a file runs
+ * recovery on it, so call this only after the command.
+ */
 function judged(path: string): string {
   try {
     const verdict = sqlite(path, 'PRAGMA integrity_check').trim();
@@ -50,7 +54,10 @@ async function contentOf(database: string): Promise<string> {
   throw new Error(err);
 }
 
-/** A file of about 1.3 MB, which takes two requests, in one of the states in which programs leave files. */
+/**
+ * Creates an SQLite file in one of the states that a program can leave it in: closed cleanly, with
+ * a WAL, or with a rollback journal. At about 1.3 MB, it takes two requests to import.
+ */
 function newFile(state = pick(['closed', 'log', 'journal'])): string {
   const path = newPath();
   sqlite(
@@ -70,14 +77,15 @@ function damage(path: string): string {
   const bytes = readFileSync(path);
   const at = random.int(0, bytes.length - 1);
   const isCut = random.int(0, 1) === 0;
-  // The first bytes of pages hold their structure.
+  // Half of the time, flip a bit in the first 12 bytes of the page, where the header that describes
+  // its structure is.
   const flipped = pick([at, at - (at % 4096) + random.int(0, 11)]);
   if (!isCut) bytes[flipped] ^= 1 << random.int(0, 7);
   writeFileSync(path, isCut ? bytes.subarray(0, at) : bytes);
   return isCut ? `cut at ${at}` : `flipped at ${flipped}`;
 }
 
-/** A copy of the archive, in which one of the objects may be damaged. */
+/** Copies the archive, and may corrupt one object in the copy. */
 function archiveCopy(): { path: string; note: string } {
   const path = newPath();
   cpSync(savedArchive, path, { recursive: true });
@@ -98,7 +106,8 @@ await until(
     try {
       cpSync(archive, savedArchive, { recursive: true });
     } catch {
-      // The server has renamed an object meanwhile.
+      // The copy failed because the running server renamed a file in the archive meanwhile, so try
+      // again.
       return false;
     }
     const { code } = await dqlited([
@@ -120,18 +129,24 @@ const original = judged(archived);
 interface Move {
   readonly args: string[];
   readonly note?: string;
-  /** The source is damaged, so the command may refuse it. */
+  /** Whether the source is corrupt, in which case the command may reject it. */
   readonly mayFail?: boolean;
   readonly observe: () => Promise<string> | string;
   readonly before: string;
   readonly after: () => string;
-  /** What a killed command may leave besides. */
+  /**
+   * A state other than `before` and `after` that is also acceptable if the command is killed
+   * midway.
+   */
   readonly between?: string;
-  /** Texts in the conversation with the server, at which a fault is of special interest. */
+  /**
+   * Strings in the traffic to and from the server that mark interesting points at which to inject a
+   * fault.
+   */
   readonly moments: string[];
 }
 
-/** A file with a write-ahead log that the command replaces. */
+/** Creates a file with a write-ahead log for the command to replace. */
 function oldFile() {
   const path = newPath();
   const twin = newPath();
@@ -263,8 +278,9 @@ t.test('exit code 0 means the new content, and any other the old state', async (
     t.ok(found !== 'damaged' && allowed.includes(found), what, { found, allowed });
     if (!move.mayFail && !fault.flips)
       t.ok(code === 0 || code === null, 'the command gets over the fault');
-    t.notMatch(err, /bug of dqlited/);
-    // A late commit must not change what the next round takes for the old state.
+    t.notMatch(err, /bug in dqlited/);
+    // A killed command may still commit late. Wait for that, because it would change the next
+    // round's initial state.
     if (code === null)
       await direct(
         'sql',

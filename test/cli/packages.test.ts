@@ -14,14 +14,19 @@ async function run(cwd: string, program: string, ...args: string[]): Promise<str
   return stdout;
 }
 
-/** Packs a package of this repository into `folder`. @returns the path of the file */
+/**
+ * Packs one of this repository's packages into the given directory, and returns the tarball's path.
+ */
 async function pack(folder: string, ...options: string[]): Promise<string> {
   const report = await run(root, 'npm', 'pack', '--json', '--pack-destination', folder, ...options);
   const [{ filename }] = JSON.parse(report.slice(report.indexOf('[')));
   return join(folder, filename);
 }
 
-/** Installs `dqlited` as npm does it, but takes the dependencies from this repository and not from the network. */
+/**
+ * Installs `dqlited` as npm would, but takes the dependencies from this repository instead of the
+ * network.
+ */
 async function installProgram(folder: string): Promise<string> {
   const program = join(folder, 'node_modules/dqlited');
   await mkdir(program, { recursive: true });
@@ -40,7 +45,10 @@ const query = `connect({ servers: [process.argv[2]], database: 'app' }).then(asy
   database.close();
 });`;
 
-/** Uses the types of a package. The marked line must be an error: the constructor is internal. */
+/**
+ * A program that uses a package's types. The marked line must fail to compile, because the
+ * constructor is internal.
+ */
 const typed = (name: string): string => `
 import { ClientError, connect, type ReservedSession, type Row, type Rows } from '${name}';
 export async function first(sql: string): Promise<Row | undefined> {
@@ -55,7 +63,7 @@ export async function first(sql: string): Promise<Row | undefined> {
 export const run = (session: ReservedSession) => session.end();
 `;
 
-// npm and the compiler are slow on a busy machine.
+// Allow extra time, because npm and the compiler are slow on a busy machine.
 t.setTimeout(300_000);
 
 t.test('both npm packages work where they are installed', async (t) => {
@@ -79,6 +87,16 @@ t.test('both npm packages work where they are installed', async (t) => {
     await writeFile(join(project, name), text);
     t.equal(await run(project, process.execPath, name, server.address), '{ answer: 42 }\n', name);
   }
+
+  await writeFile(
+    join(project, 'uncaught.mjs'),
+    "import { connect } from '@dqlited/client';\nawait connect('nonsense://');",
+  );
+  const stderr = await run(project, process.execPath, 'uncaught.mjs').catch(
+    (error) => error.stderr,
+  );
+  t.match(stderr, /MisuseError/);
+  t.notMatch(stderr, /.{1000}/, 'an uncaught error does not print a minified source line');
 
   const sources = {
     'import.mts': '@dqlited/client',

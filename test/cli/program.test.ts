@@ -28,7 +28,7 @@ interface Ended {
   readonly err: string;
 }
 
-/** Runs a command line in this process. `input` is the content of its stdin. */
+/** Runs a command line in this process, with `input` as its stdin. */
 async function dqlited(
   args: readonly string[],
   { input = '', environment = {} }: { input?: string; environment?: Terminal['environment'] } = {},
@@ -38,7 +38,7 @@ async function dqlited(
   return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
-/** Runs a command line in a process of its own. */
+/** Runs a command line in a separate process. */
 function dqlitedProcess(args: readonly string[]): Promise<Ended> {
   const child = spawn(...outside(join(root, 'bin/dqlited'), args), { cwd: directory });
   let [out, err] = ['', ''];
@@ -65,7 +65,7 @@ t.test('a command that is used wrongly ends with code 2 and a message', async (t
     [['doctor', join(directory, 'none')], /there is no directory/],
     [['sql', 'SELECT 1'], /comes before the SQL, as in: dqlited sql app "SELECT 1"/],
     [['sql', 'SELECT 1', 'notes'], /as in: dqlited sql notes "SELECT 1"/],
-    [['sql', 'app', 'SELECT', '1'], /put the SQL into quotes: dqlited sql app "SELECT 1"/],
+    [['sql', 'app', 'SELECT', '1'], /put the SQL in quotes: dqlited sql app "SELECT 1"/],
   ];
   for (const [args, message] of cases) {
     const ended = await dqlited(args);
@@ -116,7 +116,8 @@ t.test('a command gives up after one second in which every server refuses it', a
     ],
   ];
   for (const [args, err] of cases) {
-    // The timeout is out of reach, so only the clock that this test drives can end the command.
+    // Use a one-hour timeout, which never expires during the test, so that only the test's own
+    // clock can end the command.
     const ended = dqlited([...args, '--timeout', '3600000']);
     await untilAttempts(1);
     nowMs += 1000;
@@ -148,10 +149,12 @@ t.test('commands find the server on this machine through its configuration', asy
     code: done,
     out: `${daemon.address}\n`,
   });
-  // A user who cannot read the data directory still finds the address in the file.
+  // A user who cannot read the data directory (simulated here by one that does not exist) still
+  // gets the server's address from the configuration file.
   writeFileSync(config, `address: ${daemon.address}\ndata-dir: ${join(base, 'none')}\n`);
   t.match(await dqlited(['sql', 'app', 'SELECT 1 AS one'], { environment }), { code: done });
-  // Without an address of its own the server takes one from the list of the cluster.
+  // If the configuration file has no `address`, the command uses an address from its `cluster`
+  // list.
   writeFileSync(config, `cluster: ${daemon.address}\ndata-dir: ${join(base, 'none')}\n`);
   t.match(await dqlited(['sql', 'app', 'SELECT 1 AS one'], { environment }), { code: done });
 
@@ -238,7 +241,7 @@ t.test('with one server', async (t) => {
       async function* script(): AsyncGenerator<Buffer> {
         yield Buffer.from("SELECT 'first';\n");
         await once(out, 'readable');
-        // More than the longest string of V8.
+        // Exceed V8's maximum string length.
         for (let i = 0; i < 520; i++) yield blank;
         yield Buffer.from("\nSELECT 'ü';\nSELECT nope;\n");
       }
@@ -359,7 +362,7 @@ t.test('with one server', async (t) => {
     t.notOk(existsSync(join(directory, 'nope.db')));
     t.match(await dqlited(['dump', ...servers, 'app', directory]), {
       code: misused,
-      err: /is no regular file/,
+      err: /is not a regular file/,
     });
     t.strictSame(
       readdirSync(directory).filter((name) => name.endsWith('.tmp')),
@@ -413,7 +416,7 @@ t.test('status and doctor read the data directory of a server', async (t) => {
   t.match(other, { code: failed, err: /belongs to server 3 at 127\.0\.0\.1/ });
 });
 
-/** The output of the sqlite3 shell. */
+/** Returns the output of the sqlite3 shell. */
 function sqlite3(file: string, text: string): Promise<string> {
   const child = spawn('sqlite3', [file, text]);
   let out = '';

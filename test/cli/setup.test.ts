@@ -20,7 +20,10 @@ const modules: string[] = Object.values((await import(join(root, 'scripts/build.
 const main = (greeting: string): string =>
   `export async function main(): Promise<void> { process.stdout.write('${greeting}\\n'); }\n`;
 
-/** Makes a checkout with one program and otherwise empty modules, and with the npm packages unless `packages` is false. */
+/**
+ * Creates a checkout with one program and otherwise empty modules. It includes the npm packages
+ * unless `packages` is false.
+ */
 function checkout(t: Test, packages = true): string {
   const directory = t.testdir({
     src: { cli: { 'main.ts': main('one') } },
@@ -38,7 +41,7 @@ function checkout(t: Test, packages = true): string {
   return directory;
 }
 
-/** Adds a program to the folder `tools`, which is in the PATH of `run`. */
+/** Adds a shell script to the checkout's `tools` directory, which `run` puts on the PATH. */
 function tool(directory: string, name: string, script: string): void {
   const path = join(directory, 'tools', name);
   writeFileSync(path, `#!/bin/sh\n${script}\n`);
@@ -51,7 +54,10 @@ interface Ended {
   readonly err: string;
 }
 
-/** Runs the executable of a checkout, or another script. The script finds no programs but Node and those in `tools`. */
+/**
+ * Runs a checkout's executable or another script. The only programs available to it are Node.js and
+ * those in `tools`.
+ */
 function run(directory: string, args: string[] = [], script = 'bin/dqlited'): Promise<Ended> {
   const tools = join(directory, 'tools');
   const child = spawn(...outside(process.execPath, [join(directory, script), ...args]), {
@@ -122,7 +128,10 @@ t.test('a failed step of the set-up is reported in one line, with exit code 1', 
   t.notMatch(err, /\n {4}at /);
 });
 
-/** A checkout with an addon that takes a moment to build, and writes a line into `builds` each time. */
+/**
+ * Creates a checkout with a fake native addon. Building the addon takes a moment, and appends a
+ * line to the file `builds` so that tests can count the builds.
+ */
 function checkoutWithAddon(t: Test, exitCode = 0): string {
   const directory = checkout(t);
   cpSync(join(root, 'native-aio/package.json'), join(directory, 'native-aio/package.json'));
@@ -160,8 +169,9 @@ t.test('a server does not wait for the addon, which is built once beside it', as
 
   t.notOk(existsSync(join(directory, 'native-aio/native-aio.test.node')));
   const news =
-    'dqlited: the addon is built in the background: this server runs without it, the next start uses it\n';
-  // After a failed start nothing is built, and there is nothing to wait for.
+    'dqlited: building the addon in the background: this server runs without it, and the next start will use it\n';
+  // If the two starts did not succeed as expected, no background build is running, so return
+  // instead of waiting for one.
   if (!t.strictSame(both, Array(2).fill({ code: 0, out: 'one\n', err: news }))) return;
   await untilBuilt(directory);
   t.equal(builds(directory), 1);
@@ -194,7 +204,7 @@ t.test('a prebuilt addon is taken as it is', async (t) => {
 
 t.test('servers run without the addon where cargo is missing or fails', async (t) => {
   const directory = checkoutWithAddon(t, 1);
-  t.match((await run(directory, ['start'])).err, /no cargo here: servers run without the addon/);
+  t.match((await run(directory, ['start'])).err, /cargo not found: servers run without the addon/);
   t.equal((await run(directory, ['start'])).err, '');
 
   tool(directory, 'cargo', 'exit 0');

@@ -7,16 +7,21 @@ import { until } from '../support/until.ts';
 import { opener, promises } from './promises.ts';
 
 const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 5, nightly: 10 });
-/** How often each program does something between two deaths. So all of them have survived the last one. */
+/**
+ * The number of steps that each workload must complete after one server kill and before the next,
+ * to show that it still works.
+ */
 const STEPS = 3;
-/** Between two steps, so that programs that only read leave time to the others. */
+/** The pause between a workload's steps, so that read-only workloads do not starve the others. */
 const PAUSE_MS = 5;
 
 t.setTimeout(60_000 + rounds * 20_000);
 
 t.test('the documentation still makes these promises', async (t) => {
-  const page = readFileSync(join(import.meta.dirname, '../../docs/client.md'), 'utf8');
-  const text = page.replace(/\s+/g, ' ');
+  const pages = ['client.md', 'drizzle.md'].map((name) =>
+    readFileSync(join(import.meta.dirname, '../../docs', name), 'utf8'),
+  );
+  const text = pages.join('').replace(/\s+/g, ' ');
   for (const sentence of Object.keys(promises)) t.ok(text.includes(sentence), sentence);
 });
 
@@ -42,7 +47,7 @@ t.test('they hold while leaders are killed', async (t) => {
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   });
-  // A failure is told at the end.
+  // Suppress unhandled rejections for now. Failures are reported at the end of the test.
   for (const one of running) one.catch(() => {});
 
   const goOn = async (round: number) => {
@@ -55,7 +60,7 @@ t.test('they hold while leaders are killed', async (t) => {
   await goOn(0);
   for (let round = 1; round <= rounds; round++) {
     const leader = await cluster.leader();
-    // Every fifth time no server is left for a moment.
+    // Every fifth round kills all servers at once.
     const killed = round % 5 === 0 ? cluster.nodes : [leader];
     await Promise.all(killed.map((node) => node.process.kill()));
     await Promise.all([goOn(round), ...killed.map((node) => cluster.start(node))]);

@@ -1,19 +1,22 @@
 import { connect, type Database, libsqlClient } from '../../packages/client/src/index.ts';
 import { Ledger } from './ledger.ts';
 
-/** A program that works while leaders die. */
+/** A workload that runs while leaders are killed. */
 export interface Work {
-  /** Does one thing after the other. It is called again and again. */
+  /** Performs one step. Called repeatedly, one call at a time. */
   readonly step: () => Promise<void>;
-  /** Describes each event that broke the promise. */
+  /**
+   * Returns a description of each violation of the documented guarantee that this workload relies
+   * on.
+   */
   readonly mistakes: () => Promise<string[]>;
-  /** How much was done, for the report. */
+  /** Summarizes the work done, for the report. */
   readonly done: () => string;
 }
 
 type Open = (options?: object) => Promise<Database>;
 
-/** Writes numbers into a table of its own, which refuses no number. */
+/** Creates a workload that writes numbers to its own table, which has no constraints. */
 async function writing(
   open: Open,
   table: string,
@@ -39,7 +42,7 @@ async function writing(
   };
 }
 
-/** Reads, and lists what is wrong about the answers. */
+/** Creates a workload that reads, and collects any wrong results. */
 function reading(read: () => Promise<string | undefined>): Work {
   const mistakes: string[] = [];
   let answers = 0;
@@ -54,14 +57,17 @@ function reading(read: () => Promise<string | undefined>): Work {
   };
 }
 
-/** Some messages of the protocol. */
+/** Enough rows to fill several protocol messages. */
 const ROWS = 200;
 const numbers = `WITH RECURSIVE n(v) AS (VALUES (1) UNION ALL SELECT v + 1 FROM n WHERE v < ${ROWS})
   SELECT v, hex(zeroblob(100)) AS filler FROM n`;
 
-/** The promises of docs/client.md about the loss of a leader, in its words, and a program that relies on each. */
+/**
+ * The guarantees that docs/client.md and docs/drizzle.md make about the loss of a leader. Each is
+ * quoted verbatim and paired with a workload that relies on it.
+ */
 export const promises: { readonly [sentence: string]: (open: Open) => Promise<Work> } = {
-  'The client never repeats a request that may have been executed': (open) =>
+  'The client never retries a request that may have been executed': (open) =>
     writing(open, 'singles', (database, insert, number) => database.exec(insert, [number])),
 
   'or an `exec` with several statements': (open) =>
@@ -81,7 +87,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
       { each: 2 },
     ),
 
-  'or give `{ repeat: false }`, and the transaction fails instead': async (open) => {
+  'or pass `{ repeat: false }` to make the transaction fail instead': async (open) => {
     let runs = 0;
     let calls = 0;
     const work = await writing(open, 'once', (database, insert, number) => {
@@ -99,21 +105,22 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     return { ...work, mistakes };
   },
 
-  'The client repeats nothing in a session after a failure': (open) =>
-    writing(
-      open,
-      'sessions',
-      (database, insert, number) =>
-        database.session(async (session) => {
-          await session.exec('BEGIN IMMEDIATE');
-          await session.exec(insert, [number]);
-          await session.exec(insert, [number]);
-          await session.exec('COMMIT');
-        }),
-      { each: 2 },
-    ),
+  'A session has the same methods as the database but runs one call at a time and never retries a call':
+    (open) =>
+      writing(
+        open,
+        'sessions',
+        (database, insert, number) =>
+          database.session(async (session) => {
+            await session.exec('BEGIN IMMEDIATE');
+            await session.exec(insert, [number]);
+            await session.exec(insert, [number]);
+            await session.exec('COMMIT');
+          }),
+        { each: 2 },
+      ),
 
-  'it finds out what has happened, and no write stays in doubt': (open) =>
+  'the client makes that check itself, so no write is left in doubt': (open) =>
     writing(
       open,
       'exact',
@@ -124,7 +131,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
       { mayDoubt: false, options: { exactlyOnce: true } },
     ),
 
-  'a query that only reads, if it has returned no row yet': async (open) => {
+  'a read-only query that has not returned a row yet': async (open) => {
     const database = await open();
     const prepared = database.prepare<{ v: number }>('SELECT ? AS v');
     let asked = 0;
@@ -137,7 +144,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'one row after the other': async (open) => {
+  'stream the rows one at a time': async (open) => {
     const database = await open();
     return reading(async () => {
       let last = 0;
@@ -147,14 +154,15 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
           last = v;
         }
       } catch (error) {
-        // Rows have left, so the query cannot begin again.
+        // The client cannot retry a query once it has delivered rows, so an error is a violation
+        // only if no row had arrived yet.
         return last > 0 ? undefined : String(error);
       }
       return last === ROWS ? undefined : `${last} rows without an error`;
     });
   },
 
-  'A query still sees everything that was written before it': async (open) => {
+  'A query still sees every write that was acknowledged before it': async (open) => {
     const writer = await open({ exactlyOnce: true });
     const reader = await open({ readFrom: 'all' });
     await writer.exec('CREATE TABLE seen (number)');
@@ -166,7 +174,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'A query outside of a transaction goes on with the next leader': async (open) => {
+  'A query outside a transaction is retried on the new leader': async (open) => {
     const client = libsqlClient(await open());
     return reading(async () => {
       const { rows } = await client.execute('SELECT 1 AS one');
@@ -174,20 +182,23 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'A transaction that loses its leader fails with an error whose `retryable` is true': (open) =>
-    writing(open, 'drizzles', async (database, insert, number) => {
-      const transaction = await libsqlClient(database).transaction('write');
-      try {
-        await transaction.execute([insert, [number]]);
-      } catch (error) {
-        await transaction.rollback();
-        throw error;
-      }
-      await transaction.commit();
-    }),
+  'If the leader is lost during a transaction, the transaction fails with an error whose `retryable` property is true':
+    (open) =>
+      writing(open, 'drizzles', async (database, insert, number) => {
+        const transaction = await libsqlClient(database).transaction('write');
+        try {
+          await transaction.execute([insert, [number]]);
+        } catch (error) {
+          await transaction.rollback();
+          throw error;
+        }
+        await transaction.commit();
+      }),
 };
 
-/** Connects clients as applications do, and closes them all at the end. */
+/**
+ * Returns a function that connects clients as an application would. They are all closed at the end.
+ */
 export function opener(servers: readonly string[], onEnd: (close: () => void) => void): Open {
   return async (options = {}) => {
     const database = await connect({ servers, database: 'app', timeoutMs: 60_000, ...options });

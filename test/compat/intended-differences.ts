@@ -1,56 +1,67 @@
 import type { Comparison } from './replay.ts';
 
 /**
- * A recorded answer of a C server to which dqlited gives another answer on purpose. The replay tests accept these
- * differences and no others. test/compat/README.md lists them.
+ * A case in which dqlited deliberately responds differently from the recorded C server. The replay
+ * tests allow only these differences, which test/compat/README.md lists.
  */
 export interface IntendedDifference {
   /** The name of the recording. */
   readonly file: string;
   /** The name of the case in the recording. */
   readonly case: string;
-  /** The connection, if several connections have a case with this name. */
+  /**
+   * The name of the recorded connection. Needed only if several connections have a case with the
+   * same name.
+   */
   readonly connection?: string;
-  /** The recorded answer, if one connection has several cases with this name. */
+  /**
+   * The C server's recorded response. Needed only to tell apart cases that have the same name on
+   * one connection.
+   */
   readonly recorded?: string;
-  /** The answer of dqlited, in the words of `describeResponse`. */
+  /** dqlited's response, as formatted by `describeResponse`. */
   readonly ours: string;
-  /** Why the answer differs. */
+  /** Why the response differs. */
   readonly why: keyof typeof reasons;
 }
 
-/** The reasons for differences. Each is the title of one table in test/compat/README.md. */
+/**
+ * The reasons for the intended differences. Each is the title of one table in
+ * test/compat/README.md.
+ */
 const reasons = {
   cleanFailure:
-    'If a query fails while it runs, the client gets the code and the text of the error, without bytes of earlier rows.',
+    'If a query fails while it is running, the client gets the error code and message, with no leftover bytes from earlier rows.',
   busyIsBusy:
-    'A write that could not get the write lock in time always gets the error "database is locked".',
+    'A write that times out waiting for the write lock always fails with "database is locked".',
   endOfMessage:
     'Every message must have a body. The server closes the connection when a message has none.',
   toldSize:
     'Before the server closes a connection because of a message that is too large, it sends an error with the size and the limit.',
   noAnonymousDatabase:
-    'A database must have a name, because it is replicated. OPEN refuses an empty name and ":memory:".',
+    'A database must have a name, because it is replicated. OPEN rejects an empty name and ":memory:".',
   toldLongName: 'OPEN with a name that is too long gets an error that names the limit.',
   currentColumns:
-    'When a compiled query runs for the first time after the schema has changed, the answer already has the new columns.',
-  freedStatement: 'The id of a finalized statement is an unknown id.',
+    'When a compiled query runs for the first time after the schema has changed, the response already has the new columns.',
+  freedStatement: 'The id of a finalized statement is treated as an unknown id.',
   nativeType:
-    'If the protocol has no form for a value with the declared type of its column, the value is sent with the type of its storage class.',
-  wholeText: 'A text with a NUL character is sent as a blob, so that no part of it is lost.',
+    'If the protocol cannot represent a value in the declared type of its column, the value is sent with the type of its storage class.',
+  wholeText:
+    'A string that contains a NUL character is sent as a blob, so that no part of it is lost.',
   wrongParameters:
-    'Every request with too many or too few parameters, or with a parameter that has no value, is refused. The error says how many parameters the statement expects. The rows that such requests would have inserted are missing in later answers.',
+    'Every request with too many or too few parameters, or with a parameter that has no value, is rejected. The error says how many parameters the statement expects. The rows that such requests would have inserted are therefore missing from later responses.',
   acceptedPragma:
-    'PRAGMA settings that programs make when they connect are accepted, and answered like SQLite does. They have no other effect, because the server decides on durability, checkpoints and locks.',
-  oneAnswer: 'A request has one answer, and the connection stays open.',
-  rolledBack: 'After a refused statement the write lock is free, and the next write succeeds.',
+    'The pragmas that programs commonly send when they connect are accepted, and return what they do in SQLite. They have no other effect, because the server controls durability, checkpoints and locking.',
+  oneAnswer: 'A request gets exactly one response, and the connection stays open.',
+  rolledBack:
+    'A rejected statement does not leave the write lock held, and the next write succeeds.',
   earlyStepDown:
-    'A leader without a majority steps down within one election timeout, before it gives up a transfer to a dead server. A C server needs up to two election timeouts.',
-  checkedMembership: 'A membership request that is not possible gets an error with the reason.',
+    'A leader without a majority steps down within one election timeout, before a transfer to a dead server times out. A C server needs up to two election timeouts.',
+  checkedMembership: 'An impossible membership request gets an error that gives the reason.',
   everyMemberNames:
-    'Standbys and spares name the leader too, not only voters. A client may know no other server.',
-  namedLimit: 'An error about a limit of the server names its setting.',
-  leadsAlready: 'A transfer of leadership to the current leader succeeds at once.',
+    'Standbys and spares report the leader just as voters do, because a client may not know any other server.',
+  namedLimit: 'An error about a server limit names the setting that controls it.',
+  leadsAlready: 'A transfer of leadership to the current leader succeeds immediately.',
 } as const;
 
 const cleanFailures: readonly IntendedDifference[] = [
@@ -295,7 +306,7 @@ export const intendedDifferences: readonly IntendedDifference[] = [
   ...severalServers,
 ];
 
-/** The intended difference that explains an answer; undefined if there is none. */
+/** Returns the intended difference that explains a response, or undefined if there is none. */
 export function intended(file: string, comparison: Comparison): IntendedDifference | undefined {
   return intendedDifferences.find(
     (row) =>
@@ -307,7 +318,9 @@ export function intended(file: string, comparison: Comparison): IntendedDifferen
   );
 }
 
-/** The tables of test/compat/README.md. `recorded` returns the recorded answer for a row. */
+/**
+ * Renders the tables of test/compat/README.md. `recorded` returns the recorded response for a row.
+ */
 export function differencesTable(recorded: (row: IntendedDifference) => string): string {
   const used = Object.entries(reasons).filter(([why]) =>
     intendedDifferences.some((row) => row.why === why),
@@ -324,7 +337,7 @@ export function differencesTable(recorded: (row: IntendedDifference) => string):
           ];
           return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
         });
-      const head = [`**${text}**`, '', '| case | recorded | here |', '|---|---|---|'];
+      const head = [`**${text}**`, '', '| case | C dqlite | dqlited |', '|---|---|---|'];
       return [...head, ...new Set(rows)].join('\n');
     })
     .join('\n\n');

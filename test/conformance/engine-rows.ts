@@ -4,7 +4,7 @@ import { Writer } from '../../src/protocol/words.ts';
 import type { Statement } from '../../src/sql/engine.ts';
 import { Bench, type EngineMaker, type TestConnection } from './engine-bench.ts';
 
-/** Values of all types. SQLite stores some of them in different ways. */
+/** Values of every type, including different internal representations of the same type. */
 const expressions = [
   '0',
   '-1',
@@ -38,13 +38,22 @@ const expressions = [
   'total(integer_column)',
 ] as const;
 
-/** Some builds can pack this value. */
+/**
+ * Only some builds of SQLite can pack this value (encode it on the engine's fast path), so the test
+ * accepts it either packed or not.
+ */
 const sometimes = ['zeroblob(9)'] as const;
 
-/** Texts with a NUL character: they are never packed. */
+/**
+ * Strings that contain a NUL character. The engine never packs a row that has one, and leaves the
+ * caller to read its values one by one.
+ */
 const textsWithNul = ["'before' || char(0) || 'behind'", 'char(0)'] as const;
 
-/** A packed row must have the same bytes as a row whose values are read one by one. */
+/**
+ * Tests that a packed row, which the engine has encoded into the wire format itself, has the same
+ * bytes as a row whose values are read and encoded one by one.
+ */
 export function rowConformance(t: Test, make: EngineMaker): void {
   t.test('a packed row has the same bytes as its single values', (t) => {
     const bench = new Bench(make);
@@ -122,10 +131,10 @@ export function rowConformance(t: Test, make: EngineMaker): void {
   });
 }
 
-/** The bytes of the packed row; undefined when the engine did not pack it. */
+/** Returns the packed row's bytes, or undefined if the engine did not pack it. */
 function packedRow(statement: Statement): Buffer | undefined {
-  // Fill the memory first: its old content must not be in the row.
-  Writer.giveBack(filled(4096));
+  // Dirty the buffer first, to check that its old content does not leak into the row.
+  Writer.recycle(filled(4096));
   const to = new Writer();
   to.take(8);
   const { rowCount, end } = statement.packRows(statement.shape, true, 1, to);
@@ -143,7 +152,7 @@ function filled(size: number): Buffer {
   return to.takeBytes();
 }
 
-/** The bytes of the same row, with its values read one by one. */
+/** Returns the bytes of the same row, with its values read one by one. */
 function rowByValues(statement: Statement): Buffer {
   const to = new Writer();
   const rows = new RowWriter(to, {

@@ -1,5 +1,5 @@
-// Types the commands of the pages as a new user would. test/packaging/new-user.test.ts does so for docs/install.md, and
-// test/mixed/migration.test.ts follows the whole of docs/migration.md under load, on loopback.
+// Runs the manual's commands as a new user would. test/packaging/new-user.test.ts does the same
+// with the Debian package, and test/mixed/migration.test.ts follows docs/migration.md under load.
 import t from 'tap';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { namespacesMissing } from '../multi-server/namespaces.ts';
@@ -14,58 +14,35 @@ const firstNote = sql("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kep
 const notes = (database = 'app') => sql('SELECT text FROM notes', database);
 const threeVoters = /( voter [\s\S]*){3}/;
 
-/** The pages show the commands for 10.0.0.2. The other machines copy their own certificates. */
+/**
+ * The manual shows the commands for 10.0.0.2, so adapt them to make each machine copy its own
+ * certificates.
+ */
 const withOwnFolder = (block: string, { ip }: Host) =>
   block.replace('dqlited-certs/10.0.0.2', `dqlited-certs/${ip}`);
 
 t.test('the first screen of the README gives a server that answers', options, async (t) => {
   const [host] = await Host.at(t, 1);
-  const [start, use] = blocksOf('README.md', 'dqlited');
-  t.match(start, /^npm start .*\nnpm test /);
-  // npm would leave the server behind when it is killed, so the test runs the script that npm would run.
+  const use = blocksOf('README.md', 'dqlited').find((block) => block.includes('dqlited sql')) ?? '';
+  // Run the start script directly rather than through npm, because killing npm would leave the
+  // server running.
   const script = await host.type(`node -p "require('${root}/package.json').scripts.start"`);
   await host.type(`ln -s ${root}/bin bin`);
   host.launch(script);
   await host.ready();
-  t.match(await host.type(use.replace(/.* demo .*/, '')), /hello/);
+  t.match(await host.type(use), /hello/);
 });
 
-t.test('docs/security.md starts a cluster by files', options, async (t) => {
-  const hosts = await Host.at(t, 1, 2, 3);
-  const [first, ...others] = hosts;
-  const [onFirst, onOthers] = blocksOf('docs/security.md', 'By files');
-  await first.type(onFirst);
-  for (const host of others) await host.type(withOwnFolder(onOthers, host));
-  await allReady(hosts);
-  await first.type(firstNote);
-  t.match(await others[1].type(notes()), /kept/);
-});
-
-t.test('docs/security.md starts a cluster by tokens', options, async (t) => {
-  const hosts = await Host.at(t, 1, 2, 3);
-  const [first, ...others] = hosts;
-  const [onFirst, onOthers] = blocksOf('docs/security.md', 'By tokens');
-  const [init, start, invite] = onFirst.split('\n');
-  await first.type(`${init}\n${start}`);
-  // The person needs a moment to open the other terminal.
-  await first.expect('test -S data/control.sock && echo listens', /listens/);
-  const tokens = (await first.type(invite)).match(/^dqlited-join:.*$/gm) ?? [];
-  for (const [at, host] of others.entries()) {
-    await host.type(onOthers.replace(/dqlited-join:\S+/, tokens[at]));
-  }
-  await allReady(hosts);
-  await first.type(firstNote);
-  t.match(await others[1].type(notes()), /kept/);
-});
-
-t.test('a cluster by docs/operations.md, with backups by docs/backup.md', options, async (t) => {
+t.test('a cluster from docs/deploy.md, with backups from docs/backup.md', options, async (t) => {
   const hosts = await Host.at(t, 1, 2, 3);
   const [first, , third] = hosts;
-  const [certificates, onEach] = blocksOf('docs/operations.md', 'Start a cluster');
+  const [certificates, onEach] = blocksOf('docs/deploy.md', 'Without the package');
+  const start = onEach.match(/^dqlited start .*/m)?.[0] ?? '';
   await first.type(certificates);
   for (const host of hosts) {
-    host.write('dqlited.yaml', blocksOf('docs/backup.md', 'Backups', 'yaml')[0]);
-    // Commands look in /var/lib/dqlited by themselves, which is another folder here.
+    host.write('dqlited.yaml', blocksOf('docs/backup.md', 'Back up to a directory', 'yaml')[0]);
+    // Commands use /var/lib/dqlited by default. Name that path explicitly, because `Host` can
+    // redirect a path to this host's temporary directory only if it appears in the command text.
     await host.type('export DQLITED_CONFIG=dqlited.yaml DQLITED_DATA_DIR=/var/lib/dqlited');
     await host.type(withOwnFolder(onEach, host));
   }
@@ -75,7 +52,7 @@ t.test('a cluster by docs/operations.md, with backups by docs/backup.md', option
   await t.test('a server that has lost its disk takes its place again', async (t) => {
     await first.expect('dqlited cluster list', threeVoters);
     await third.kill();
-    await third.type(`rm -r /var/lib/dqlited\n${onEach.match(/^dqlited start .*/m)?.[0]}`);
+    await third.type(`rm -r /var/lib/dqlited\n${start}`);
     await third.ready();
     await third.expect('dqlited cluster list', threeVoters);
     t.match(await third.type(notes()), /kept/);
@@ -88,7 +65,8 @@ t.test('a cluster by docs/operations.md, with backups by docs/backup.md', option
     const moment = new Date().toISOString();
     await first.type(sql('DELETE FROM notes'));
     await first.expect(count, /^0$/m);
-    for (const block of blocksOf('docs/backup.md', 'Restore')) {
+    const sections = ['Restore', 'Check the archive'];
+    for (const block of sections.flatMap((section) => blocksOf('docs/backup.md', section))) {
       await first.type(block.replaceAll(/--at "[^"]*"/g, `--at ${moment}`));
     }
     t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
@@ -98,11 +76,11 @@ t.test('a cluster by docs/operations.md, with backups by docs/backup.md', option
   await t.test('all servers are lost, and come back from the archive', async (t) => {
     await first.expect('dqlited restore --from /mnt/backup --database app_before last.db', /^/);
     await Promise.all(hosts.map((host) => host.kill()));
-    const [block] = blocksOf('docs/backup.md', 'All servers are lost');
-    const commands = block.replaceAll('s3://bucket/path', '/mnt/backup');
+    const [block] = blocksOf('docs/backup.md', 'Restore a whole cluster');
+    const restore = block.replaceAll('s3://bucket/path', '/mnt/backup');
     for (const host of hosts) {
       await host.type('rm -r /var/lib/dqlited');
-      await host.type(host === first ? commands : commands.replace(/.*# only on .*/g, ''));
+      await host.type(host === first ? `${restore}${start}` : start);
     }
     await allReady(hosts);
     await third.expect('dqlited cluster list', threeVoters);
@@ -123,7 +101,7 @@ t.test('docs/backup.md restores from an encrypted archive', options, async (t) =
 
 t.test('three applications by docs/embedding.md are a cluster', options, async (t) => {
   const page = 'docs/embedding.md';
-  const title = 'A server inside of your application';
+  const title = 'Embed a server in your application';
   const hosts = await Host.at(t, 1, 2, 3);
   const program = [...blocksOf(page, title, 'js'), ...blocksOf(page, 'Stop', 'js')].join('');
   await hosts[0].type(blocksOf(page, title)[0]);

@@ -1,9 +1,15 @@
-// Types docs/runbooks.md into a cluster that was set up by docs/install.md. The restarts of an upgrade and a downgrade are in
-// test/multi-server/rolling-upgrade.test.ts, and disks really fill up in test/multi-server/conditions.test.ts.
+// Runs the commands of docs/runbooks.md against a cluster that was set up by following
+// docs/deploy.md. Rolling upgrades and downgrades are tested in
+// test/multi-server/rolling-upgrade.test.ts, and full disks in
+// test/multi-server/conditions.test.ts.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { publicKeyOf, signCertificate } from '../../src/security/certificates/authority.ts';
+import {
+  createAuthority,
+  publicKeyOf,
+  signCertificate,
+} from '../../src/security/certificates/authority.ts';
 import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf } from './page.ts';
@@ -20,7 +26,7 @@ const archived = `rm -f now.db; dqlited restore --from /mnt/backup --database ap
 t.test('the runbooks work as they are printed', options, async (t) => {
   const hosts = await Host.at(t, 1, 2, 3);
   const [first, ...others] = hosts;
-  const [onFirst, onOthers] = blocksOf('docs/install.md', 'A cluster of three servers');
+  const [onFirst, onOthers] = blocksOf('docs/deploy.md', 'With the Debian package');
   for (const host of hosts) {
     await host.type('export DQLITED_DATA_DIR=/var/lib/dqlited\nmkdir /var/lib/dqlited-tls');
     await host.type("echo 'backup: { to: /mnt/backup }' > /etc/dqlited/dqlited.yaml");
@@ -32,7 +38,8 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   };
   const isWell = () => first.expect('dqlited status', /all is well/);
   await withTokens(await first.type(onFirst), onOthers);
-  // Commands would find these by themselves, but only if the server answers within a second.
+  // Set the server address and TLS directory explicitly. Commands can discover them from the local
+  // server, but only if it responds within a second, which a busy machine cannot guarantee.
   for (const host of hosts) {
     await host.type(`export DQLITED_SERVERS=${host.ip}:9001 DQLITED_TLS_DIR=/var/lib/dqlited-tls`);
   }
@@ -40,10 +47,10 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   await first.expect(archived, /^kept/);
   const moment = new Date().toISOString();
 
-  await t.test('the commands that only look', async (t) => {
+  await t.test('the read-only commands', async (t) => {
     await isWell();
     t.match(await first.type(runbook('The disks are full')[0]), /Avail/);
-    await first.expect(runbook('Upgrade and downgrade')[0], /10\.0\.0\.\d:9001/);
+    await first.expect(blocksOf('docs/upgrade.md', 'Upgrade the servers')[0], /10\.0\.0\.\d:9001/);
   });
 
   await t.test('the certificates have expired', async (t) => {
@@ -60,6 +67,28 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     const [renewal, byToken] = runbook('The certificates have expired');
     await withTokens(await first.type(renewal), byToken);
     t.match(await others[1].type(notes()), /kept/);
+  });
+
+  await t.test('the CA has expired', async (t) => {
+    const authority = await createAuthority(0.5);
+    first.write('dqlited-certs/ca.crt', authority.certificate);
+    first.write('dqlited-certs/ca.key', authority.key);
+    for (const host of hosts) {
+      await host.type('sudo systemctl stop dqlited');
+      const key = publicKeyOf(await host.type('cat /var/lib/dqlited-tls/tls.key'));
+      const holder = { name: 'server', hosts: [host.ip], isServer: true };
+      host.write('tls.crt', await signCertificate(authority, holder, key));
+      host.write('ca.crt', authority.certificate);
+      await host.type('cp tls.crt ca.crt /var/lib/dqlited-tls/');
+    }
+    for (const command of ['renew', 'issue shop', 'renew dqlited-certs/ops']) {
+      await t.rejects(first.type(`dqlited cert ${command}`), /expired on .*dqlited cert rotate/);
+    }
+    const [, byToken, replacement] = runbook('The certificates have expired');
+    await withTokens(await first.type(replacement), byToken);
+    t.match(await others[1].type(notes()), /kept/);
+    const trusted = await others[1].type('cat /var/lib/dqlited-tls/ca.crt');
+    t.notOk(trusted.includes(authority.certificate), 'the expired CA is gone');
   });
 
   await t.test('the majority is lost', async (t) => {

@@ -8,6 +8,7 @@ import { parseFileName } from '../../src/storage/directory/file-names.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
+import { dqlited } from '../support/command-line.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -23,7 +24,7 @@ async function damagesIn(directory: string): Promise<string[]> {
   return found;
 }
 
-/** Changes one bit of a file. */
+/** Flips one bit in a file. */
 async function damage(path: string, at: number): Promise<void> {
   const file = await open(path, 'r+');
   const byte = Buffer.alloc(1);
@@ -32,7 +33,7 @@ async function damage(path: string, at: number): Promise<void> {
   await file.close();
 }
 
-/** Where the checkpoint has a page, and where it has a list of pages. */
+/** Returns the offsets of a page and of a page table in the checkpoint. */
 async function placesIn(path: string): Promise<{ page: number; table: number }> {
   const file = await new NodeDisk().openForReading(path);
   const from = { path, file, checksum: crc };
@@ -73,15 +74,29 @@ t.test('a server finds what its disk has damaged, and repairs it while it runs',
       return left.length === 0;
     },
     () => `everything is repaired, but not ${left.join(', ')}\n${damaged.process.log()}`,
-    // The scrub has the lowest priority: beside other tests one round took 40 seconds.
+    // Wait up to three minutes, because the scrub (the background check for corrupt data on disk)
+    // runs at the lowest priority. Alongside other tests, one pass has taken 40 seconds.
     3,
   );
-  // The status and the log tell of a repair only after the file has changed.
+  // The server reports a repair in its status and log only after it has rewritten the file, so wait
+  // for those reports too.
   await until(
-    // The new snapshot may remove the damaged segment of the log before somebody looks at it.
+    // The test damaged four places, but expect only three, because a new snapshot may remove the
+    // corrupt log segment before the scrub reaches it.
     async () => (await cluster.status(damaged)).scrub.damaged >= 3,
     () => 'the status counts three damaged places',
   );
+  const http = async (path: string) => (await fetch(`http://${damaged.address}${path}`)).text();
+  await until(
+    async () => (await http('/metrics')).includes('dqlited_condition{name="disk_damaged"} 1'),
+    () => 'the metrics report the condition',
+  );
+  await until(
+    async () => (await http('/api/overview')).includes('"disk_damaged"'),
+    () => 'the console reports it',
+  );
+  const { out } = await dqlited(['status', '--data-dir', leader.directory]);
+  t.match(out, `disk_damaged on ${damaged.address}`, "so does another server's status");
   await until(
     () => /page 2\d\d\d of the database .* is damaged.*repaired/.test(damaged.process.log()),
     () => `the log tells of the repair\n${damaged.process.log()}`,

@@ -23,6 +23,11 @@ t.test('a server inside of an application', async (t) => {
   t.ok(lines.some(({ message }) => message === 'this server leads'));
   const database = await server.connect('app');
   await database.exec('CREATE TABLE n (v); INSERT INTO n VALUES (7)');
+  const answer = await fetch(`${server.consoleUrl}app`, {
+    method: 'POST',
+    body: 'SELECT v FROM n',
+  });
+  t.strictSame(await answer.json(), [{ v: 7 }]);
 
   await t.test('refuses a second server on its data directory', async (t) => {
     const other = { ...settings, address: `127.0.0.1:${await freePort()}` };
@@ -45,7 +50,7 @@ t.test('a server inside of an application', async (t) => {
 t.test('a wrong setting is an error that names it', async (t) => {
   await t.rejects(startServer({ voters: 0 }), { message: /^--voters must be an integer from 1/ });
   const misspelt = { dataDirectory: '/tmp' } as object;
-  await t.rejects(startServer(misspelt), { message: /^"dataDirectory" is no setting/ });
+  await t.rejects(startServer(misspelt), { message: /^"dataDirectory" is not a setting/ });
 });
 
 t.test('a start that is given up leaves the data directory free', async (t) => {
@@ -65,13 +70,15 @@ t.test('a server that fails tells the application, which goes on', async (t) => 
   const settings = {
     address: `127.0.0.1:${await freePort()}`,
     dataDir: await temporaryDirectory(t),
-    // A file of the log that cannot be made is a failed disk.
+    // The `node` backend treats a failure to create a log file as a disk failure, which the test
+    // provokes by deleting the data directory.
     diskBackend: 'node',
   } as const;
   const server = await startServer(settings);
   const { rm } = await import('node:fs/promises');
   const failed = once(server, 'error');
-  // The server may still be making its first segments.
+  // Retry the removal, because the server may still be creating its first segments in the
+  // directory.
   await rm(settings.dataDir, { recursive: true, maxRetries: 5 });
   const database = await server.connect('app', { timeoutMs: 20_000 });
   const writing = (async () => {

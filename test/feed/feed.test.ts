@@ -13,7 +13,7 @@ import { command, cursorNow, linesAfter, Subscriber, sql, switchFeed } from './s
 
 t.setTimeout(600_000);
 
-/** A server that can start again on its directory. */
+/** Creates a server that can be restarted on the same directory. */
 async function serverFor(t, flags = []) {
   const [directory, port] = [join(await temporaryDirectory(t), 'data'), await lastingPort()];
   const server = {
@@ -39,7 +39,7 @@ async function refusal(address, path) {
   return { status, ...JSON.parse(body) };
 }
 
-/** The status of a feed. */
+/** Returns the HTTP status of a feed request. */
 async function statusOf(address, path) {
   const subscriber = await Subscriber.open(address, path);
   subscriber.close();
@@ -157,6 +157,7 @@ t.test('one server', async (t) => {
     await switchFeed(address, 'e', 'off');
     await feed.until('CHANGES_OFF');
     t.match(await refusal(address, 'e/changes'), { status: 409, message: /changes on/ });
+    t.match(await refusal(address, `e/changes?after=${cursor}`), gone);
     await sql(address, 'e', 'INSERT INTO t(n) VALUES (1)');
     await switchFeed(address, 'e');
     t.match(await refusal(address, `e/changes?after=${cursor}`), gone);
@@ -271,5 +272,5 @@ t.test('a damaged file of the feed comes from another server', ciOnly, async (t)
   });
   await cluster.start(second);
   t.same(await linesAfter(second.address, 'app', cursor, '"n":30'), lines);
-  t.match(second.process.log(), /a file of the change feed has failed/);
+  t.match(second.process.log(), /cannot read or write a change feed file/);
 });

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
 import { readIndex } from '../../src/feed/folder-index.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { errorLines } from '../support/daemon.ts';
@@ -45,6 +46,14 @@ t.test('format 2 begins when the last server of 0.2.0 is upgraded', async (t) =>
     const refusal = await ask(`http://${node.address}/app/changes?format=typed`);
     t.match(refusal, { status: 503, body: /every member/ });
   }
+  const client = await connect({ servers: [old.address], database: 'other' });
+  const counts: number[] = [];
+  for await (const [row] of client.live('SELECT count(*) AS n FROM sqlite_schema')) {
+    if (counts.push(row.n) === 2) break;
+    await sql(address, 'other', 'CREATE TABLE t (n)');
+  }
+  client.close();
+  t.equal(counts[1], counts[0] + 1, 'our client, which asks for patches, follows a query on 0.2.0');
   await old.process.stop();
   await insert('mixed');
   t.equal((await typed(first)).status, 503, 'a member that is down may still be old');

@@ -8,13 +8,13 @@ import { sqlite } from '../support/native-sqlite.ts';
 import { frame, request, text, uint64 } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-const defaults = { transactions: 'locking', changes: false };
+const defaults = { transactions: 'locking', changes: false, ids: 'ordered' };
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
 
 const change = (...texts: string[]) =>
   frame(18, Buffer.concat([uint64(0), ...texts.map((one) => text(one))]), 131);
 
-/** A leader with the database `app`, whose feed is on. */
+/** Creates a leader with a database `app` whose change feed is enabled. */
 async function leaderWithSetting(options = {}): Promise<{ harness: Harness; client: Client }> {
   const harness = new Harness(options);
   const client = await harness.open('app');
@@ -26,7 +26,7 @@ async function leaderWithSetting(options = {}): Promise<{ harness: Harness; clie
 
 t.test('native SQLite finds every row of the file, at each depth of its tree', async (t) => {
   const file = join(await temporaryDirectory(t), 'settings.db');
-  // Seven rows with such a name fill a page.
+  // Seven rows with a name of this length fill a page.
   const nameOf = (i: number) => `\xc3\xa9${i}`.padEnd(504, '.');
   for (const count of [0, 1, 7, 8, 2100, 2101, 5000]) {
     const rows = new Map(
@@ -55,7 +55,11 @@ t.test('settings in format 1 are read', async (t) => {
   const { consensus, machine } = new Harness({ following: true });
   for (const name of ['app', '.dqlited-settings'])
     consensus.commitForeign(encodeFrames(name, pages));
-  t.strictSame(machine.settings.of('app'), { transactions: 'concurrent', changes: true });
+  t.strictSame(machine.settings.of('app'), {
+    ...defaults,
+    transactions: 'concurrent',
+    changes: true,
+  });
   t.strictSame(machine.settings.of('other'), defaults, 'rows of a database that does not exist');
 });
 
@@ -67,10 +71,14 @@ t.test('a setting holds, and is acknowledged, when its entry is committed', asyn
   const second = harness.connect();
   second.send(change('app', 'transactions', 'concurrent'));
   t.strictSame([await client.next(), await second.next()], [undefined, undefined]);
-  t.strictSame(machine.settings.of('app'), { transactions: 'locking', changes: true });
+  t.strictSame(machine.settings.of('app'), { ...defaults, changes: true });
   consensus.commit();
   await Promise.all([client.expect('settings'), second.expect('settings')]);
-  t.strictSame(machine.settings.of('app'), { transactions: 'concurrent', changes: true });
+  t.strictSame(machine.settings.of('app'), {
+    ...defaults,
+    transactions: 'concurrent',
+    changes: true,
+  });
 
   client.send(change('app', 'changes', 'off'));
   await harness.settle();
@@ -85,7 +93,8 @@ t.test('a follower has the settings of each entry, also within one batch', async
   await harness.settle();
   const follower = new Harness({ following: true });
   const seen = [];
-  // The state machine asks for the next entry when it has applied the one before.
+  // The state machine pulls each entry only after it has applied the previous one, so this
+  // generator sees the settings after every entry.
   function* entries() {
     for (const command of harness.consensus.proposed) {
       yield follower.consensus.entry(command, undefined);
@@ -129,7 +138,7 @@ t.test('clients cannot reach the database of the settings, and it takes no place
     [change('.dqlited-settings', 'changes', 'on'), /^failure 1002/],
     [change('nothing', 'changes', 'on'), /^failure 1002/],
     [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
-    [change('app', 'constructor', 'on'), /^failure 1 .*transactions and changes/],
+    [change('app', 'constructor', 'on'), /^failure 1 .*transactions, changes and ids/],
   ];
   for (const [message, refusal] of refusals) {
     const client = harness.connect();
@@ -152,7 +161,8 @@ t.test(
     }));
     const harness = new Harness();
     const { machine } = harness;
-    // This is the state after the log of an older release has been applied.
+    // Create the database directly from these pages, which is the state that applying an older
+    // release's log would leave.
     const replica = machine.open(name);
     replica.applyRemote(pages);
     const app = await harness.open('app');

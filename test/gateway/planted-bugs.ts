@@ -1,14 +1,17 @@
 import type { Plantable } from '../sim/planted-bug.ts';
 
-/** A bug that the simulator does not meet, or seldom, and a test that finds it. */
+/** A bug that the simulator rarely or never triggers, and a test that finds it. */
 export interface TestedBug extends Plantable {
-  /** The path of the test, from `test` on. */
+  /** The path of the test file, relative to `test`. */
   readonly test: string;
-  /** The name of the test in that file that must fail. */
+  /** The name of the test in that file that must fail when the bug is planted. */
   readonly fails: string;
 }
 
-/** Bugs in Raft's reads, in the page map, and in what the main thread and SQL threads hand to each other. */
+/**
+ * Deliberately planted bugs in Raft's reads, in the page map, and in the handoff between the main
+ * thread and SQL threads.
+ */
 export const testedBugs: Readonly<Record<string, TestedBug>> = {
   'pages that only an older version has are used again at once': {
     file: 'src/vfs/versions/database.ts',
@@ -46,7 +49,9 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   },
   'a transfer overtakes what was proposed before it': {
     file: 'src/replica/proposals.ts',
-    patches: [{ find: 'else this.#group.sendNow();', replace: 'else this.#group.goOn();' }],
+    patches: [
+      { find: 'else this.#group.sendNow();', replace: 'else this.#group.sendIfAllowed();' },
+    ],
     why: 'a write that was there before the handover is lost with it',
     test: 'replica/group-commit.test.ts',
     fails: 'all transactions leave at once when a handover begins',

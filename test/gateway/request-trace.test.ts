@@ -17,7 +17,7 @@ t.test('the trace follows a write from its request to its answer', async (t) => 
     'requests connection 1 request 3: execSql on notes: INSERT INTO t VALUES (?)',
     'sql connection 1 request 3: ran 0.000 ms on notes: INSERT INTO t VALUES (?)',
     'sql connection 1 request 3: changed 1 page',
-    'sql connection 1 request 3: leaves as proposal 2',
+    'sql connection 1 request 3: sent as proposal 2',
     'requests connection 1 request 3: waits for the commit',
     'sql connection 1 request 3: committed as entry 2/1',
     'requests connection 1 request 3: waited 4.000 ms for the commit',
@@ -71,7 +71,7 @@ t.test('the trace shows that the server waits for a client to read', async (t) =
   client.send(...many);
   t.match(
     harness.traced.at(-1),
-    /^requests connection 1: waits until the client has read \d+ B of answers$/,
+    /^requests connection 1: paused until the client reads \d+ B of responses$/,
   );
   client.drain();
   await harness.settle();
@@ -88,7 +88,7 @@ t.test('the trace has one line for each statement of an SQL text', async (t) => 
   t.strictSame(harness.traced, [
     'sql connection 1 request 2: ran 0.000 ms on test.db: CREATE TABLE t(a);',
     'sql connection 1 request 2: changed 2 pages',
-    'sql connection 1 request 2: leaves as proposal 1',
+    'sql connection 1 request 2: sent as proposal 1',
     'sql connection 1 request 2: committed as entry 1/1',
     'sql connection 1 request 2: ran 0.000 ms on test.db: SELECT 1 WHERE 0;',
   ]);
@@ -99,7 +99,7 @@ t.test('on a follower the trace names the database and the entry of each write',
   await (await leader.open('names é')).exec('CREATE TABLE t(a)');
   const follower = new Harness({ trace: ['sql'], following: true });
   for (const command of leader.consensus.proposed) follower.consensus.commitForeign(command);
-  t.strictSame(follower.traced, ['sql names é: took entry 1/0, 2 pages']);
+  t.strictSame(follower.traced, ['sql names é: applying entry 1/0, 2 pages']);
 });
 
 t.test('the trace shows failures, and the end of a connection', async (t) => {
@@ -122,7 +122,7 @@ t.test('the trace shows failures, and the end of a connection', async (t) => {
       '4: exec statement=7',
       '4: answered after 0.000 ms: failure code=12 message=no statement with the given id',
       '5: answered after 0.000 ms: failure code=1005 message=unrecognized request type',
-      ': sent no valid message: need 8 bytes, have 0',
+      ': sent a malformed message: need 8 bytes, have 0',
       ': ended',
     ],
   );

@@ -323,6 +323,22 @@ t.test('during a transfer of leadership writes wait, and reads and OPEN work', a
   t.equal(await reader.query('SELECT sum(a) FROM t'), '3');
 });
 
+t.test('a COMMIT waits for a transfer that began while it waited for its proof', async (t) => {
+  const { all, harness } = await clients(1, { moving: 'none' });
+  const [client] = all;
+  const { consensus } = harness;
+  const { length } = consensus.proposed;
+  consensus.lease = false;
+  client.send(request.execSql('BEGIN IMMEDIATE; INSERT INTO t VALUES (1); COMMIT'));
+  await harness.settle();
+  consensus.become({ transferring: true });
+  consensus.confirm();
+  await harness.settle();
+  t.equal(consensus.proposed.length, length);
+  consensus.become({ transferring: false });
+  t.match(show(await client.next()), /^result/);
+});
+
 t.test('after a transfer of leadership waiting writers get the error "not leader"', async (t) => {
   const { all, harness } = await clients(3);
   const [holder, waiting, late] = all;
@@ -370,7 +386,8 @@ t.test('a server that cannot apply its log answers SQL with an error', async (t)
 });
 
 t.test('a text that was executed in part fails with 10506, not with "not leader"', async (t) => {
-  // On an SQL thread the first statement would not have the lock.
+  // Disable SQL threads, because this test needs the first INSERT of `texts` to hold the write
+  // lock, which it would not do on a thread.
   const { all, harness } = await clients(3, { moving: 'none' });
   const [holder, texts, behind] = all;
   await holder.exec('BEGIN IMMEDIATE');

@@ -2,25 +2,35 @@ import type { Random } from '../../src/base/random.ts';
 import { pick, plain, query, type Statement } from './statements.ts';
 
 /**
- * A concurrent transaction that must lose a conflict, and what its client does after the error: it
- * retries, ignores the error, or abandons the transaction. Whatever it does, nothing of the
- * transaction may be stored, so native SQLite never sees these statements.
+ * A concurrent transaction that is certain to conflict, and what its client does after the error:
+ * retry, ignore the error, or abandon the transaction. In no case may any part of the transaction
+ * be stored, so these statements are never sent to native SQLite.
  */
 export interface Doomed {
   readonly client: number;
-  /** Reads what `rival` changes, and writes without taking the lock. */
+  /**
+   * The transaction's first statements. They read the data that `rival` will change, and they write
+   * without taking the write lock.
+   */
   readonly opening: readonly Statement[];
-  /** Committed by another client after the opening. Running it twice changes nothing more. */
+  /** An idempotent write that another client commits after `opening` has run. */
   readonly rival: Statement;
-  /** Each of these must fail with the conflict. */
+  /**
+   * The statements that the transaction runs after `rival` has committed. Each must fail with the
+   * conflict error.
+   */
   readonly failing: readonly Statement[];
-  /** These follow, and must succeed. Undefined: the client closes its session instead. */
+  /**
+   * Statements that run last and must succeed. If undefined, the client closes its session instead.
+   */
   readonly ending: readonly Statement[] | undefined;
 }
 
-export function doomedOf(random: Random, client: number): Doomed {
+export function doomedOf(random: Random, client: number, reservesIds: boolean): Doomed {
   const serial = random.int(1, 1e9);
-  const write = plain("INSERT INTO journal (what) VALUES ('must not be stored')");
+  // This write takes the lock, and so finds the conflict.
+  const source = reservesIds ? 'SELECT' : 'VALUES';
+  const write = plain(`INSERT INTO journal (what) ${source} ('must not be stored')`);
   const read = query('SELECT count(*) AS n FROM journal');
   const [commit, rollback] = [plain('COMMIT'), plain('ROLLBACK')];
   const retries = [commit, commit, plain(pick(random, ['END', 'RELEASE outer_one']))];
@@ -41,7 +51,7 @@ export function doomedOf(random: Random, client: number): Doomed {
     opening: [
       plain('BEGIN CONCURRENT'),
       read,
-      plain("INSERT INTO journal VALUES (-1, 'must not be stored')"),
+      plain(`INSERT INTO journal VALUES (${reservesIds ? 'NULL' : -1}, 'must not be stored')`),
     ],
     rival: plain(
       `INSERT INTO journal (what) SELECT 'rival ${serial}' WHERE NOT EXISTS (SELECT 1 FROM journal WHERE what = 'rival ${serial}')`,

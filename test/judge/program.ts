@@ -2,7 +2,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { type Doomed, doomedOf } from './doomed.ts';
 import { pick, plain, query, type Statement, Statements } from './statements.ts';
 
-/** Front ends whose session lasts for many requests. */
+/** Front ends whose sessions span multiple requests. */
 const lasting = [
   'wire',
   'pipeline',
@@ -10,29 +10,33 @@ const lasting = [
   'client session',
   'client with one connection',
 ] as const;
-/** Front ends in which each request is a session. */
+/** Front ends that use a new session for each request. */
 const passing = ['plain HTTP', 'client pool', 'dqlited sql'] as const;
 export const frontEndNames = [...lasting, ...passing];
 export type FrontEndName = (typeof frontEndNames)[number];
 
 export type Fault = 'transfer' | 'kill';
 
-/** One request of one client. */
+/** One request from one client. */
 export interface Step {
   /** An index into `Program.clients`. */
   readonly client: number;
   readonly statements: readonly Statement[];
-  /** Another client may hold the write lock. */
+  /**
+   * Whether this request runs alongside another client's open transaction, which may be holding the
+   * write lock.
+   */
   readonly isBeside?: boolean;
-  /** The session ends after the request. */
+  /** Whether the session ends after this request. */
   readonly isLast?: boolean;
-  /** Happens to the leader after the request has left, or before. */
+  /** A fault to inject into the leader, either before or after the request is sent. */
   readonly fault?: { readonly kind: Fault; readonly afterMs: number | 'before' };
 }
 
 /**
- * Steps that belong together. When the client of the first one loses its transaction it leaves out the rest, and at the end it rolls back
- * what is open. So at most one client wants the write lock at any time, and the answers have one right order.
+ * A group of related steps. If the client of the first step loses its transaction, it skips the
+ * remaining steps, and at the end it rolls back any open transaction. At most one client therefore
+ * wants the write lock at a time, and the responses have only one correct order.
  */
 export type Block = readonly Step[];
 
@@ -40,28 +44,45 @@ export interface Program {
   readonly clients: readonly FrontEndName[];
   readonly schema: readonly Statement[];
   readonly blocks: readonly Block[];
-  /** Runs before the block with this index. */
+  /**
+   * Whether the database has reserved ids. Only one client writes at a time, so they must be the
+   * ids that native SQLite chooses. `Race` covers transactions that overlap.
+   */
+  readonly reservesIds: boolean;
+  /** A transaction that is certain to conflict. It runs before the block at index `before`. */
   readonly doomed: Doomed & { readonly before: number };
   readonly content: readonly Statement[];
-  /** False with FTS5: its own writes show in `last_insert_rowid()` and `changes()`, depending on when it empties its buffer. */
+  /**
+   * False if the program uses FTS5, whose internal writes affect `last_insert_rowid()` and
+   * `changes()` depending on when it flushes its buffer.
+   */
   readonly hasCounters: boolean;
 }
 
 const BLOCKS = 10;
 
-/** The same seed always gives the same program. */
+/** Generates a program deterministically from the seed. */
 export function programOf(seed: number): Program {
+  const reservesIds = seed % 3 === 0;
   const random = seededRandom(Math.imul(seed, 0x9e3779b1));
   const maker = new BlockMaker(random);
   const blocks = Array.from({ length: BLOCKS }, () => maker.block());
   const { schema, content, hasVirtualTables } = maker.statements;
-  // Seeds run side by side on one cluster. In a row of seeds without faults, no lost session has an excuse.
+  // Inject no faults for 30 consecutive seeds in every 100. The stretch has to be long because
+  // seeds run concurrently on one cluster, where a fault affects them all. During such a stretch,
+  // any lost session is a bug.
   const isCalm = seed % 100 >= 70;
   return {
     clients: maker.clients,
     schema,
-    // The first two clients have sessions. The counters stay unchecked afterwards, so this comes late.
-    doomed: { ...doomedOf(random, random.int(0, 1)), before: random.int(BLOCKS - 3, BLOCKS - 1) },
+    reservesIds,
+    // Give the conflicting transaction to one of the first two clients, the only ones with
+    // sessions. Run it near the end, because `last_insert_rowid()` and `changes()` cannot be
+    // checked after it.
+    doomed: {
+      ...doomedOf(random, random.int(0, 1), reservesIds),
+      before: random.int(BLOCKS - 3, BLOCKS - 1),
+    },
     content,
     hasCounters: !hasVirtualTables,
     blocks: isCalm ? blocks : maker.disturbed(blocks),
@@ -76,7 +97,7 @@ class BlockMaker {
   constructor(random: Random) {
     this.#random = random;
     this.statements = new Statements(random);
-    // A process for each request is expensive, so few programs have the command line.
+    // Few programs use the command line, because it starts a process for each request.
     const third = this.#oneIn(12)
       ? 'dqlited sql'
       : pick(random, ['plain HTTP', 'plain HTTP', 'client pool'] as const);
@@ -95,7 +116,7 @@ class BlockMaker {
       : steps;
   }
 
-  /** Adds a fault to some programs. Each fault also hits the programs that run beside this one. */
+  /** Adds a fault to some programs. A fault also affects the programs that run concurrently. */
   disturbed(blocks: readonly Block[]): readonly Block[] {
     if (!this.#oneIn(4)) return blocks;
     const kind: Fault = this.#oneIn(10) ? 'kill' : 'transfer';
@@ -131,7 +152,10 @@ class BlockMaker {
     );
   }
 
-  /** A transaction reads, another client writes, and the transaction must go on seeing the old data. */
+  /**
+   * Tests snapshot isolation: a transaction reads, another client writes, and the transaction must
+   * still see the old data.
+   */
   #snapshot(client: number): Step[] {
     const make = this.statements;
     const own = (statement: Statement): Step => ({ client, statements: [statement] });
@@ -147,7 +171,10 @@ class BlockMaker {
     ];
   }
 
-  /** SQLite rolls back a transaction, another client writes, and the next transaction must see that. */
+  /**
+   * SQLite rolls back a transaction, another client writes, and the next transaction must see that
+   * write.
+   */
   #afterRollback(client: number): Step[] {
     const make = this.statements;
     const own = (statement: Statement): Step => ({ client, statements: [statement] });
@@ -189,12 +216,16 @@ class BlockMaker {
       ['BEGIN CONCURRENT', 'COMMIT'],
       ['begin concurrent transaction', 'END'],
     ] as const);
-    // Nobody else writes meanwhile. `Race` has concurrent transactions that meet.
+    // Native SQLite has no BEGIN CONCURRENT. A plain BEGIN is equivalent here, because no other
+    // client writes in the meantime. `Race` covers transactions that overlap.
     const nativeSql = begin.replace(/ concurrent/i, '');
     return [{ sql: begin, nativeSql }, ...body, plain(end)];
   }
 
-  /** Statements for one request. Half of the scripts can be sent as one text. */
+  /**
+   * Generates the statements of one request. Half of the time, it uses only statements without
+   * parameters or result rows, so that they can be sent as a single string.
+   */
   #script(fits = this.#oneIn(2) ? isText : () => true): Statement[] {
     const make = this.statements;
     const loose = (most: number) => this.#some(0, most, () => make.any(), fits);
@@ -260,12 +291,18 @@ export function hasNoArgs({ sql, args = [] }: Statement): boolean {
   return args.length === 0 && !sql.includes('?');
 }
 
-/** Whether the statement can be part of a text that runs as a whole, without parameters and rows. */
+/**
+ * Returns whether the statement can be part of a multi-statement string, which allows neither
+ * parameters nor result rows.
+ */
 export function isText(statement: Statement): boolean {
   return hasNoArgs(statement) && statement.hasRows !== true;
 }
 
-/** A pool gives each call any of its connections. */
+/**
+ * Returns whether the statement is safe in a pool, which may run each call on a different
+ * connection.
+ */
 function isStateless({ changesSession, usesCounters }: Statement): boolean {
   return changesSession !== true && usesCounters !== true;
 }

@@ -1,7 +1,11 @@
 import type { Random } from '../../src/base/random.ts';
 import { pick, plain, query, type Statement, slowed } from './statements.ts';
+import type { Seen } from './told.ts';
 
-/** The statements of races. Few rows, of different sizes: transactions meet in rows, in pages, in indexes and in the list of free pages. */
+/**
+ * The statements for the tests of overlapping concurrent transactions. The tables hold a few rows
+ * of varying size, so that transactions collide on rows, pages, indexes and the freelist.
+ */
 
 const write = (sql: string): Statement => ({
   sql,
@@ -19,6 +23,7 @@ export const raceSchema: readonly Statement[] = [
   'CREATE TABLE notes (id INTEGER PRIMARY KEY AUTOINCREMENT, parent REFERENCES users DEFERRABLE INITIALLY DEFERRED)',
   'CREATE TABLE tokens (id INTEGER PRIMARY KEY, token)',
   'CREATE TABLE journal (what)',
+  'CREATE TABLE labels (name TEXT PRIMARY KEY, n)',
   "CREATE TRIGGER audited AFTER UPDATE ON accounts WHEN new.id = 6 BEGIN INSERT INTO journal VALUES ('n is ' || new.n); END",
   'CREATE TRIGGER counted AFTER INSERT ON bookings WHEN new.room = 3 BEGIN UPDATE accounts SET n = n + 1 WHERE id = 5; END',
   'CREATE VIEW rich AS SELECT id FROM accounts WHERE n > 20',
@@ -26,13 +31,13 @@ export const raceSchema: readonly Statement[] = [
   "INSERT INTO users SELECT value, value, 0, zeroblob(1500) FROM json_each('[1, 2, 3, 4]')",
 ].map(plain);
 
-/** Queries that together show everything in the database. */
+/** Queries that together return the entire content of the database. */
 export const raceContent: readonly Statement[] = [
   'SELECT name, sql FROM sqlite_schema ORDER BY name',
   'SELECT id, n, length(filler) FROM accounts ORDER BY id',
   'SELECT id, name, tag, length(filler) FROM users ORDER BY id',
   'SELECT room, at, who FROM bookings ORDER BY room, at',
-  ...['children', 'cards', 'notes', 'tokens', 'journal', 'sqlite_sequence'].map(
+  ...['children', 'cards', 'notes', 'tokens', 'journal', 'labels', 'sqlite_sequence'].map(
     (table) => `SELECT rowid AS r, * FROM ${table} ORDER BY 1`,
   ),
   'PRAGMA integrity_check',
@@ -60,11 +65,16 @@ export function raceRead(random: Random): Statement {
   ]);
 }
 
-/** A write that has changed rows has changed the content. @param serial no other statement has it */
+/**
+ * Returns a random write. If it affects any rows, it is guaranteed to leave the database's content
+ * different from before.
+ * @param serial a number that is unique to this statement
+ */
 export function raceWrite(random: Random, serial: number): Statement {
   const [id, other, room] = [random.int(1, 6), random.int(1, 6), random.int(1, 3)];
   const filler = `zeroblob(${pick(random, [0, 1500, 3000, 9000]) + serial})`;
   const user = `INTO users VALUES (${id}, ${other}, ${room}, ${filler})`;
+  if (random.int(0, 25) === 0) return raceInsert(random, serial);
   if (random.int(0, 24) === 0) {
     return slowed(write(`UPDATE accounts SET n = n + (SELECT min(x) FROM c) WHERE id = ${id}`));
   }
@@ -95,17 +105,60 @@ export function raceWrite(random: Random, serial: number): Statement {
       pick(random, ['DELETE FROM cards', 'DELETE FROM notes']),
       `REPLACE INTO tokens VALUES (${room}, hex(randomblob(8)))`,
       `REPLACE INTO tokens VALUES (${room}, strftime('%H:%M:%f', 'now')) RETURNING token`,
-      pick(random, [
-        `INSERT INTO journal VALUES (${serial})`,
-        "INSERT INTO journal VALUES ('after ' || last_insert_rowid())",
-        `INSERT INTO children (parent) VALUES (${id})`,
-        `INSERT INTO notes VALUES (NULL, ${id}) RETURNING id`,
-      ]),
     ]),
   );
 }
 
-/** A change of the schema. Each one changes the content. */
+/** Returns a random INSERT that leaves the choice of rowids to the server. */
+export function raceInsert(random: Random, serial: number): Statement {
+  const [id, other] = [random.int(1, 6), random.int(1, 4)];
+  const insert = (
+    verb: string,
+    table: string,
+    columns: string,
+    rows: readonly unknown[],
+    end = '',
+  ): Statement => {
+    const isListed = random.int(0, 1) === 0;
+    const sql = (idOf?: (fromEnd: number) => string): string => {
+      const values = rows.map(
+        (row, at) => `(${idOf ? `${idOf(rows.length - 1 - at)}, ` : ''}${row})`,
+      );
+      return `${verb} INTO ${table} (${idOf ? 'rowid, ' : ''}${columns}) VALUES ${values}${end}`;
+    };
+    return { ...write(sql(isListed ? () => 'NULL' : undefined)), ids: { table, sql } };
+  };
+  if (random.int(0, 9) === 0) {
+    // SQLite chooses these ids, and may take those that others have reserved.
+    const table = pick(random, ['children', 'notes']);
+    return write(`INSERT INTO ${table} (parent) SELECT ${other}`);
+  }
+  return pick(random, [
+    insert('INSERT', 'journal', 'what', [serial]),
+    insert('INSERT', 'journal', 'what', ["'after ' || last_insert_rowid()"]),
+    insert('INSERT', 'children', 'parent', [id]),
+    insert('REPLACE', 'children', 'parent', [other, other, other]),
+    insert('INSERT', 'notes', 'parent', [id], ' RETURNING id'),
+    insert('INSERT OR IGNORE', 'notes', 'parent', [other, other]),
+    insert('REPLACE', 'labels', 'name, n', [`'${id}', ${serial}`]),
+    insert('INSERT', 'labels', 'name, n', [`'${id}', ${serial}`], ' ON CONFLICT DO NOTHING'),
+  ]);
+}
+
+/**
+ * Makes native SQLite insert the rows under the ids that the client saw, and fail with an integer
+ * overflow if one of them is in use.
+ */
+export function withSeenIds(statement: Statement, { changes, lastId, rows }: Seen): Statement {
+  const { ids } = statement;
+  const last = rows === undefined ? lastId : rows[0]?.[0];
+  if (ids === undefined || changes === 0 || typeof last !== 'number') return statement;
+  const unused = (id: number): string =>
+    `coalesce((SELECT abs(-9223372036854775807 - (rowid = ${id})) FROM ${ids.table} WHERE rowid = ${id}), ${id})`;
+  return { ...statement, nativeSql: ids.sql((fromEnd) => unused(last - fromEnd)) };
+}
+
+/** Returns a random schema change, which always changes the content. */
 export function raceSchemaChange(random: Random, serial: number): Statement {
   return plain(
     pick(random, [

@@ -21,7 +21,7 @@ t.test('concurrent transactions are serializable', { skip: noNativeSqlite }, asy
   ]);
   const native = new NativeSqlite(await temporaryDirectory(t));
   t.teardown(() => native.close());
-  const tally = { committed: 0, overtaken: 0, conflicts: 0, lost: 0 };
+  const tally = { committed: 0, overtaken: 0, overtakenWithIds: 0, conflicts: 0, lost: 0 };
   let next = first;
   let failures = 0;
   const runSeeds = async (): Promise<void> => {
@@ -40,6 +40,7 @@ t.test('concurrent transactions are serializable', { skip: noNativeSqlite }, asy
 
   t.comment(`told: ${next - first} races, ${JSON.stringify({ ...tally, ...servers.faults })}`);
   for (const { process } of servers.cluster.nodes) t.equal(process.ending, 'running');
-  // Servers that let nobody overtake, or everybody, would be judged by too little.
-  if (seeds >= 10) t.ok(tally.overtaken > 0 && tally.conflicts > 0);
+  // The run proves little unless some transactions conflicted, and some committed even though
+  // another transaction had committed while they were open (`overtaken`).
+  if (seeds >= 10) t.ok(tally.overtaken > 0 && tally.overtakenWithIds > 0 && tally.conflicts > 0);
 });

@@ -1,7 +1,4 @@
-import { Databases } from '../../src/admin/databases.ts';
-import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
 import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { frame } from '../support/wire.ts';
@@ -10,11 +7,13 @@ import { Judge, Mismatch, shortly } from './judge.ts';
 import type { NativeSqlite } from './native.ts';
 import {
   raceContent,
+  raceInsert,
   raceRead,
   raceSchema,
   raceSchemaChange,
   raceTokens,
   raceWrite,
+  withSeenIds,
 } from './race-statements.ts';
 import type { Servers } from './servers.ts';
 import { pick, plain, type Statement } from './statements.ts';
@@ -23,26 +22,40 @@ import { failureOfWire, isBroken, type Seen, type Told, textOf } from './told.ts
 const SESSIONS = 3;
 const STEPS = 80;
 
-/** Sets `changes()` and `last_insert_rowid()` to those of a new connection, which native SQLite uses for each transaction. */
+/**
+ * A request that resets a session's `changes()` and `last_insert_rowid()`. This keeps them equal to
+ * those of the native SQLite reference, which uses a new connection for each transaction.
+ */
 const resetCounts = frame(3, Buffer.alloc(24), 129);
 
-/** What has happened in races. `overtaken`: committed, although another transaction has committed since its first statement. */
+/**
+ * Statistics of the races. `overtaken` counts the transactions that committed even though another
+ * one had committed since their first statement.
+ */
 export interface Tally {
   committed: number;
   overtaken: number;
+  /** The overtaken transactions that had reserved ids. */
+  overtakenWithIds: number;
   conflicts: number;
   lost: number;
 }
 
-/** A transaction that a client has begun. */
+/** A client's open transaction. */
 interface Open {
-  /** The answers so far, from BEGIN on. */
+  /** The responses so far, starting with BEGIN. */
   readonly told: Told[];
-  /** A version that explains them, with the transaction open in it. Undefined before the first statement. */
+  /**
+   * A reference copy of the database in native SQLite, in which this transaction is open and has
+   * produced the same responses so far. Undefined until the first statement has run.
+   */
   view: Judge | undefined;
   commitsBefore: number;
   hasEffect: boolean;
-  /** `hasEffect` at the savepoint. Undefined: there is none. */
+  /**
+   * Whether the transaction had changed anything when it set its savepoint, or undefined if it has
+   * no savepoint. ROLLBACK TO restores `hasEffect` from this.
+   */
   hadEffect: boolean | undefined;
 }
 
@@ -53,12 +66,16 @@ interface Session {
 }
 
 /**
- * Several sessions have concurrent transactions open, and take turns with their statements. One request is under way at a time, so the order of the
- * commits is known. The servers must have `--busy-timeout 0`. Native SQLite judges three promises:
+ * Interleaves the statements of several sessions that have concurrent transactions open. Only one
+ * request is in flight at a time, so the commit order is known. The servers must run with
+ * `--busy-timeout 0`. Three guarantees are checked against native SQLite:
  *
- * - A transaction sees one committed version and its own writes, also when it loses later.
- * - A transaction that commits a change has got the answers that it would get if it ran alone at that moment, and leaves the same content.
- * - A transaction loses only when it would get another answer at that moment.
+ * - A transaction sees one committed version plus its own writes, even if it conflicts later.
+ * - A transaction that commits a change has received the same results, and leaves the same content,
+ *   as if it had run alone at commit time.
+ * - A transaction conflicts only if one of its results would be different at that point.
+ *
+ * With reserved ids, native SQLite is given the ids that the client saw, and fails if one is in use.
  */
 export class Race {
   readonly transcript: string[] = [];
@@ -66,12 +83,18 @@ export class Race {
   readonly #tally: Tally;
   readonly #random: Random;
   readonly #database: string;
-  /** The database has the setting that converts BEGIN. */
+  /** Whether the database is configured to treat BEGIN as BEGIN CONCURRENT. */
   readonly #converts: boolean;
+  readonly #reservesIds: boolean;
   readonly #sessions: Session[];
-  /** Has all commits. */
+  /**
+   * The native SQLite reference copy of the database, to which every commit so far has been
+   * applied.
+   */
   #committed: Judge;
   #commits = 0;
+  /** The number of commits up to the last one that may have voided reserved ids. */
+  #voidedAt = 0;
   #serial = 0;
 
   private constructor(servers: Servers, tally: Tally, seed: number, judge: Judge) {
@@ -80,6 +103,7 @@ export class Race {
     this.#random = seededRandom(Math.imul(seed, 0x9e3779b1));
     this.#database = `race${seed}`;
     this.#converts = seed % 2 === 0;
+    this.#reservesIds = seed % 4 >= 2;
     this.#committed = judge;
     this.#sessions = Array.from({ length: SESSIONS }, (_, at) => {
       return { name: 'ABC'[at] ?? '', connection: undefined, open: undefined };
@@ -90,7 +114,10 @@ export class Race {
     return new Race(servers, tally, seed, await Judge.create(native));
   }
 
-  /** @throws Mismatch */
+  /**
+   * Runs the interleaved transactions.
+   * @throws Mismatch if a response differs from native SQLite's
+   */
   async run(): Promise<void> {
     try {
       await this.#createSchema();
@@ -121,9 +148,8 @@ export class Race {
       await connection.exec(`${tables.length === 0 ? textOf(raceSchema) : ''} COMMIT`);
     });
     await this.#committed.hear('schema', { statements: raceSchema, outcome: 'done' });
-    if (!this.#converts) return;
-    const leader = new LeaderAccess(this.#servers.addresses, connectTo, undefined);
-    await new Databases(leader).set(this.#database, 'transactions', 'concurrent');
+    if (this.#converts) await this.#servers.set(this.#database, 'transactions', 'concurrent');
+    if (this.#reservesIds) await this.#servers.set(this.#database, 'ids', 'reserved');
   }
 
   async #step(session: Session): Promise<void> {
@@ -137,8 +163,12 @@ export class Race {
       return this.#inTransaction(session, open, plain(sql));
     }
     const serial = ++this.#serial;
-    const make = roll === 99 ? raceSchemaChange : this.#oneIn(3) ? raceRead : raceWrite;
+    const make = roll === 99 ? raceSchemaChange : this.#oneIn(3) ? raceRead : this.#writer();
     return this.#inTransaction(session, open, make(this.#random, serial));
+  }
+
+  #writer(): typeof raceWrite {
+    return this.#reservesIds && this.#oneIn(2) ? raceInsert : raceWrite;
   }
 
   async #begin(session: Session): Promise<void> {
@@ -161,21 +191,22 @@ export class Race {
     };
   }
 
-  /** A write outside of any transaction. */
+  /** Runs a write in autocommit mode. */
   async #alone(session: Session): Promise<void> {
-    const make = this.#oneIn(8) ? raceSchemaChange : raceWrite;
+    const make = this.#oneIn(8) ? raceSchemaChange : this.#writer();
     const told = await this.#send(session, make(this.#random, ++this.#serial));
     if (isBusy(told)) return;
     if (told.outcome === 'lost') return this.#hangUp(session);
     if (told.outcome === 'unknown') return this.#settle([told]);
     await this.#advance(await this.#replayed([told]));
+    this.#noteVoiding([told]);
     await this.#learnTokens([told]);
   }
 
   async #inTransaction(session: Session, open: Open, statement: Statement): Promise<void> {
     const told = await this.#send(session, statement);
     if (isBroken(told)) return this.#hangUp(session);
-    // Another session has the lock that this statement needs.
+    // If another session holds the lock that this statement needs, give up and roll back.
     if (isBusy(told)) return this.#rollBack(session);
     if (isConflict(told)) return this.#lose(session, open.told);
     open.told.push(told);
@@ -186,7 +217,11 @@ export class Race {
     else open.hasEffect ||= hasChanged(told);
   }
 
-  /** A transaction goes on with its version, or has taken the lock and moved to the newest one. */
+  /**
+   * Checks a response against the snapshot on which the transaction began. If it does not match,
+   * checks it against the latest committed version instead, because the server moves a transaction
+   * onto that version when the transaction takes the write lock.
+   */
   async #explain(open: Open, told: Told): Promise<void> {
     if (open.view === undefined) open.commitsBefore = this.#commits;
     else {
@@ -209,23 +244,52 @@ export class Race {
       await this.#explain(open, told);
       return this.#rollBack(session);
     }
-    // A transaction without an effect may have its place in the order where it began.
+    // A transaction that changed something must give the same results when it is replayed at commit
+    // time. One that changed nothing need not, because it can be serialized at the point where it
+    // began.
     const advanced = this.#replayed(all).then((judge) => this.#advance(judge));
     if (open.hasEffect) await advanced;
     else await mismatchOf(advanced);
+    this.#noteVoiding(all);
     await this.#learnTokens(all);
     this.#tally.committed++;
-    if (open.hasEffect && this.#commits > open.commitsBefore + 1) this.#tally.overtaken++;
+    if (open.hasEffect && this.#commits > open.commitsBefore + 1) {
+      this.#tally.overtaken++;
+      const hasIds = all.some(({ statements: [one] }) => one?.ids && one.nativeSql);
+      if (hasIds) this.#tally.overtakenWithIds++;
+    }
     await this.#forget(session);
   }
 
   async #lose(session: Session, told: readonly Told[]): Promise<void> {
     this.#tally.conflicts++;
     const again = this.#replayed(told).then((judge) => judge.close());
-    if ((await mismatchOf(again)) === undefined) {
+    if ((await mismatchOf(again)) === undefined && !this.#mayHaveLostIds(session.open)) {
       throw new Mismatch(`${session.name} has lost, although it would get the same answers now`);
     }
     await this.#rollBack(session);
+  }
+
+  #noteVoiding(committed: readonly Told[]): void {
+    const voids = /\b(CREATE|ALTER|DELETE FROM notes)\b/;
+    // `notes` has AUTOINCREMENT, so an INSERT without reserved ids voids those that it passes.
+    const isUnreserved = ({ ids, sql }: Statement) => ids === undefined && /INTO notes\b/.test(sql);
+    const all = committed.flatMap(({ statements }) => statements);
+    if (voids.test(textOf(all)) || all.some(isUnreserved)) {
+      this.#voidedAt = this.#commits;
+    }
+  }
+
+  /**
+   * Returns true if a transaction may conflict over its ids in a way that native SQLite cannot
+   * confirm: the schema has changed, an AUTOINCREMENT id may have been used and deleted, or a
+   * statement that inserted nothing has reserved an id that the client never saw.
+   */
+  #mayHaveLostIds(open: Open | undefined): boolean {
+    if (!this.#reservesIds || open === undefined) return false;
+    const inserts = open.told.flatMap(({ statements }) => statements).filter(({ ids }) => ids);
+    if (inserts.some(({ nativeSql }) => nativeSql === undefined)) return true;
+    return inserts.length > 0 && this.#voidedAt > open.commitsBefore;
   }
 
   async #rollBack(session: Session): Promise<void> {
@@ -244,7 +308,10 @@ export class Race {
     await this.#forget(session);
   }
 
-  /** A copy of the newest version, on which these statements have run. @throws Mismatch when they get other answers there */
+  /**
+   * Replays the statements on a copy of the latest version, and returns the copy.
+   * @throws Mismatch if their results differ there
+   */
   async #replayed(all: readonly Told[]): Promise<Judge> {
     const judge = await this.#committed.fork();
     for (const told of all) await judge.hear('own', told);
@@ -258,8 +325,9 @@ export class Race {
   }
 
   /**
-   * Reads the random values that a commit has written. The judge takes any value for one that nobody has read, so it could not tell
-   * whether a transaction has seen the token before this commit or after it.
+   * Reads back the random values that a commit wrote, so that the native SQLite reference learns
+   * them. The reference accepts anything for a random value that has not been read yet, so it could
+   * not otherwise tell whether a transaction saw the value from before or after this commit.
    */
   async #learnTokens(committed: readonly Told[]): Promise<void> {
     if (!committed.some(({ statements }) => textOf(statements).includes('randomblob'))) return;
@@ -271,7 +339,11 @@ export class Race {
     await this.#committed.hear('tokens', { statements: [raceTokens], outcome: 'done', seen });
   }
 
-  /** Ends all sessions, and compares the content. @param inDoubt a transaction whose last answer is lost */
+  /**
+   * Closes all sessions, and compares the database's content with the native SQLite reference.
+   * @param inDoubt a transaction whose last response was lost, so that the content may or may not
+   * include its changes
+   */
   async #settle(inDoubt: readonly Told[]): Promise<void> {
     for (const session of this.#sessions) await this.#hangUp(session);
     const seen: Seen[] = [];
@@ -287,7 +359,20 @@ export class Race {
     const without = this.#replayed([content]).then((judge) => this.#advance(judge));
     if (inDoubt.length === 0) return without;
     if ((await mismatchOf(without)) === undefined) return;
-    await this.#advance(await this.#replayed([...inDoubt, content]));
+    await this.#advance(await this.#replayed([...(await this.#withStoredIds(inDoubt)), content]));
+  }
+
+  /** If an autocommit INSERT was stored although its response was lost, it has the largest ids. */
+  async #withStoredIds(inDoubt: readonly Told[]): Promise<readonly Told[]> {
+    const [told] = inDoubt;
+    const [statement] = told?.statements ?? [];
+    if (!this.#reservesIds || told === undefined || statement?.ids === undefined) return inDoubt;
+    const { table } = statement.ids;
+    let lastId = 0;
+    await this.#repeating(async (connection) => {
+      lastId = Number((await connection.query(`SELECT max(rowid) FROM ${table}`))[0]?.[0]);
+    });
+    return [{ ...told, statements: [withSeenIds(statement, { changes: 1, lastId })] }];
   }
 
   async #send(session: Session, statement: Statement): Promise<Told> {
@@ -300,7 +385,8 @@ export class Race {
         hasRows === true
           ? { rows: valuesOf(await connection.query(sql, args)) }
           : countsOf(await connection.exec(sql, args));
-      told = { statements, outcome: 'done', seen: [seen] };
+      const ran = this.#reservesIds ? withSeenIds(statement, seen) : statement;
+      told = { statements: [ran], outcome: 'done', seen: [seen] };
     } catch (error) {
       if (error instanceof WireFailure) {
         told = { statements, ...failureOfWire(error.code, error.message) };
@@ -313,7 +399,9 @@ export class Race {
     return told;
   }
 
-  /** Calls `work` with a new connection, again and again until neither a lock nor a change of the leader is in its way. */
+  /**
+   * Calls `work` with a new connection, retrying if it fails because of a lock or a leader change.
+   */
   async #repeating(work: (connection: SqlConnection) => Promise<void>): Promise<void> {
     let failure: unknown;
     const attempt = async (): Promise<boolean> => {
@@ -354,14 +442,20 @@ function isConflict({ error }: Told): boolean {
   return error?.startsWith('517 ') === true;
 }
 
-/** False also where the answer does not tell, as after UPDATE OR FAIL. */
+/**
+ * Returns whether the statement changed anything, or false if the response does not say, as after
+ * UPDATE OR FAIL.
+ */
 function hasChanged({ outcome, seen, statements: [statement] }: Told): boolean {
   if (outcome !== 'done' || statement === undefined) return false;
   if (statement.hasCounts !== true) return statement.hasRows !== true;
   return (seen?.[0]?.changes ?? seen?.[0]?.rows?.length ?? 0) > 0;
 }
 
-/** Undefined: the judge agrees. */
+/**
+ * Resolves to the `Mismatch` that `hearing` rejects with, or to undefined if the response matches
+ * native SQLite.
+ */
 async function mismatchOf(hearing: Promise<unknown>): Promise<Mismatch | undefined> {
   try {
     await hearing;

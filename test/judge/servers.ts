@@ -1,28 +1,34 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Test } from 'tap';
+import { Databases } from '../../src/admin/databases.ts';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { connectTo } from '../../src/native/endpoints.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import type { Fault } from './program.ts';
 
-/** A server needs this long to notice that the sessions in its pool have lost their leader. */
+/**
+ * A fault can still affect clients this long after it has ended, because a server takes a while to
+ * notice that its pooled sessions have lost their leader.
+ */
 const AFTERMATH_MS = 1000;
 
-/** Three servers, and the faults that happen to them. */
+/** A three-server cluster with fault injection. */
 export class Servers {
   readonly cluster: TestCluster;
   readonly faults = { transfer: 0, kill: 0 };
   #fault: Promise<void> | undefined;
   #disturbedAt = 0;
   #term = 0;
-  /** The index of the server that has led last. */
+  /** The index of the last known leader. */
   #leader = 0;
 
   private constructor(cluster: TestCluster) {
     this.cluster = cluster;
   }
 
-  /** @param program the `dqlited` that they run */
+  /** @param program the `dqlited` executable to run */
   static async start(t: Test, program: string, flags: readonly string[] = []): Promise<Servers> {
     const cluster = await TestCluster.empty(t, ['--network-latency', '50', ...flags]);
     cluster.command = program;
@@ -37,7 +43,7 @@ export class Servers {
     return this.cluster.addresses;
   }
 
-  /** Opens a database on the leader, in dqlite's protocol. */
+  /** Opens a database on the leader over the dqlite protocol. */
   async connect(database: string): Promise<SqlConnection> {
     let found: SqlConnection | undefined;
     const tryNext = async (): Promise<boolean> => {
@@ -52,7 +58,16 @@ export class Servers {
     return found as SqlConnection;
   }
 
-  /** Resolves when the cluster is whole again. While one fault happens, it stands for the next one. */
+  /** Changes a setting of a database. */
+  async set(database: string, name: string, value: string): Promise<void> {
+    const leader = new LeaderAccess(this.addresses, connectTo, undefined);
+    await new Databases(leader).set(database, name, value);
+  }
+
+  /**
+   * Injects a fault, and resolves once the cluster has recovered. If a fault is already in
+   * progress, waits for that one instead.
+   */
   disturb(kind: Fault, afterMs = 0): Promise<void> {
     this.#fault ??= this.#cause(kind, afterMs).finally(() => {
       this.#fault = undefined;
@@ -60,7 +75,9 @@ export class Servers {
     return this.#fault;
   }
 
-  /** Whether the leader may have changed since `time`, by a fault or because the machine is busy. */
+  /**
+   * Returns whether the leader may have changed since `time`, because of a fault or a busy machine.
+   */
   async wasDisturbedSince(time: number): Promise<boolean> {
     const isKnown = () => this.#fault !== undefined || this.#disturbedAt > time - AFTERMATH_MS;
     if (!isKnown()) await this.#noteTerm().catch(() => {});
@@ -77,7 +94,7 @@ export class Servers {
       await known.process.kill();
       await this.cluster.start(known);
     } else {
-      // On a busy machine a transfer may run out of time, which disturbs the clients as well.
+      // On a busy machine the transfer may time out, which disrupts the clients just as well.
       await this.cluster.members.transfer(0n).catch(() => {});
     }
     await this.#noteTerm();

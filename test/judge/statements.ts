@@ -1,23 +1,31 @@
 import type { Random } from '../../src/base/random.ts';
 
-/** The statements of the judge's programs. All mean the same in every SQLite since 3.40. */
+/**
+ * The statements of the random programs that are compared with native SQLite. They behave the same
+ * in every SQLite version since 3.40.
+ */
 
 export type Value = null | number | string;
 
 export interface Statement {
   readonly sql: string;
   readonly args?: readonly Value[];
-  /** The statement returns rows. */
+  /** Whether the statement returns rows. */
   readonly hasRows?: boolean;
-  /** The statement is an INSERT, UPDATE or DELETE, so its answer has counts. */
+  /** Whether the statement is an INSERT, UPDATE or DELETE, whose response includes counts. */
   readonly hasCounts?: boolean;
-  /** The statement depends on `last_insert_rowid()`, `changes()` or `total_changes()`. */
+  /** Whether the statement depends on `last_insert_rowid()`, `changes()` or `total_changes()`. */
   readonly usesCounters?: boolean;
-  /** The statement leaves something in its connection. */
+  /** Whether the statement changes the state of its connection. */
   readonly changesSession?: boolean;
-  /** The text that native SQLite runs instead, to the same effect. */
+  /** Equivalent SQL for native SQLite to run instead. */
   readonly nativeSql?: string;
-  /** For libSQL's extension of SQL: a part of the error that the statement must get, without running. */
+  /** For an INSERT that leaves its ids to the server: the same statement with explicit ids. */
+  readonly ids?: { readonly table: string; sql(idOf: (fromEnd: number) => string): string };
+  /**
+   * For a statement that uses libSQL's SQL extensions and must be rejected before it runs, a
+   * substring of the expected error.
+   */
   readonly refusal?: string;
 }
 
@@ -40,8 +48,9 @@ const numbers = (count: number): string =>
   `WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < ${count})`;
 
 /**
- * Makes a statement that reads `c` take longer than the main thread allows, so that it moves to an SQL thread. Its result must not
- * depend on the length of `c`, which native SQLite need not count.
+ * Prefixes a statement with a series `c` for it to read, which is so long that the statement
+ * exceeds the main thread's time limit and moves to an SQL thread. The statement's result must not
+ * depend on the length of `c`, because native SQLite is given a shorter series.
  */
 export function slowed(statement: Statement): Statement {
   const { sql } = statement;
@@ -77,7 +86,7 @@ const virtualTables = [
   "INSERT INTO documents VALUES ('red tea'), ('green tea')",
 ];
 
-/** Tables for ALTER COLUMN. `rebuild` in native.py needs each column in a line of its own. */
+/** Tables for testing ALTER COLUMN. `rebuild` in native.py requires one column per line. */
 const alteredTables = [
   'CREATE TABLE codes (\ncode TEXT,\nlabel TEXT,\nPRIMARY KEY (code)) WITHOUT ROWID',
   'CREATE INDEX bylabel ON codes (label)',
@@ -99,13 +108,17 @@ const switches = [
   'query_only',
 ];
 
-/** Queries that show the settings of a session. */
+/** Queries that return a session's settings. */
 export const settingProbes = switches.map((name) => query(`PRAGMA ${name}`));
 
-/** Makes the random statements of one database. */
+/** Generates random statements for one database. */
 export class Statements {
   readonly #random: Random;
-  /** Such a program also alters columns: both make the counters unpredictable. */
+  /**
+   * Whether the program uses virtual tables. Only such programs also use ALTER COLUMN. Both
+   * features make `changes()` and `last_insert_rowid()` unpredictable, so combining them leaves
+   * those functions checkable in all other programs.
+   */
   readonly hasVirtualTables: boolean;
   #serial = 0;
 
@@ -114,14 +127,14 @@ export class Statements {
     this.hasVirtualTables = random.int(0, 2) === 0;
   }
 
-  /** Makes the database. */
+  /** The statements that create the schema. */
   get schema(): Statement[] {
     return [...tables, ...(this.hasVirtualTables ? [...virtualTables, ...alteredTables] : [])].map(
       plain,
     );
   }
 
-  /** Queries that together show everything in the database. */
+  /** Queries that together return the entire content of the database. */
   get content(): Statement[] {
     const names = [
       'parents',
@@ -144,7 +157,7 @@ export class Statements {
       .concat(this.hasVirtualTables ? this.#checksOfAlteredTables() : []);
   }
 
-  /** A statement of any kind but those that begin or end a transaction. */
+  /** Returns any kind of statement except one that begins or ends a transaction. */
   any(): Statement {
     const roll = this.#random.int(0, 99);
     if (roll < 8) return this.conflicting();
@@ -156,12 +169,15 @@ export class Statements {
     return roll < 95 ? this.#failing() : this.long();
   }
 
-  /** A write that shows when it runs twice. */
+  /**
+   * Returns an INSERT of a uniquely numbered row, so that executing it twice would leave a
+   * detectable duplicate.
+   */
   entry(): Statement {
     return change(`INSERT INTO journal (what) VALUES ('entry ${this.#serial++}')`);
   }
 
-  /** A write whose answer is larger than the servers of the test allow. */
+  /** Returns a write whose response exceeds the test servers' message size limit. */
   largeAnswer(): Statement {
     const rows = `${numbers(40)} INSERT INTO journal (what) SELECT x FROM c`;
     return change(`${rows} RETURNING printf('%.*c', 10000, 'x') AS filler`);
@@ -205,7 +221,9 @@ export class Statements {
     );
   }
 
-  /** A write that probably violates a constraint, with any of the ways to resolve that. */
+  /**
+   * Returns a write that is likely to violate a constraint, with a random conflict resolution mode.
+   */
   conflicting(): Statement {
     const [id, n] = [this.#random.int(1, 5), this.#random.int(1, 3)];
     const or = `OR ${pick(this.#random, conflictModes)}`;
@@ -227,7 +245,7 @@ export class Statements {
     );
   }
 
-  /** Writes to an R*Tree, and then makes SQLite roll back the transaction. */
+  /** Returns statements that write to an R*Tree and then make SQLite roll back the transaction. */
   rolledBackBoxes(): Statement[] {
     return [
       plain('BEGIN'),
@@ -238,7 +256,10 @@ export class Statements {
     ];
   }
 
-  /** Changes the definition of a column, and checks the database afterwards. No transaction may be open. */
+  /**
+   * Returns statements that alter a column and then check the database. They must run outside a
+   * transaction.
+   */
   alteration(): Statement[] {
     const [table, column] = pick(this.#random, [
       ['codes', 'code'],
@@ -278,7 +299,7 @@ export class Statements {
     ].map((sql) => query(sql));
   }
 
-  /** A query that needs no write lock. */
+  /** Returns a query that does not need the write lock. */
   read(): Statement {
     const id = this.#random.int(1, 7);
     return this.#oneOf(
@@ -313,7 +334,7 @@ export class Statements {
     );
   }
 
-  /** A statement that moves to an SQL thread. */
+  /** Returns a statement that is slow enough to move to an SQL thread. */
   long(): Statement {
     return this.#oneOf([
       this.longRead(),
@@ -342,7 +363,10 @@ export class Statements {
     );
   }
 
-  /** The way to change a table that SQLite's manual describes. With foreign keys, its DROP TABLE would delete all children. */
+  /**
+   * Returns the statements that rebuild a table as SQLite's manual describes. They first disable
+   * foreign keys, because the DROP TABLE would otherwise delete all child rows.
+   */
   rebuild(): Statement[] {
     return [
       ofSession(plain('PRAGMA foreign_keys = OFF')),

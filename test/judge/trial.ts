@@ -26,10 +26,14 @@ const frontEnds: Record<FrontEndName, (place: Place) => FrontEnd> = {
   'dqlited sql': (place) => new CommandLineFrontEnd(place),
 };
 
-/** A server ends a stream after ten seconds of silence. On a busy machine a client may be silent for so long. */
+/**
+ * A client that has been idle for 5 s is allowed to have lost its libSQL stream. A server closes a
+ * stream only after 10 s of idleness, but a busy machine can delay the next request by the
+ * difference.
+ */
 const LONG_SILENCE_MS = 5000;
 
-/** What all trials of a run share. */
+/** The state that all seeds of a run share. */
 export interface Court {
   readonly servers: Servers;
   readonly native: NativeSqlite;
@@ -40,18 +44,24 @@ export interface Court {
 
 interface Client {
   readonly name: FrontEndName;
-  /** Names the client in the printed program, and its connection to native SQLite. */
+  /** Identifies the client in the transcript, and its connection to native SQLite. */
   readonly label: string;
   readonly frontEnd: FrontEnd;
   sessionBeganAt: number;
   askedAt: number;
-  /** Nobody knows how far a lost statement has come, and so what `last_insert_rowid()` and `changes()` are after it. */
+  /**
+   * Whether the results of `last_insert_rowid()` and `changes()` can still be checked for this
+   * client. False once the server has aborted one of its statements, because it is unknown how far
+   * that statement got.
+   */
   knowsCounters: boolean;
 }
 
-/** Runs the program of one seed on a database of its own, and has each answer judged. */
+/**
+ * Runs one seed's program against its own database, and checks each response against native SQLite.
+ */
 export class Trial {
-  /** The program as far as it has run, with its answers. */
+  /** The statements that have run so far, with their responses. */
   readonly transcript: string[] = [];
   readonly #court: Court;
   readonly #program: Program;
@@ -86,7 +96,10 @@ export class Trial {
     return new Trial(court, seed, await Judge.create(court.native));
   }
 
-  /** @throws Mismatch */
+  /**
+   * Runs the seed's program.
+   * @throws Mismatch if a response differs from native SQLite's
+   */
   async run(): Promise<void> {
     try {
       await this.#createSchema();
@@ -100,7 +113,7 @@ export class Trial {
       for (const { frontEnd } of this.#clients) await frontEnd.endSession();
       await this.#judge.close();
     }
-    // Thousands of databases would make each restart of a server slower.
+    // Delete the database, because thousands of them would slow down every server restart.
     await this.#withWriteLock((connection) => connection.exec('PRAGMA delete_database'));
   }
 
@@ -111,6 +124,7 @@ export class Trial {
       if (tables.length === 0) await connection.exec(textOf(statements));
     });
     await this.#judge.hear('schema', { statements, outcome: 'done' });
+    if (this.#program.reservesIds) await this.#court.servers.set(this.#database, 'ids', 'reserved');
   }
 
   async #runBlock(block: Block): Promise<void> {
@@ -124,7 +138,7 @@ export class Trial {
       await this.#runStep({ client: owner, statements: [plain('ROLLBACK')] });
   }
 
-  /** Returns false when something was lost or is in doubt. */
+  /** Runs one step. Returns false if a statement was lost or has an unknown outcome. */
   async #runStep({ client: at, statements: all, fault, isBeside, isLast }: Step): Promise<boolean> {
     const client = this.#clients[at] as Client;
     const { servers } = this.#court;
@@ -146,7 +160,7 @@ export class Trial {
     await disturbance;
     if (told.some(isBroken)) await this.#recover(client);
     const isInDoubt = told.some(({ outcome }) => outcome === 'unknown');
-    // A session that goes on after an unknown outcome must still have its settings.
+    // A session that survives an unknown outcome must keep its settings.
     if (isInDoubt && client.frontEnd.hasSession) await this.#ask(client, settingProbes);
     if (isInDoubt || isLast === true) {
       await client.frontEnd.endSession();
@@ -157,14 +171,19 @@ export class Trial {
     return false;
   }
 
-  /** After a lost statement the client first ignores the error, and then rolls back whatever is left. */
+  /**
+   * Recovers after the server has aborted a client's transaction. The client first ignores the
+   * error and sends another write, which must not be stored, and then rolls back any open
+   * transaction.
+   */
   async #recover(client: Client): Promise<void> {
     const { frontEnd, label } = client;
     if (frontEnd.hasSession && this.#judge.isAborted(label)) {
       await this.#ask(client, [plain("INSERT INTO journal (what) VALUES ('must not be stored')")]);
     }
     if (!frontEnd.hasSession) return;
-    // Whether a lost text had reached its BEGIN is unknown, and so is the answer to this.
+    // The aborted script may or may not have reached its BEGIN, so the ROLLBACK may succeed or
+    // fail.
     const told = await this.#send(client, [plain('ROLLBACK')]);
     if (!frontEnd.hasSession) await this.#noteEnd(client);
     else if (this.#judge.isAborted(label)) await this.#judge.hear(label, told[0] as Told);
@@ -179,7 +198,11 @@ export class Trial {
     if (!isWritable) return;
     client.knowsCounters = false;
     let conflict: string | undefined;
-    /** False: a fault has got in the way. @throws Mismatch */
+    /**
+     * Sends each statement, expecting the conflict error if `fails` is true and success otherwise.
+     * Returns false if an injected fault interfered.
+     * @throws Mismatch if a statement has any other outcome
+     */
     const expect = async (statements: readonly Statement[], fails: boolean): Promise<boolean> => {
       for (const statement of statements) {
         const [told] = await this.#send(client, [statement]);
@@ -209,7 +232,10 @@ export class Trial {
     await this.#checkContent();
   }
 
-  /** False when the outcome is uncertain, or the transaction of the client has moved and holds the lock. */
+  /**
+   * Commits a statement on another connection. Returns false if the outcome is unknown, or if the
+   * client's transaction has moved to an SQL thread and now holds the write lock.
+   */
   async #tryToCommit({ sql }: Statement): Promise<boolean> {
     const connection = await this.#court.servers.connect(this.#database);
     this.transcript.push('-- another client', `${sql};`);
@@ -224,7 +250,7 @@ export class Trial {
     }
   }
 
-  /** Sends statements without judging the answers. */
+  /** Sends statements without checking the responses. */
   async #send(
     client: Client,
     statements: readonly Statement[],
@@ -268,7 +294,9 @@ export class Trial {
     await this.#judge.endSession(client.label);
   }
 
-  /** Compares the whole database. The write lock makes sure that no write is still on its way. */
+  /**
+   * Compares the entire database. Taking the write lock ensures that no write is still in flight.
+   */
   async #checkContent(): Promise<void> {
     const statements = this.#program.content;
     const seen = await this.#withWriteLock(async (connection) => {
@@ -282,7 +310,7 @@ export class Trial {
     await this.#judge.settle();
   }
 
-  /** Runs a transaction on a new connection, again and again until it commits. */
+  /** Runs a transaction on a new connection, retrying until it commits. */
   async #withWriteLock<T>(work: (connection: SqlConnection) => Promise<T>): Promise<T> {
     let result: T | undefined;
     let failure: unknown;

@@ -31,7 +31,10 @@ async function first<T>(items: AsyncIterable<T>): Promise<T | undefined> {
   return undefined;
 }
 
-/** A database on a server that answers its connections with these texts, one each, and closes them. */
+/**
+ * Connects to a fake server that sends one of these responses on each connection, and then closes
+ * it.
+ */
 async function scripted(t: Test, answers: readonly string[]) {
   const requests: string[] = [];
   const answer = (socket: Socket) => (bytes: Buffer) => {
@@ -153,7 +156,9 @@ t.test('live takes full results from 0.2.0, and repeats none after a reconnect',
     if (results.at(-1) === '3') break;
   }
   t.match(results.join(' '), /^(1 )?1,2 3$/);
-  // That release reads the first format, and refuses one that it does not know.
+  // The request's first `format` parameter must be `typed`, for compatibility with release 0.2.0.
+  // That release looks only at the first one, and rejects the request if it does not know that
+  // format.
   t.equal(new URL(requests[0] ?? '', 'http://server').searchParams.get('format'), 'typed');
 });
 
@@ -249,7 +254,7 @@ t.test(
   },
 );
 
-/** Runs `dqlited watch`. Returns the function that waits for its next line. */
+/** Runs `dqlited watch`, and returns a function that waits for its next line. */
 function watch(t: Test, ...args: string[]): () => Promise<string> {
   const child = spawn(...outside(program, ['watch', '-s', server.address, 'my app', ...args]));
   t.teardown(() => child.kill());
@@ -282,8 +287,8 @@ t.test('dqlited watch prints each result, and explains mistakes', async (t) => {
   t.equal(await next(), '{"rows":[{"n":0}]}');
   const mistakes = [
     [['SELECT 1'], 2, /comes before the query/],
-    [['app', 'SELECT', '1'], 2, /into quotes/],
-    [['app', 'SELECT 1', '--after', 'x'], 2, /for the feed/],
+    [['app', 'SELECT', '1'], 2, /in quotes/],
+    [['app', 'SELECT 1', '--after', 'x'], 2, /only to the feed/],
     [['app', 'SELECT * FROM missing'], 1, /no such table/],
   ] as const;
   for (const [args, code, err] of mistakes) {

@@ -9,7 +9,7 @@ function queueOf(maxRuns: number) {
     queue
       .take({ group: '', isHeavy: false, signal: new AbortController().signal, ...request })
       .then((slot) => slots.set(name, slot));
-  /** Lets the queue hand out its free slots, and returns the names of all runs so far. */
+  /** Lets the queue assign its free slots, and returns the names of all runs started so far. */
   const started = async (): Promise<string[]> => {
     await new Promise(setImmediate);
     return [...slots.keys()];
@@ -24,6 +24,13 @@ t.test('only so many queries run at once, and groups take turns', async (t) => {
   t.strictSame(counts, { running: 2, waiting: 3 });
   for (const slot of slots.values()) slot.release();
   t.strictSame(await started(), ['a1', 'b1', 'c1', 'a2']);
+});
+
+t.test('a new query does not wait for a flood that arrived before it', async (t) => {
+  const { started, take } = queueOf(4);
+  for (let i = 1; i <= 100; i++) void take(`flood ${i}`, { isUntried: true });
+  void take('late', { isUntried: true });
+  t.strictSame(await started(), ['flood 1', 'late', 'flood 2', 'flood 100']);
 });
 
 t.test('heavy runs leave three quarters of the slots to the others', async (t) => {

@@ -4,12 +4,13 @@ import { ciOnly } from '../support/settings.ts';
 import { type Load, startGoLoad, startOwnLoad } from './load.ts';
 import { Operator } from './operator.ts';
 
-// These tests start many processes, which takes long on a busy machine.
+// These tests start many processes, which is slow on a busy machine.
 t.setTimeout(600_000);
 
 /**
- * C servers of 1.11 sometimes crash when they transfer the leadership while they answer a query. This also happens without
- * dqlited. Only after such a crash the test starts again.
+ * The maximum number of attempts. C dqlite 1.11 servers sometimes crash if they transfer leadership
+ * while answering a query, even without dqlited in the cluster. The test is retried only after such
+ * a crash.
  */
 const ATTEMPTS = 3;
 
@@ -54,10 +55,13 @@ async function migrate(t: Test, operator: Operator): Promise<void> {
   }
 }
 
-/** The loads by database. `rows`: how many rows a load had written when it stopped. */
+/**
+ * The workloads by database. `rows` is the number of rows that a workload had written when it
+ * stopped.
+ */
 type Loads = Map<string, { load: Load; rows: number }>;
 
-/** All loads of the current attempt, to be killed at its end. */
+/** The current attempt's workloads, which are killed when it ends. */
 const started: Load[] = [];
 
 function killLoads(): void {
@@ -66,10 +70,12 @@ function killLoads(): void {
 
 async function startLoads(t: Test, phase: string, addresses: readonly string[]): Promise<Loads> {
   const loads: Loads = new Map();
-  loads.set(`${phase}-own`, { load: await startOwnLoad(`${phase}-own`, addresses), rows: 0 });
+  // Start the Go workload first. The first call of `startGoLoad` blocks this process while it
+  // builds a Go program, which would stall a workload that was already running here.
   const go = await startGoLoad(`${phase}-go`, addresses);
   if (go === undefined) t.comment('without go-dqlite: go build fails in test/mixed/go-load');
   else loads.set(`${phase}-go`, { load: go, rows: 0 });
+  loads.set(`${phase}-own`, { load: await startOwnLoad(`${phase}-own`, addresses), rows: 0 });
   for (const { load } of loads.values()) started.push(load);
   return loads;
 }

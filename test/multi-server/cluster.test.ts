@@ -7,13 +7,14 @@ import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
 import { Load } from './load.ts';
 
-// Higher numbers, such as FAILOVER_ROUNDS=10 and CATCH_UP_ROWS=100000, give better figures.
-/** How often the leader is killed. */
+// Higher values, such as FAILOVER_ROUNDS=10 and CATCH_UP_ROWS=100000, give more reliable
+// measurements.
+/** The number of times that the leader is killed. */
 const failoverRounds = numberSetting('FAILOVER_ROUNDS', { short: 1, full: 2 });
 /** How many writes a server misses before it catches up. */
 const catchUpRows = numberSetting('CATCH_UP_ROWS', 2000);
 
-// On a busy machine this takes twice as long.
+// Allow extra time, because this test takes twice as long on a busy machine.
 t.setTimeout(240_000);
 
 t.test('a cluster of three', async (t) => {
@@ -181,8 +182,9 @@ t.test('a cluster of three', async (t) => {
     const servers = ['--servers', cluster.addresses.join()];
     const { code, err } = await dqlited(['cluster', 'remove', removed.address, ...servers]);
     t.equal(code, 0);
-    t.match(err, `server ${removed.id} at ${removed.address} was removed: it may be stopped now`);
-    // The standby becomes a voter. The removed server still runs.
+    t.match(err, `server ${removed.id} at ${removed.address} was removed: you can stop it now`);
+    // Wait until the standby has been promoted to voter. The removed server is still running, and
+    // must not disrupt the leader with elections.
     await cluster.untilRoles({ voter: 3, standby: 0 });
     await new Promise((resolve) => setTimeout(resolve, 4 * ELECTION_TIMEOUT_MS));
     t.equal((await cluster.status(leader)).term, term);
@@ -227,12 +229,12 @@ t.test('of five servers, a standby replaces a voter that stops or is killed', ci
   await identical(cluster);
 });
 
-/** The term of the leader. */
+/** Returns the leader's term. */
 async function termOf(cluster: TestCluster): Promise<number> {
   return (await cluster.status(await cluster.leader())).term;
 }
 
-/** Rejects when the servers hold different bytes of the database. */
+/** Rejects unless all servers hold identical copies of the database. */
 async function identical(cluster: TestCluster): Promise<void> {
   await cluster.untilApplied();
   const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));

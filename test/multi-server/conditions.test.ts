@@ -21,7 +21,10 @@ interface Observed {
 const metricsOf = async ({ address }: Observed) =>
   (await fetch(`http://${address}/metrics`)).text();
 
-/** Waits until the metric has exactly these conditions. Status and the console's API must agree. */
+/**
+ * Waits until the metric reports exactly these conditions, and checks that the status and the
+ * console's API agree.
+ */
 async function shows(t: Test, server: Observed, names: readonly string[]): Promise<string> {
   let raised: string[] = [];
   await until(
@@ -66,6 +69,32 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   const status = ['status', '--json', '--data-dir', first.directory];
   const { stdout } = await promisify(execFile)(program, status);
   t.match(JSON.parse(stdout).conditions, [{ name: 'no_leader', severity: 'critical' }]);
+});
+
+t.test('old servers that come back after a recovery', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const [recovered, ...old] = cluster.nodes;
+  await recovered.process.kill();
+  await promisify(execFile)(program, ['recover', recovered.directory]);
+  await cluster.start(recovered);
+  for (const node of old) {
+    const text = await shows(t, node, ['cluster_split', 'no_spare_voter']);
+    t.match(text, new RegExp(`${recovered.address} +voter +OTHER CLUSTER`));
+    t.match(text, 'survives no loss of a voter');
+    t.notMatch(text, /check the network|start it/);
+  }
+});
+
+t.test('a new server whose disk fills before it learns that it is a member', async (t) => {
+  const place = await smallFileSystem(t, 40);
+  if (place === undefined) return;
+  const cluster = await TestCluster.of(t, 1);
+  const url = `http://${cluster.addresses[0]}/app`;
+  const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
+  for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
+  const joining = await cluster.add(2, [], join(place, 'data'));
+  const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
+  t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
 });
 
 t.test('a disk that fills up', async (t) => {
@@ -124,11 +153,14 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
         writeFileSync(archive, 'a file in place of the directory');
         return true;
       } catch {
-        // The server has just written into the directory again.
+        // Removing the archive directory failed because the server has just written to it again, so
+        // retry.
         return false;
       }
     },
     () => 'the archive is gone',
   );
   await shows(t, server, ['archive_failing']);
+  process.kill(daemon.processId, 'SIGUSR2');
+  await shows(t, server, ['archive_failing', 'archive_lagging']);
 });

@@ -47,7 +47,7 @@ t.test(
 
     await t.test('servers are named by their addresses, which fit into their boxes', async (t) => {
       await page.goto(`http://${follower}/`);
-      await page.getByRole('img', { name: `3 servers, server ${leader} leads` }).waitFor();
+      await page.getByRole('img', { name: `3 servers, server ${leader} is the leader` }).waitFor();
       t.strictSame(
         (await page.locator('.server .name').allTextContents()).sort(),
         servers.addresses.sort(),
@@ -70,7 +70,7 @@ t.test(
         await page.goto(`http://${follower}/#/databases`);
         await page.getByRole('link', { name: 'shop' }).waitFor();
         t.equal(await page.getByRole('columnheader', { name: 'Writes' }).count(), 0);
-        await page.getByRole('link', { name: 'See them there' }).click();
+        await page.getByRole('link', { name: 'View them on the leader' }).click();
         await page.getByRole('columnheader', { name: 'Writes' }).waitFor();
       },
     );

@@ -120,7 +120,7 @@ t.test(
       await click('Save');
       await page.getByText('UNIQUE constraint failed').waitFor();
       await click('Delete');
-      await finish('Delete the row');
+      await finish('Delete row');
       await shows('1|new|1|2');
       t.equal(await inSql('SELECT count(*) FROM orders'), 119);
     });
@@ -130,7 +130,7 @@ t.test(
       await field('item').fill('mine');
       await database.exec("UPDATE orders SET item = 'theirs', n = 5 WHERE id = 1");
       await click('Save');
-      await page.getByText('Somebody has changed this row').waitFor();
+      await page.getByText('Someone else changed this row').waitFor();
       await page.getByText('Now in the database: theirs').waitFor();
       t.equal(await inSql('SELECT item FROM orders WHERE id = 1'), 'theirs');
       await finish('Save');
@@ -139,10 +139,27 @@ t.test(
       await field('item').waitFor();
       await database.exec('UPDATE orders SET n = 5.0 WHERE id = 1');
       await click('Delete');
-      await click('Delete the row');
-      await page.getByText('Somebody has changed this row').waitFor();
+      await click('Delete row');
+      await page.getByText('Someone else changed this row').waitFor();
       t.equal(await inSql('SELECT count(*) FROM orders WHERE id = 1'), 1);
       await page.reload();
+    });
+
+    await t.test('a change at the end of a large value is noticed too', async (t) => {
+      const large = (end: string) => `printf('%.*c', 300000, 'x') || '${end}'`;
+      await database.exec(
+        `CREATE TABLE large (body TEXT, n INTEGER); INSERT INTO large VALUES (${large('a')}, 1)`,
+      );
+      await goTo('databases', 'shop', 'large');
+      await click('Edit row 1');
+      await field('n').fill('2');
+      await database.exec(`UPDATE large SET body = ${large('b')}`);
+      await click('Save');
+      await page.getByText('Someone else changed this row').waitFor();
+      t.equal(await inSql('SELECT n FROM large'), 1);
+      await finish('Save');
+      t.equal(await inSql('SELECT substr(body, -1) || n FROM large'), 'b2');
+      await database.exec('DROP TABLE large');
     });
 
     await t.test('values, keys and names stay exact', async (t) => {
@@ -154,6 +171,7 @@ t.test(
       );
       await click('Edit row 1');
       t.notOk(await field('w').isEditable());
+      t.notOk(await field(odd).isEditable(), 'editing would replace the invalid bytes');
       await field('Type of v').selectOption('null');
       await finish('Save');
       await click('Edit row 2');
@@ -206,7 +224,8 @@ t.test(
       await page.locator('dialog').waitFor({ state: 'detached' });
       await click('Edit row 1');
       await field('price').fill('8');
-      // A browser would close the dialog by itself at a repeated Escape.
+      // Press Escape repeatedly. Each press must only show or hide the "Discard your changes?"
+      // prompt, although by default a browser would close the edit dialog on a repeated Escape.
       for (const state of ['visible', 'detached', 'visible', 'detached', 'visible'] as const) {
         await page.keyboard.press('Escape');
         await question.waitFor({ state });
@@ -217,6 +236,46 @@ t.test(
       await field('price').press('Escape');
       await finish('Discard');
       t.equal(await inSql('SELECT price FROM prices WHERE rowid = 1'), 7);
+    });
+
+    await t.test('Add and Edit say when a column would change the typed digits', async (t) => {
+      await database.exec(`CREATE TABLE codes (untyped, code STRING, id UUID);
+        CREATE TABLE anything (v ANY) STRICT`);
+      await goTo('databases', 'shop', 'codes');
+      const warnings = () => page.getByRole('dialog').getByRole('status').allTextContents();
+      const long = '0.12345678901234567890123';
+      await click('Add row');
+      await field('untyped').fill(long);
+      await field('code').fill('007');
+      await field('id').fill('12345678901234567890123');
+      t.match(await warnings(), [/stored as 7, because/, /stored as 1\.2345678901234568e\+22,/]);
+      await finish('Add');
+      t.equal(await inSql("SELECT untyped || ' ' || code FROM codes"), `${long} 7`);
+      await click('Edit row 1');
+      await field('code').fill('008');
+      t.strictSame(await warnings(), ['This will be stored as 8.']);
+      await finish('Save');
+
+      await goTo('databases', 'shop', 'anything');
+      await page.getByText('There are no rows yet.').waitFor();
+      await click('Add row');
+      await field('v').fill('007');
+      t.strictSame(await warnings(), []);
+      await finish('Add');
+      t.equal(await inSql('SELECT v FROM anything'), '007');
+    });
+
+    await t.test('editing text preserves its line endings', async (t) => {
+      await database.exec(`CREATE TABLE lines (body TEXT);
+        INSERT INTO lines VALUES ('a' || char(13, 10) || 'b' || char(10) || 'c' || char(13) || 'd')`);
+      await goTo('databases', 'shop', 'lines');
+      await page.getByText('1–1 of 1', { exact: true }).waitFor();
+      await click('Edit row 1');
+      await page.getByText('This text has mixed line endings.').waitFor();
+      for (const key of ['Control+End', 'z', 'Control+Home', 'x', 'Enter', 'y'])
+        await field('body').press(key);
+      await finish('Save');
+      t.equal(await inSql('SELECT body FROM lines'), 'x\nya\r\nb\nc\rdz');
     });
 
     await t.test('search ignores case in any alphabet, and has no wildcards', async () => {
@@ -273,7 +332,7 @@ t.test(
         PRIMARY KEY (b, a) ON CONFLICT IGNORE) WITHOUT ROWID`);
       await goTo('databases', 'shop', 'pairs');
       await page.getByText('There are no rows yet.').waitFor();
-      for (const outcome of ['Added a row with a x, b 2.', 'has ignored this']) {
+      for (const outcome of ['Added a row with a x, b 2.', 'ignored this change']) {
         await click('Add row');
         await field('a').fill('x');
         await click('Add');
@@ -309,12 +368,12 @@ t.test(
 
     await t.test('a view, and a viewer who may only read, get no editor', async (t) => {
       await goTo('databases', 'shop', 'few');
-      await page.getByText('A view is read-only.').waitFor();
+      await page.getByText('Views are read-only.').waitFor();
       const listed = await (await fetch(`http://${follower.address}/api/databases`)).json();
       const json = listed.map((one) => ({ ...one, mayWrite: false }));
       await page.route('**/api/databases', (route) => route.fulfill({ json }));
       await goTo('databases', 'shop', 'orders');
-      await page.getByText('You may only read.').waitFor();
+      await page.getByText('You have read-only access.').waitFor();
       await click('View row 1');
       t.notOk(await field('item').isEditable());
       t.equal(await page.getByRole('button', { name: /^(Add row|Save|Delete)$/ }).count(), 0);
@@ -374,7 +433,8 @@ t.test(
     });
 
     await t.test('missing heartbeats end "Live", and the next one restores it', async (t) => {
-      // The page gets a stream that this test feeds, and a clock that it drives.
+      // Open a page whose clock the test controls, and whose live-query stream the test can silence
+      // by setting `window.isMuted`.
       const driven = await browser.newPage();
       t.teardown(() => driven.close());
       driven.setDefaultTimeout(90_000);
@@ -408,7 +468,8 @@ t.test(
         await goTo('databases', 'shop', 'orders');
         await page.getByText('Live', { exact: true }).waitFor();
         await second.process.kill();
-        // Both labels are read in the same frame.
+        // Read both status labels in one call, so that they come from the same rendering of the
+        // page.
         let labels: string[] = [];
         await until(
           async () => {

@@ -22,7 +22,10 @@ const pages = [
   'server',
 ];
 
-/** Opens the console of a server. The page must not cause an error, nor break its content security policy. */
+/**
+ * Opens a server's console. The page must not throw an error or violate its content security
+ * policy.
+ */
 async function open(
   t: Test,
   browser: Browser,
@@ -62,18 +65,18 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
   await t.test('it shows the cluster, and what fails', async (t) => {
     const page = await open(t, browser, leader.address);
     await page.getByRole('heading', { name: 'Healthy' }).waitFor();
-    await page.getByRole('img', { name: `3 servers, server ${leader.id} leads` }).waitFor();
-    await page.getByText('The cluster survives 1 more failure').waitFor();
+    await page.getByRole('img', { name: `3 servers, server ${leader.id} is the leader` }).waitFor();
+    await page.getByText('The cluster can tolerate 1 more failure').waitFor();
   });
 
   await t.test('a server that follows shows the same', async (t) => {
     const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
     const page = await open(t, browser, follower.address);
     await page.getByRole('heading', { name: 'Healthy' }).waitFor();
-    await page.getByText('The cluster survives 1 more failure').waitFor();
+    await page.getByText('The cluster can tolerate 1 more failure').waitFor();
     await goTo(page, 'members');
     for (const { id } of cluster.nodes) {
-      await page.getByRole('row', { name: new RegExp(`^${id} .* works 0 `) }).waitFor();
+      await page.getByRole('row', { name: new RegExp(`^${id} .* healthy 0 `) }).waitFor();
     }
   });
 
@@ -133,14 +136,15 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
       .getByRole('row', { name: /SELECT max/ })
       .getByRole('button', { name: 'End' })
       .click();
-    await page.getByRole('button', { name: 'End it' }).click();
+    await page.getByRole('button', { name: 'Interrupt' }).click();
     await failure;
-    await page.getByText('No statement runs').waitFor();
+    await page.getByText('No running statements').waitFor();
 
     await goTo(page, 'server');
     const field = page.getByRole('textbox', { name: 'slow-statement' });
     await field.fill('250');
-    // The page is drawn again each second.
+    // The page re-renders every second, so wait through two updates to check that they keep the
+    // typed value.
     await page.waitForTimeout(2500);
     t.equal(await field.inputValue(), '250', 'what is typed stays');
     await field.press('Tab');
@@ -161,7 +165,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
       () => 'the chosen server leads',
     );
     await goTo(page, '');
-    await page.getByText('Open the console of the leader').waitFor();
+    await page.getByText("Open the leader's console").waitFor();
   });
 });
 

@@ -11,14 +11,17 @@ import { until } from '../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 import { Load } from './load.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(240_000);
 
-/** The servers also have snapshots. */
+/** The low snapshot threshold ensures that the servers also take snapshots during the test. */
 const flags = ['--fingerprint-interval', '5000', '--snapshot-threshold', '100'];
 const damageOnSignal = join(import.meta.dirname, 'damage-on-signal.mjs');
 
-/** Waits until all servers have the same fingerprint of a later entry than `index`. @returns the entry */
+/**
+ * Waits until all servers report the same fingerprint (a hash of their data) at some log entry
+ * after `index`, and returns that entry's index.
+ */
 async function untilEqual(addresses: readonly string[], index: number): Promise<number> {
   let found: (Fingerprint | undefined)[] = [];
   await until(
@@ -58,14 +61,16 @@ t.test(
       preload: damageOnSignal,
     });
 
-    // Servers that restart, followers and leaders agree.
+    // Restart one server, to check that it computes the same fingerprint as those that kept
+    // running.
     await first.process.kill();
     await cluster.start(first, flags);
     for (let index = 0, rounds = 0; rounds < 2; rounds++) {
       index = await untilEqual(cluster.addresses, index);
     }
 
-    // If this server goes on leading, nobody serves the databases.
+    // Make the server that is about to be corrupted the leader. Once it notices the corruption it
+    // must step down, or the databases would be unavailable.
     await cluster.members.transfer(BigInt(damaged.id));
     process.kill(damaged.process.processId, 'SIGUSR2');
     await until(
@@ -98,7 +103,7 @@ t.test('with --cluster it starts again, and gets its databases from the others',
     async () => damaged?.running === false,
     () => 'the server ends',
   );
-  t.match(damaged?.log(), /its databases differ from those of .* it has to start again/);
+  t.match(damaged?.log(), /its databases differ from those of .* it must restart/);
   await servers.start(0);
 
   const after = await untilThreeVoters(servers);

@@ -7,7 +7,7 @@ import { ciOnly } from '../support/settings.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
-// On a busy machine this takes twice as long.
+// Allow extra time, because this test takes twice as long on a busy machine.
 t.setTimeout(240_000);
 
 t.test(
@@ -64,11 +64,13 @@ t.test('a transfer to the current leader succeeds at once', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const { address } = await cluster.leader();
   const ended = await dqlited(['cluster', 'transfer', address, '--servers', address]);
-  t.match(ended, { code: 0, err: `${address} leads now\n` });
+  t.match(ended, { code: 0, err: `${address} is now the leader\n` });
 });
 
 t.test('a voter whose data directory was emptied gets the log again', async (t) => {
-  // A new leader knows nothing of the lost entries. So the leadership must not move because of a slow disk.
+  // Disable the automatic leadership handover on a slow disk. The test needs the same leader
+  // throughout, because a new one would not know that the wiped member had acknowledged entries
+  // before.
   const cluster = await TestCluster.of(t, 3, ['--slow-disk-handover', '0']);
   const database = new Database({ servers: cluster.addresses, database: 'app' });
   t.teardown(() => database.close());

@@ -30,6 +30,13 @@ for (const version of releases) {
       );
       t.match(stdout, /^42$/m);
       t.match(await typed(cluster.addresses.join(), 'SELECT v + 1 FROM a;\r\u0004'), /^ *43\r$/m);
+      for (const address of cluster.addresses) {
+        const answer = await fetch(`http://${address}/app`, {
+          method: 'POST',
+          body: 'SELECT v FROM a',
+        });
+        t.strictSame(await answer.json(), [{ v: 42 }]);
+      }
 
       for (const { process } of cluster.nodes) t.equal(await process.stop(), 0);
       for (const { process } of cluster.nodes) {
@@ -40,7 +47,7 @@ for (const version of releases) {
           [],
           'every line of the log is JSON',
         );
-        const ofNode = lines.filter(({ msg }) => msg === 'warning of Node.js');
+        const ofNode = lines.filter(({ msg }) => msg === 'Node.js warning');
         const deprecated = 'process.binding() is deprecated. Please use public APIs instead.';
         t.same(
           ofNode.map(({ err }) => err?.message),
@@ -48,12 +55,15 @@ for (const version of releases) {
           'Node.js gives one known warning in each thread, and no other',
         );
         t.notMatch(process.log(), 'their bytes are relayed');
+        t.notMatch(process.log(), 'HTTP has no fast path');
       }
     },
   );
 }
 
-/** Makes later child processes use this release. It also warns of everything that a later release may remove. */
+/**
+ * Makes future child processes use this Node.js release, with warnings for pending deprecations.
+ */
 function useNode(command: string): void {
   // biome-ignore lint/style/noProcessEnv: this is how an operator chooses the Node that runs a program
   Object.assign(process.env, {
@@ -63,9 +73,12 @@ function useNode(command: string): void {
   });
 }
 
-/** Types into an interactive shell. @returns everything on the screen. Rejects when the shell fails */
+/**
+ * Types into an interactive shell, and returns everything on the screen. Rejects if the shell
+ * fails.
+ */
 async function typed(servers: string, keys: string): Promise<string> {
-  // The program `script` gives the shell a terminal.
+  // `script` gives the shell a terminal.
   const command = `${program} sql --servers ${servers} app`;
   const [file, args] = outside('script', ['-qec', command, '/dev/null']);
   const shell = execute(file, args, { timeout: 60_000 });
@@ -83,7 +96,7 @@ interface LogLine {
   readonly level?: number;
   readonly msg?: string;
   readonly err?: { readonly message: string };
-  /** The whole line, when it is not JSON. */
+  /** The raw text of a log line that is not JSON. The other fields are then absent. */
   readonly plain?: string;
 }
 

@@ -12,18 +12,21 @@ import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(300_000);
 
 const run = promisify(execFile);
-/** So many acknowledged writes are only on the old leader in the end. */
+/** The number of acknowledged writes that end up only on the old leader. */
 const LOST = 20;
 
-/** How the two histories come about. */
+/**
+ * How the test forks the cluster's history. The old leader keeps the first history, while the other
+ * servers lose its latest writes and start a second one.
+ */
 interface Fork {
-  /** How many writes the second history has. */
+  /** The number of writes in the second history. */
   readonly writes: number;
-  /** How the old leader is away meanwhile. */
+  /** How the old leader is kept offline in the meantime. */
   readonly away: 'paused' | 'stopped';
   readonly flags?: readonly string[];
 }
@@ -34,7 +37,7 @@ async function write(servers: readonly string[], sql: string, times = 1): Promis
   await database.close();
 }
 
-/** The rows of both tables in the databases of one server. Undefined: it does not answer. */
+/** Returns the rows of both tables on one server, or undefined if it does not respond. */
 async function rowsOn(t: Test, address: string): Promise<string | undefined> {
   const file = join(await temporaryDirectory(t), 'app.db');
   return run(program, ['dump', '--from', address, 'app', file]).then(
@@ -52,7 +55,9 @@ function signal(servers: Listed, at: number, name: NodeJS.Signals): void {
   process.kill(servers.processes[at]?.processId as number, name);
 }
 
-/** Copies the directory of a server as a snapshot of its machine would. The returned function puts the copy back. */
+/**
+ * Copies a server's directory as a machine snapshot would. The returned function restores the copy.
+ */
 async function copyOf(servers: Listed, at: number): Promise<() => Promise<void>> {
   const directory = servers.directory(at);
   signal(servers, at, 'SIGSTOP');
@@ -68,7 +73,9 @@ async function copyOf(servers: Listed, at: number): Promise<() => Promise<void>>
   };
 }
 
-/** A cluster with two empty tables on all servers. The first of `order` leads. */
+/**
+ * Starts a cluster with two empty tables on all servers. The first server in `order` is the leader.
+ */
 async function started(t: Test, flags: readonly string[] = []) {
   const servers = await Listed.of(t, 3, ['--slow-disk-handover', '0', ...flags]);
   await servers.startAll();
@@ -90,7 +97,11 @@ async function untilRows(t: Test, address: string, wanted: string): Promise<void
   );
 }
 
-/** Resolves to the old leader, when it has the data of the others. */
+/**
+ * Forks the cluster's history: the other servers lose the old leader's latest writes, and accept
+ * new ones without it. Then brings the old leader back, and resolves once it has replaced its data
+ * with theirs.
+ */
 async function forked(t: Test, { away, flags, writes }: Fork) {
   const { servers, order } = await started(t, flags);
   const [a, b, c] = order;
@@ -110,7 +121,10 @@ async function forked(t: Test, { away, flags, writes }: Fork) {
   return { servers, a, b };
 }
 
-/** Runs the commands that `dqlited status` prints, with a free port. Resolves to the rows in the file that they write. */
+/**
+ * Runs the commands that `dqlited status` prints for reading the data that a server has set aside,
+ * substituting a free port. Resolves to the rows in the database file that they produce.
+ */
 async function readAside(t: Test, status: string): Promise<string> {
   const port = await freePort();
   const cwd = await temporaryDirectory(t);
@@ -145,11 +159,16 @@ for (const [at, [name, fork]] of Object.entries(forks).entries()) {
     const statusOn = async (server: number): Promise<string> =>
       (await run(program, ['status', '--data-dir', servers.directory(server)])).stdout;
     const elsewhere = await statusOn(b);
-    t.match(elsewhere, `next: ${servers.addresses[a]} had other data than the cluster`);
+    t.match(elsewhere, `next: ${servers.addresses[a]} had data that diverged from the cluster`);
     t.notMatch(elsewhere, 'all is well');
+    const http = async (path: string) =>
+      (await fetch(`http://${servers.addresses[a]}${path}`)).text();
+    t.match(elsewhere, /^CRITICAL data_set_aside on /m);
+    t.match(await http('/metrics'), 'dqlited_condition{name="data_set_aside"} 1');
+    t.match(await http('/api/overview'), '"data_set_aside"');
     t.equal(await readAside(t, await statusOn(a)), `${LOST}+0`, 'the lost writes can be read');
 
-    // The server is a voter as before: the cluster goes on without another one.
+    // The old leader is a voter again, so the cluster must survive the loss of another server.
     await servers.kill(b);
     await write(servers.addresses, 'INSERT INTO u VALUES (1)');
     const names = await readdir(servers.directory(a));

@@ -10,7 +10,7 @@ import { ciOnly } from '../support/settings.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
-/** Makes a cluster of three voters with a table of ten rows, and kills all servers. */
+/** Creates a cluster of three voters with a ten-row table, and kills all servers. */
 async function stoppedCluster(
   t: Test,
 ): Promise<{ cluster: TestCluster; nodes: [Node, Node, Node] }> {
@@ -82,7 +82,8 @@ t.test(
       filter: (path) => !/info\.yaml|control\.sock/.test(path),
     });
     await rename(join(first.directory, '../info.yaml'), join(second.directory, 'info.yaml'));
-    // The third server should stay stopped. Here it starts, together with a majority of the old members.
+    // The recovery procedure says that the third server must stay stopped. Start it anyway, to
+    // check that it does no harm even while a majority of the old members is running.
     await Promise.all([second, third].map((node) => cluster.start(node)));
     await until(
       async () => (await cluster.status(third)).state !== 'follower',
@@ -132,8 +133,11 @@ t.test('a recovery refuses wrong members, and changes nothing', async (t) => {
     [['--member', '1=0.0.0.0:9001'], /that other machines can dial/],
     [['--member', '1=10.0.0.1'], /that other machines can dial/],
     [['--member', `${one}=standby`], /a cluster needs a voter/],
-    [['--member', one, '--member', '1=10.0.0.1:1'], /two --member have the same id/],
-    [['--member', one, '--member', `2=${node.address}`], /two --member have the same address/],
+    [['--member', one, '--member', '1=10.0.0.1:1'], /two --member options have the same id/],
+    [
+      ['--member', one, '--member', `2=${node.address}`],
+      /two --member options have the same address/,
+    ],
     [['--member', '2=10.0.0.1:1'], /belongs to server 1: name it with --member 1=/],
   ];
   for (const [args, message] of cases) {

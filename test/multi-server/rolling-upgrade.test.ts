@@ -10,72 +10,65 @@ import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
 import { Load } from './load.ts';
 
-// A release with other packages has to install them.
+// Allow extra time, because a release with different dependencies has to install them.
 t.setTimeout(900_000);
 
-/** Enough writes that all servers have taken part in some. */
+/** Enough writes that every server takes part in replicating some of them. */
 const WRITES = 200;
 
 for (const { commit, version } of releases()) {
   if (version === packageVersion()) continue;
-  t.test(
-    `three servers of ${commit} are upgraded as docs/operations.md says`,
-    ciOnly,
-    async (t) => {
-      const older = builtRelease(commit);
-      const cluster = await TestCluster.empty(t);
-      cluster.command = older;
-      for (let at = 0; at < 3; at++) await cluster.add();
-      await cluster.untilRoles({ voter: 3 });
-      const load = await Load.start(cluster.addresses);
-      t.teardown(() => load.close());
-      const restart = async (node, command) => {
-        t.equal(await node.process.stop(), 0);
-        cluster.command = command;
-        await cluster.start(node);
-        await load.more(WRITES);
-      };
+  t.test(`three servers of ${commit} are upgraded as docs/upgrade.md says`, ciOnly, async (t) => {
+    const older = builtRelease(commit);
+    const cluster = await TestCluster.empty(t);
+    cluster.command = older;
+    for (let at = 0; at < 3; at++) await cluster.add();
+    await cluster.untilRoles({ voter: 3 });
+    const load = await Load.start(cluster.addresses);
+    t.teardown(() => load.close());
+    const restart = async (node, command) => {
+      t.equal(await node.process.stop(), 0);
+      cluster.command = command;
+      await cluster.start(node);
       await load.more(WRITES);
-      await newCommandsReach(t, cluster, version);
+    };
+    await load.more(WRITES);
+    await newCommandsReach(t, cluster, version);
 
-      const waiting = new Set(cluster.nodes);
-      // The operator asks on any of the servers, old or new.
-      for (const asked of cluster.nodes) {
-        const { members, next } = await untilSafe(asked);
-        const node = cluster.at(next.address);
-        t.ok(waiting.delete(node), `${next.address} is still old`);
-        const leads = members.some(({ address, leader }) => leader && address === next.address);
-        t.ok(!leads || waiting.size === 0, 'the leader comes last');
-        await restart(node, undefined);
-      }
-      const [first] = cluster.nodes;
-      t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
+    const waiting = new Set(cluster.nodes);
+    // The operator may run the check on any server, old or new.
+    for (const asked of cluster.nodes) {
+      const { members, next } = await untilSafe(asked);
+      const node = cluster.at(next.address);
+      t.ok(waiting.delete(node), `${next.address} is still old`);
+      const leads = members.some(({ address, leader }) => leader && address === next.address);
+      t.ok(!leads || waiting.size === 0, 'the leader comes last');
+      await restart(node, undefined);
+    }
+    const [first] = cluster.nodes;
+    t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-      const leader = await cluster.leader();
-      await restart(leader, older);
-      // The writes go on, so the servers are hardly ever at the same entry.
-      const { commitIndex } = await cluster.status(await cluster.leader());
-      await until(
-        async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
-        () => 'the older server has caught up',
-      );
-      t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
-      await restart(leader, undefined);
+    const leader = await cluster.leader();
+    await restart(leader, older);
+    // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
+    // to be equal would not work, because writes are still in progress.
+    const { commitIndex } = await cluster.status(await cluster.leader());
+    await until(
+      async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
+      () => 'the older server has caught up',
+    );
+    t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
+    await restart(leader, undefined);
 
-      await load.stop();
-      t.strictSame(
-        await load.check(),
-        allWell,
-        `none of ${load.acknowledged.length} writes is lost`,
-      );
-      await cluster.untilApplied();
-      const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
-      t.equal(new Set(hashes).size, 1, 'all servers have the same database');
-    },
-  );
+    await load.stop();
+    t.strictSame(await load.check(), allWell, `none of ${load.acknowledged.length} writes is lost`);
+    await cluster.untilApplied();
+    const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
+    t.equal(new Set(hashes).size, 1, 'all servers have the same database');
+  });
 }
 
-/** The new program is installed, and the old servers still run. */
+/** Checks that the new program's commands work against servers that still run the old version. */
 async function newCommandsReach(t, cluster, version) {
   for (const { directory } of cluster.nodes) {
     const { code, out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
@@ -89,7 +82,7 @@ async function newCommandsReach(t, cluster, version) {
   t.match(JSON.parse(out), [member, member, member]);
 }
 
-/** Asks until the exit code is 0, and returns the answer. */
+/** Polls the upgrade check until it exits with code 0, and returns its result. */
 async function untilSafe({ directory }) {
   let said = { code: 1, out: '', err: '' };
   await until(

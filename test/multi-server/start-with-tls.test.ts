@@ -9,14 +9,20 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
 
-/** Three addresses of this machine that no other test uses, so that servers can have the default port. */
+/**
+ * Returns three loopback addresses that no other test uses, so that servers can use the default
+ * port.
+ */
 function hostsFor(t: Test): [string, string, string] {
   const [a = 0, b = 0] = createHash('sha256').update(`${process.pid} ${t.name}`).digest();
   const host = (i: number): string => `127.${1 + (a % 254)}.${b}.${i}`;
   return [host(1), host(2), host(3)];
 }
 
-/** Starts a server as a user types it, on a machine that has its own data directory. */
+/**
+ * Starts a server with the command that a user would type, as if on a machine with its own data
+ * directory.
+ */
 async function start(t: Test, args: readonly string[], dataDir: string): Promise<ServerProcess> {
   const environment = { DQLITED_DATA_DIR: dataDir };
   const server = await startServer({
@@ -30,7 +36,10 @@ async function start(t: Test, args: readonly string[], dataDir: string): Promise
   return server;
 }
 
-/** Waits until three servers are voters, and checks that the cluster answers the operator, and nobody without a certificate. */
+/**
+ * Waits until three servers are voters. Checks that the cluster serves the operator, but no client
+ * without a certificate.
+ */
 async function checkCluster(t: Test, first: string, certificates: string): Promise<void> {
   const own = ['--servers', `${first}:9001`, '--tls-dir', join(certificates, 'ops')];
   let listed = '';
@@ -59,7 +68,8 @@ t.test('the commands that `cert init` prints make a cluster with TLS', async (t)
   await checkCluster(t, hosts[0], certificates);
 
   t.test('and change their CA while they run', async (t) => {
-    // The servers read the certificates in the folder itself, so nobody has to copy them.
+    // Counts a server's certificate reloads. The servers read their certificates directly from the
+    // directory that `cert rotate` updates, so the test does not have to copy them.
     const changes = (server: ServerProcess) =>
       server.log().match(/"audit":"certificates changed"/g)?.length ?? 0;
     const old = await readFile(join(certificates, 'ca.crt'), 'utf8');
@@ -90,7 +100,8 @@ t.test('servers get their certificates by tokens, one command for each', async (
   const cluster = ['--cluster', `${first}:9001,${second}:9001`];
   const own = ['--tls-dir', join(certificates, first)];
   const founding = start(t, startOn(first, ...own, ...cluster), data(1));
-  // The first server waits for the second. It makes tokens all the same.
+  // The first server is still waiting for the second one to form the cluster, but it can already
+  // issue join tokens.
   let made = await invite(second, third);
   await until(
     async () => {
@@ -113,7 +124,7 @@ t.test('servers get their certificates by tokens, one command for each', async (
 
   t.test('and a used token gets nobody else in', async (t) => {
     const again = ['start', '--address', '127.0.0.1:9001', '--join', token2];
-    await t.rejects(start(t, again, data(4)), { message: /the token was used already/ });
+    await t.rejects(start(t, again, data(4)), { message: /the token has already been used/ });
   });
 
   t.test('and a new token renews a certificate', async (t) => {
@@ -124,7 +135,7 @@ t.test('servers get their certificates by tokens, one command for each', async (
     t.match(await dqlited(['cert', 'renew', '--join', token, `${data(2)}-tls`]), { code: 0 });
     t.match(await dqlited(['cert', 'renew', '--join', token, `${data(2)}-tls`]), {
       code: 2,
-      err: /used already/,
+      err: /already been used/,
     });
 
     t.not(await readFile(file, 'utf8'), before);

@@ -10,7 +10,7 @@ t.setTimeout(240_000);
 
 const tracedLine = /^\d\d:\d\d:\d\d\.\d{6} server \d+ (\w+) +(.*)$/;
 
-/** The lines of the trace in a server's log. */
+/** Returns the trace lines in a server's log. */
 function traceOf({ process }: Pick<Node, 'process'>): string[] {
   return process
     .log()
@@ -18,17 +18,22 @@ function traceOf({ process }: Pick<Node, 'process'>): string[] {
     .filter((line) => tracedLine.test(line));
 }
 
-/** A line of the trace without its time and server: `requests connection 7 request 12: …` */
+/**
+ * Strips the time and server from a trace line, leaving for example
+ * `requests connection 7 request 12: …`.
+ */
 function contentOf(line: string): string {
   return line.replace(tracedLine, '$1 $2');
 }
 
-/** A line of the trace with `#` for each number, so that lines of different runs can be compared. */
+/**
+ * Replaces each number in a trace line with `#`, so that lines from different runs can be compared.
+ */
 function patternOf(line: string): string {
   return line.replace(/\d+/g, '#').replace(/ +/g, ' ');
 }
 
-/** Checks that `lines` has a line for each pattern, in this order. @returns these lines */
+/** Checks that `lines` has a match for each pattern, in order, and returns the matching lines. */
 function linesInOrder(t: Test, lines: readonly string[], patterns: readonly RegExp[]): string[] {
   let from = 0;
   return patterns.map((pattern) => {
@@ -56,7 +61,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
     /(connection \d+ request \d+): execSql on app: INSERT/.exec(lineOf(/execSql on app: INSERT/)) ??
     [];
   const [, proposal = ''] =
-    /(proposal \d+)$/.exec(lineOf(new RegExp(`${request}: leaves as proposal`))) ?? [];
+    /(proposal \d+)$/.exec(lineOf(new RegExp(`${request}: sent as proposal`))) ?? [];
   const [, place = ''] =
     /entry (\d+\/\d+)$/.exec(lineOf(new RegExp(`${request}: committed as entry`))) ?? [];
   t.match(place, /^\d+\/\d+$/);
@@ -68,7 +73,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
       ),
       new RegExp(`^sql ${request}: ran [\\d.]+ ms on app: INSERT`),
       new RegExp(`^sql ${request}: changed 1 page$`),
-      new RegExp(`^sql ${request}: leaves as ${proposal}$`),
+      new RegExp(`^sql ${request}: sent as ${proposal}$`),
       new RegExp(`^raft ${proposal} became entry ${place}$`),
       new RegExp(`^peers to \\d: appendEntries .*\\[${place} command \\d+B\\]$`),
       new RegExp(`^peers from \\d: appendEntriesResult .*accepted last=${place.split('/')[0]} `),
@@ -88,7 +93,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
 
   await t.test('the followers write a line for each step', async (t) => {
     for (const follower of followers) {
-      const taken = `sql app: took entry ${place}, 1 page`;
+      const taken = `sql app: applying entry ${place}, 1 page`;
       await until(
         () => traceOf(follower).some((line) => contentOf(line) === taken),
         () => `${taken} on ${follower.id}`,

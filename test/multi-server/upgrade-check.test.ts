@@ -11,7 +11,7 @@ t.test('upgrade-check says whether the next server can be restarted', async (t) 
 
   const alone = await check(first);
   t.equal(alone.code, 1);
-  t.match(alone.err, /^dqlited: not safe now: without 127\S+ no majority[^\n]+\n$/);
+  t.match(alone.err, /^dqlited: not safe now: without 127\S+ there is no quorum[^\n]+\n$/);
 
   const second = await cluster.add();
   await cluster.untilRoles({ voter: 1, standby: 1 });

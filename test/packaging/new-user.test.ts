@@ -9,20 +9,25 @@ import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
 const root = join(import.meta.dirname, '../..');
-const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
-/** Debian is downloaded, and the package is built. */
+const page = ['docs/deploy.md', 'docs/members.md']
+  .map((path) => readFileSync(join(root, path), 'utf8'))
+  .join('');
+/** This test downloads Debian and builds the package. */
 t.setTimeout(900_000);
 
 const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 
-/** The commands that the page has at a place. Nobody needs `sudo` in the containers. */
+/**
+ * Returns the code block that follows the marker `<!-- begin PLACE -->` in the manual page, with
+ * `token` substituted for TOKEN. Drops `sudo`, which the containers do not need.
+ */
 function commands(place: string, token = ''): string {
   const block = page.split(`<!-- begin ${place} -->`)[1]?.split('```')[1] ?? '';
   return block.replace(/^sh\n/, '').replaceAll('sudo ', '').replace('TOKEN', token).trim();
 }
 
 t.test(
-  'three machines with the package become a cluster by the commands of docs/install.md',
+  'three machines with the package become a cluster by the commands of docs/deploy.md',
   { skip: debian.missing ?? false },
   async (t) => {
     if (debian.missing !== undefined) return;
@@ -63,7 +68,7 @@ t.test(
   },
 );
 
-/** A copy of a Debian with the package in it. */
+/** Returns a copy of the Debian tree with the package installed. */
 async function installedTree(t: Test, debian: string): Promise<string> {
   const tree = await temporaryDirectory(t);
   await command('cp', '--archive', '--reflink=auto', `${debian}/.`, tree);

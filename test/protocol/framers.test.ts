@@ -129,12 +129,12 @@ t.test('a byte queue returns all bytes in order, for random sizes of chunks and 
 
 t.test('the beginning of a message does not keep the large buffer that it arrived in', (t) => {
   const framer = new Framer();
-  const received = Buffer.alloc(65_536);
+  const received = Buffer.alloc(4 * Buffer.poolSize);
   hex(leader, interrupt).copy(received);
   framer.push(received.subarray(0, 24));
   t.equal(framer.next()?.type, 0);
   t.equal(framer.next(), undefined);
-  framer.settle();
+  framer.compact();
   received.fill(0xff);
   framer.push(hex(interrupt).subarray(8));
   const frame = framer.next();

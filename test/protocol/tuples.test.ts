@@ -24,7 +24,7 @@ import { Reader, Writer } from '../../src/protocol/words.ts';
 
 type Cell = null | bigint | number | string | Buffer;
 
-/** Records what is bound, as texts like "1 integer 5". */
+/** Records bound values as strings such as "1 integer 5". */
 class BoundValues implements ParameterSink {
   readonly notes: string[] = [];
   bindInteger(index: number, value: bigint): void {
@@ -96,7 +96,10 @@ function read(hex: string, schema = 0): Parameters {
   return parameters.read(new Reader(Buffer.from(hex, 'hex')), schema);
 }
 
-/** Binds the parameters to a statement with `count` parameters. Returns the bound values and, at the end, the error. */
+/**
+ * Binds the parameters to a statement that takes `count` of them. Returns the bound values,
+ * followed by any error.
+ */
 function bound(source: Parameters, count = source.types.length): string[] {
   const sink = new BoundValues();
   try {
@@ -231,6 +234,19 @@ t.test('an error of the statement while binding is not caught', (t) => {
   };
   const cursor = new ParameterCursor(encodeParameters([{ type: 'null' }]));
   t.throws(() => cursor.bind(sink, 1, true), DqliteError);
+  t.end();
+});
+
+t.test('a statement that rejects one parameter still consumes all of its parameters', (t) => {
+  const sink = new BoundValues();
+  sink.bindNull = () => {
+    throw DqliteError.fromSqlite(18, 'string or blob too big');
+  };
+  const own = [{ type: 'null' }, { type: 'text', value: 'second' }] as const;
+  const cursor = new ParameterCursor(encodeParameters([...own, { type: 'integer', value: 3n }]));
+  t.throws(() => cursor.bind(sink, 2, false), /too big/);
+  t.strictSame(decodeParameters(cursor.bound), own);
+  t.equal(cursor.remaining, 1);
   t.end();
 });
 

@@ -125,12 +125,12 @@ t.test('compact keeps at most the given number of bytes before the snapshot', (t
     [1, 2, 3, 4, 5, 6].map((at) => entry(at, 1)),
   );
   const entryBytes = log.entry(index(1)).data.length;
-  t.equal(log.bytesBehindSnapshot, 6 * entryBytes);
+  t.equal(log.bytesSinceSnapshot, 6 * entryBytes);
   log.compact(meta(5, 1), 9, 2 * entryBytes);
   t.equal(log.firstIndex, 4);
-  t.equal(log.bytesBehindSnapshot, entryBytes);
+  t.equal(log.bytesSinceSnapshot, entryBytes);
   log.truncateFrom(index(6));
-  t.equal(log.bytesBehindSnapshot, 0);
+  t.equal(log.bytesSinceSnapshot, 0);
   t.end();
 });
 
@@ -181,15 +181,15 @@ t.test('slice limits the number of entries and bytes, but returns at least one e
   t.end();
 });
 
-t.test('agreeableIndex finds an earlier entry that a leader of the term may have', (t) => {
+t.test('conflictHintIndex finds an earlier entry that a leader of the term may have', (t) => {
   const log = new Log(
     undefined,
     [1, 1, 2, 4, 4].map((inTerm, i) => entry(i + 1, inTerm)),
   );
-  t.equal(log.agreeableIndex(index(9), term(4)), 5, 'the end of a shorter log');
-  t.equal(log.agreeableIndex(index(5), term(3)), 3, 'no entry of term 4');
-  t.equal(log.agreeableIndex(index(5), term(4)), 4, 'always an earlier entry');
-  t.equal(log.agreeableIndex(index(1), term(1)), 0);
+  t.equal(log.conflictHintIndex(index(9), term(4)), 5, 'the end of a shorter log');
+  t.equal(log.conflictHintIndex(index(5), term(3)), 3, 'no entry of term 4');
+  t.equal(log.conflictHintIndex(index(5), term(4)), 4, 'always an earlier entry');
+  t.equal(log.conflictHintIndex(index(1), term(1)), 0);
   t.end();
 });
 
@@ -272,19 +272,19 @@ t.test('if answers may be lost, several heartbeats are sent at once', (t) => {
 t.test('a leader stops sending after a number of unanswered messages or bytes', (t) => {
   const options = raftOptions({ id: id(1), maxInflightMessages: 2, maxInflightBytes: 100 });
   const { progress } = follower();
-  progress.reach(index(5), instant(0));
+  progress.advanceMatch(index(5), instant(0));
   progress.becomePipeline();
   t.ok(progress.hasCapacity(options));
   progress.addInflight(index(6), 10, instant(1));
   progress.addInflight(index(8), 10, instant(2));
   t.notOk(progress.hasCapacity(options));
   t.equal(progress.next, 9);
-  progress.reach(index(7), instant(5));
+  progress.advanceMatch(index(7), instant(5));
   t.ok(progress.hasCapacity(options), 'the first message was answered');
   t.equal(progress.answerMs, 4, 'the time until its answer');
   progress.addInflight(index(9), 90, instant(6));
   t.notOk(progress.hasCapacity(options));
-  progress.reach(index(9), instant(14));
+  progress.advanceMatch(index(9), instant(14));
   t.ok(progress.hasCapacity(options));
   t.equal(progress.answerMs, 4.5, 'the average with the time of the newest answered message');
   t.end();
@@ -294,7 +294,7 @@ t.test('after a broken connection the leader continues after the last acknowledg
   const { progress } = follower();
   progress.becomeUnreachable();
   t.equal(progress.next, 6, 'unchanged if the follower has acknowledged nothing');
-  progress.reach(index(5), instant(0));
+  progress.advanceMatch(index(5), instant(0));
   progress.becomePipeline();
   progress.addInflight(index(20), 10, instant(1));
   progress.becomeUnreachable();

@@ -1,4 +1,7 @@
 import t from 'tap';
+import { Databases } from '../../src/admin/databases.ts';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { connectTo } from '../../src/native/endpoints.ts';
 import { numberSetting } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
@@ -14,7 +17,7 @@ t.setTimeout(seconds * 1000 + 300_000);
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Faults of the servers while clients work. */
+/** The faults to inject while the clients are running. */
 const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[] = [
   async (cluster, leader) => {
     await leader.process.kill();
@@ -40,8 +43,15 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
   const cluster = await TestCluster.of(t, 3, ['--network-latency', '40']);
   const setUp = await SqlConnection.open((await cluster.leader()).process.port, 'app');
-  await setUp.exec('CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB)');
+  await setUp.exec(
+    'CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB); CREATE TABLE receipts (id INTEGER PRIMARY KEY, value)',
+  );
   setUp.close();
+  const rulesSetUp = await SqlConnection.open((await cluster.leader()).process.port, 'rules');
+  await rulesSetUp.exec('PRAGMA user_version = 1');
+  rulesSetUp.close();
+  const databases = new Databases(new LeaderAccess(cluster.addresses, connectTo, undefined));
+  for (const name of ['app', 'rules']) await databases.set(name, 'ids', 'reserved');
   const ports = () => cluster.nodes.map(({ process }) => process.port);
   const clients = new Clients(8, ports);
   const ruleClients = new RuleClients(ports);
@@ -61,6 +71,7 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
     ruleClients.outcomes,
   );
   t.strictSame(ruleClients.broken.slice(0, 3), [], 'concurrent transactions keep every rule');
+  t.strictSame(clients.wrongReceipts.slice(0, 3), [], 'the id that a client saw is stored');
   const violations = violationsOf(history);
   t.strictSame(violations.slice(0, 3), [], `${violations.length} violations`);
 });

@@ -2,25 +2,38 @@ import { type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import type { WireValue } from '../support/wire-rows.ts';
 import type { Step } from './history.ts';
 
-/** A transaction of one client. The client notes each step: an append before it is sent, a read when its answer has come. */
+/**
+ * One client's transaction. The client records an append before sending it, and a read when its
+ * response arrives.
+ */
 export interface Attempt {
   readonly connection: SqlConnection;
   readonly steps: Step[];
-  /** Steps that the server has refused, although the transaction has gone on. */
+  /** The steps that the server rejected without ending the transaction. */
   readonly refused: Step[];
-  /** The client has not asked for a commit yet: nothing of the transaction can stay. */
+  /**
+   * True until the client requests a commit. Until then, no part of the transaction can persist.
+   */
   isOpen: boolean;
-  /** Ports of all servers. */
+  /** The ports of all servers. */
   readonly ports: readonly number[];
+  /** The rows that the transaction has inserted into `receipts`, with the ids that it was given. */
+  readonly receipts: { readonly id: bigint; readonly value: number }[];
   nextValue(): number;
-  /** Different lists. */
+  /** Picks `count` distinct lists. */
   someLists(count: number): number[];
 }
 
-/** True after more steps than the main thread has time for in one statement. */
+/**
+ * An expression that is true, but takes so many steps that the statement has to move from the main
+ * thread to an SQL thread.
+ */
 const afterLong = `(WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 60000) SELECT count(*) > 0 FROM c)`;
 
-/** Each row needs a page of its own. So two writes can go on at the same time without a conflict. */
+/**
+ * Builds the statement that appends to a list. The 3000-byte filler gives each list its own page,
+ * so appends to different lists do not conflict.
+ */
 const append = (
   condition: string,
 ): string => `INSERT INTO lists SELECT ?1, ?2, zeroblob(3000) WHERE ${condition}
@@ -31,7 +44,7 @@ const read = (condition: string): string =>
 
 const concurrently = 'BEGIN CONCURRENT';
 
-/** The transactions that clients make, by name. */
+/** The kinds of transaction that clients run, by name. */
 export const kinds: Readonly<Record<string, (attempt: Attempt) => Promise<void>>> = {
   'an append': (attempt) => appendTo(attempt, 'true'),
   'a long append': (attempt) => appendTo(attempt, afterLong),
@@ -46,6 +59,11 @@ export const kinds: Readonly<Record<string, (attempt: Attempt) => Promise<void>>
   'a concurrent transaction': (attempt) => several(attempt, concurrently, 'true'),
   'a concurrent transaction with long statements': (attempt) =>
     several(attempt, concurrently, afterLong),
+  'a concurrent transaction with reserved ids': (attempt) =>
+    several(attempt, concurrently, 'true', addReceipt),
+  'a concurrent transaction with reserved ids and long statements': (attempt) =>
+    several(attempt, concurrently, afterLong, addReceipt),
+  'a receipt': addReceipt,
 };
 
 function noteAppend({ nextValue, steps }: Attempt, list: number): number {
@@ -89,7 +107,7 @@ async function readThree(attempt: Attempt, condition: string): Promise<void> {
   noteRows(attempt, lists, rows);
 }
 
-/** Followers answer reads, too. */
+/** Reads from a random server, since followers also serve reads. */
 async function readAnywhere(attempt: Attempt): Promise<void> {
   const { ports, someLists } = attempt;
   const port = ports[Math.floor(Math.random() * ports.length)];
@@ -108,7 +126,10 @@ async function readAnywhere(attempt: Attempt): Promise<void> {
   );
 }
 
-/** A transaction that has read cannot write when others have written since. It may go on and read. */
+/**
+ * Tries to append, and tolerates SQLITE_BUSY_SNAPSHOT (517). A transaction gets that error if
+ * others have written since its first read. It then cannot write, but may keep reading.
+ */
 async function appendIfPossible(attempt: Attempt, condition: string): Promise<void> {
   try {
     await appendTo(attempt, condition);
@@ -119,13 +140,27 @@ async function appendIfPossible(attempt: Attempt, condition: string): Promise<vo
   }
 }
 
-async function several(attempt: Attempt, begin: string, condition: string): Promise<void> {
+/** Inserts a row whose id the server chooses. Only VALUES can use reserved ids. */
+async function addReceipt({ connection, nextValue, receipts }: Attempt): Promise<void> {
+  const value = nextValue();
+  const sql = `REPLACE INTO receipts (value) ${Math.random() < 0.1 ? 'SELECT ?' : 'VALUES (?)'}`;
+  receipts.push({ id: (await connection.exec(sql, [BigInt(value)])).lastInsertId, value });
+}
+
+async function several(
+  attempt: Attempt,
+  begin: string,
+  condition: string,
+  beforeEach?: (attempt: Attempt) => Promise<void>,
+): Promise<void> {
   const { connection } = attempt;
-  // A concurrent transaction that has lost cannot go on.
+  // An ordinary transaction can keep reading after a rejected write, but a concurrent one cannot
+  // continue after a conflict.
   const write = begin === concurrently ? appendTo : appendIfPossible;
   attempt.isOpen = true;
   await connection.exec(begin);
   for (let left = 1 + Math.floor(Math.random() * 4); left > 0; left--) {
+    await beforeEach?.(attempt);
     if (Math.random() < 0.5) await write(attempt, left === 1 ? condition : 'true');
     else await readThree(attempt, left === 1 ? condition : 'true');
   }

@@ -1,31 +1,40 @@
 /**
- * Transactions that each keep a rule of their database, if they run one after the other. Side by side, without the right checks at COMMIT, they
- * break it. The simulator and the test with real servers share them.
+ * Transactions that each preserve an invariant (a *rule*) of their database when they run serially,
+ * but violate it when they run concurrently without the right checks at COMMIT. They are shared by
+ * the simulator and the test with real servers.
  */
 import type { Random } from '../../src/base/random.ts';
 
-/** A connection. An error of the server is thrown with its `code`. */
+/** A connection. Server errors are thrown with their `code`. */
 export interface Sql {
   exec(sql: string): Promise<unknown>;
-  /** The first column of all rows. */
+  /** Returns the first column of every row. */
   numbers(sql: string): Promise<number[]>;
 }
 
-/** The database is in a state that no order of the transactions leads to. */
+/**
+ * Thrown when the database is in a state that no serial order of the transactions could produce.
+ */
 export class BrokenRule extends Error {
   override readonly name = 'BrokenRule';
 }
 
 interface Rule {
-  /** May run several times. */
+  /** Idempotent SQL that creates the schema. */
   readonly schema: string;
-  /** The statements between BEGIN and COMMIT. @param id no other transaction has it */
+  /**
+   * Runs the statements between BEGIN and COMMIT.
+   * @param id a number that is unique to this transaction
+   */
   run(sql: Sql, random: Random, id: number): Promise<void>;
-  /** Counts the rows that break the rule. */
+  /** A query that counts the rows that violate the rule. */
   readonly broken: string;
 }
 
-/** A row with this column has a page of its own. So two transactions can change different rows without a common page. */
+/**
+ * A filler column of more than half a page. It gives each row its own page, so two transactions can
+ * change different rows without a page conflict.
+ */
 const filler = 'filler DEFAULT (zeroblob(2100))';
 
 const foreignKeyRule = (children: string, clause: string): Rule => ({
@@ -94,9 +103,23 @@ export const rules: Readonly<Record<string, Rule>> = {
     },
     broken: 'SELECT sum(n) != 40 FROM accounts',
   },
+  'an order has the id that its client saw, and all its lines (chosen ids)': {
+    schema: `CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, owner);
+      CREATE TABLE IF NOT EXISTS lines (id INTEGER PRIMARY KEY AUTOINCREMENT, parent, owner)`,
+    async run(sql, random, id) {
+      // With reserved ids, the SELECT may take an id that another transaction holds. OR REPLACE
+      // would then overwrite its row, if the server let it.
+      const source = random.int(0, 3) === 0 ? `SELECT ${id}` : `VALUES (${id})`;
+      const [order] = await sql.numbers(`REPLACE INTO orders (owner) ${source} RETURNING id`);
+      const line = `(NULL, ${order}, ${id})`;
+      await sql.exec(`INSERT OR IGNORE INTO lines VALUES ${line}, ${line}`);
+    },
+    broken: `SELECT abs(2 * (SELECT count(*) FROM orders) - count(*)) + count(*) FILTER (WHERE orders.owner IS NOT lines.owner)
+      FROM lines LEFT JOIN orders ON orders.id = parent`,
+  },
 };
 
-/** Each seed of the simulator has one rule, so that its transactions meet often. */
+/** Picks a single rule for each simulator seed, so that its transactions collide often. */
 export function ruleOfSeed(seed: number): string {
   const names = Object.keys(rules);
   return names[seed % names.length] ?? '';
@@ -106,8 +129,8 @@ const SQLITE_CONSTRAINT = 19;
 const SQLITE_BUSY_SNAPSHOT = 517;
 
 /**
- * Runs one concurrent transaction of a rule, and looks whether the rule holds.
- * @throws BrokenRule, and errors of the connection other than those of constraints and conflicts
+ * Runs one of a rule's concurrent transactions, and checks that the rule still holds.
+ * @throws BrokenRule, or any connection error other than a constraint violation or a conflict
  */
 export async function tryRule(
   name: string,
@@ -121,7 +144,8 @@ export async function tryRule(
     if (count !== 0) throw new BrokenRule(`not true any more: ${name}`);
   };
   try {
-    // SQLite keeps the pages of a transaction that was rolled back, and does not ask for them again.
+    // Sometimes run and roll back a transaction first, so that SQLite serves the real one's reads
+    // from its page cache instead of reading the pages again.
     if (random.int(0, 2) === 0) {
       await sql.exec('BEGIN CONCURRENT');
       await check();

@@ -22,7 +22,8 @@ t.test(
     client.send(Buffer.concat([handshake, request.open('app')]));
     await client.receive();
     client.send(request.querySql(endless));
-    // The session reads this while SQLite runs the query.
+    // The query never ends, so the session has to read this INTERRUPT while SQLite is still running
+    // it.
     client.send(request.interrupt());
     const answer = await client.receive();
     t.equal(answer.kind === 'message' && answer.bytes[4], 8, 'EMPTY');
@@ -167,7 +168,7 @@ t.test('systemd is told that the server is ready, alive and stopping', async (t)
 t.test('after SIGHUP the server continues, and its log says what was read again', async (t) => {
   const daemon = await daemonFor(t);
   process.kill(daemon.processId, 'SIGHUP');
-  while (daemon.running && !daemon.log().includes('SIGHUP: reading the certificates'))
+  while (daemon.running && !daemon.log().includes('SIGHUP: reloading the certificates'))
     await setImmediate();
 
   t.equal(await new Cluster([daemon.address]).leader(), daemon.address);

@@ -19,5 +19,5 @@ t.test('a server goes on when its warm-up fails', async (t) => {
   await warmUp(async () => {
     throw new RangeError('no memory');
   }, logger);
-  t.match(logged, ['the warm-up before the first requests has failed']);
+  t.match(logged, ['the startup warm-up failed']);
 });

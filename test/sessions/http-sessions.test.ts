@@ -15,7 +15,7 @@ async function plain(database, body) {
   return { status: response.status, body: await response.json() };
 }
 
-/** The values of the first row. */
+/** Returns the values in the first row. */
 async function first(database, sql) {
   return Object.values((await plain(database, sql)).body[0]);
 }
@@ -246,7 +246,7 @@ t.test(
     }
     t.strictSame(await first('push', 'SELECT count(*) FROM c'), [1]);
     await until(
-      () => /"table":"p".*no actions of foreign keys/.test(daemon.log()),
+      () => /"table":"p".*skipped foreign key actions/.test(daemon.log()),
       () => 'a line in the log',
     );
   },

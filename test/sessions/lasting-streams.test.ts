@@ -1,7 +1,7 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { execute, LibsqlStream, post, statement } from '../support/libsql.ts';
 import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
 
 t.setTimeout(600_000);
@@ -11,7 +11,10 @@ const [one, two] = cluster.addresses.map((address) => `http://${address}/app`);
 const stateSql = 'SELECT last_insert_rowid(), changes(), (SELECT * FROM pragma_recursive_triggers)';
 const valuesOf = ({ rows }) => rows[0].map(({ value }) => value).join();
 
-/** A stream with a setting, counts and a stored text. */
+/**
+ * Returns a libSQL stream with some session state: a changed pragma, nonzero `changes()` and
+ * `last_insert_rowid()`, and an SQL text saved with `store_sql`.
+ */
 async function used(rowid: number, url = one): Promise<LibsqlStream> {
   const stream = new LibsqlStream(url);
   await stream.send(
@@ -35,7 +38,8 @@ t.test('a silent stream ends only when it has a transaction or temporary tables'
   );
   const rows =
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) SELECT printf('%.1000c', 'x') FROM n";
-  // These cursors name their batons before they have ended.
+  // Open a cursor on each stream, and keep the baton (continuation token) from its first line,
+  // which the server sends before the cursor has finished.
   for (const [stream, ...texts] of [
     [read, rows],
     [written, rows, 'INSERT INTO t (rowid) VALUES (33)'],
@@ -46,8 +50,13 @@ t.test('a silent stream ends only when it has a transaction or temporary tables'
   }
   await open.execute('BEGIN');
   await temporary.execute('CREATE TEMP TABLE own (v)');
-  // Any request would end the silence.
-  await pause(13_000);
+  // Wait for these streams to expire. Polling them would reset their idle timers, so open a newer
+  // stream that holds a lock, and wait until that lock is released.
+  await new LibsqlStream(`${one}-sentinel`).execute('BEGIN IMMEDIATE');
+  await until(
+    async () => (await ask(`${one}-sentinel`, { body: 'CREATE TABLE t (v)' })).status === 200,
+    () => 'the last stream has expired',
+  );
   t.equal(await stateAt(one, plain), '1,1,1');
   t.equal(await stateAt(two, read), '2,1,1');
   t.equal(await stateAt(two, written), '33,1,1');

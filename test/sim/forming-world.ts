@@ -1,54 +1,64 @@
 import type { ServerId } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';
-import { Formation, type WayIn } from '../../src/cluster/forming/formation.ts';
+import { type ClusterEntry, Formation } from '../../src/cluster/forming/formation.ts';
 import type { Server } from '../../src/protocol/log.ts';
 import type { Founding, Report } from '../../src/protocol/report.ts';
 import { Violation } from './violation.ts';
 import { VirtualClock } from './virtual-clock.ts';
 
-/** A data directory. It is lost as a whole. */
+/** A data directory, which can only be lost as a whole. */
 interface Directory {
   readonly id: ServerId;
-  /** The cluster whose log it has, once the log is on the disk. */
+  /** The cluster whose log the directory holds, once that log is on disk. */
   cluster: Cluster | undefined;
   founding: Founding | undefined;
-  /** How many acknowledged writes it has. */
+  /** The number of acknowledged writes that the directory holds. */
   writes: number;
   lost: boolean;
 }
 
-/** A cluster after its founding. Raft is reduced to its promise: a majority of the voters can do everything. */
+/**
+ * A cluster that has been created. Raft itself is not simulated: the model simply assumes that a
+ * cluster makes progress whenever a majority of its voters is running.
+ */
 interface Cluster {
   readonly name: string;
   voters: Directory[];
-  /** Acknowledged writes. */
+  /** The number of acknowledged writes. */
   acknowledged: number;
 }
 
 interface Host {
   readonly address: string;
   directory: Directory;
-  /** Undefined: the process does not run. A new object for each run. */
+  /**
+   * The running server process, or undefined while it is down. Each restart creates a new object,
+   * so callbacks can detect a restart by comparing identity.
+   */
   process: { formation: Formation | undefined } | undefined;
 }
 
-/** How a run is disturbed. */
+/** The faults to inject into a run. */
 export interface FormingFaults {
-  /** The first so many hosts may lose their directories. */
+  /** The number of hosts that may lose their data directories, counted from the first host. */
   readonly losing: number;
   readonly untilMs: number;
-  /** Until then some messages take up to this time. */
+  /**
+   * The maximum delay of a slow message. Messages are slowed only before `untilMs`, the time at
+   * which all faults end.
+   */
   readonly latencyMs: number;
-  /** The order in which the hosts start for the first time, one after another. */
+  /** The order in which the hosts first start. */
   readonly order: readonly number[];
 }
 
-/** How long a server waits for an answer. */
+/** How long a server waits for a response. */
 const patienceMs = 4000;
 
 /**
- * Servers that start on empty directories, in one list. They crash, lose their directories, and do not always hear each other.
- * Checks that they never have two clusters, and that no acknowledged write is lost.
+ * Simulates servers that start with empty directories and share one cluster list. They crash, lose
+ * their directories and drop messages. Checks that they never form two clusters, and that no
+ * acknowledged write is lost.
  */
 export class FormingWorld {
   readonly clock = new VirtualClock();
@@ -77,7 +87,7 @@ export class FormingWorld {
     this.#work();
   }
 
-  /** Whether all servers are in one cluster that works. */
+  /** Whether all servers belong to one working cluster. */
   get isDone(): boolean {
     const [first] = this.#hosts;
     const cluster = first?.directory.cluster;
@@ -126,8 +136,11 @@ export class FormingWorld {
     });
   }
 
-  /** The server writes the beginning of the log, or joins. A crash before the end of the write leaves nothing. */
-  #enter(host: Host, life: Host['process'], way: WayIn): void {
+  /**
+   * Makes the server bootstrap its log or join a cluster. A crash before the write completes leaves
+   * nothing on disk.
+   */
+  #enter(host: Host, life: Host['process'], way: ClusterEntry): void {
     this.clock.after(this.#random.int(0, 300), () => {
       if (host.process !== life || life === undefined) return;
       if (way.kind === 'join') {
@@ -156,11 +169,15 @@ export class FormingWorld {
     return found ?? this.#directories.get(id) ?? { ...this.#newDirectory(), id, lost: true };
   }
 
-  /** The leader replaces the member that had this address. A majority of the remaining voters must work. */
+  /**
+   * Adds the host to the cluster, replacing the member that had its address. This requires a
+   * working majority of the remaining voters.
+   */
   #join(host: Host, cluster: Cluster | undefined): boolean {
     const { directory } = host;
     if (cluster?.voters.includes(directory)) {
-      // A founder that comes late is a member already. It begins without a log, and may vote.
+      // A server that is one of the cluster's initial members but starts late is already in the
+      // configuration. It begins with an empty log, and may vote.
       directory.cluster = cluster;
       return true;
     }
@@ -184,7 +201,7 @@ export class FormingWorld {
     const target = this.#hosts.find(({ address }) => address === to) as Host;
     const asked = target.process;
     await travel();
-    // The connection leads to one process: a later one does not get the question.
+    // A connection belongs to one process, so a restarted process does not receive the request.
     if (target.process !== asked || asked === undefined) return undefined;
     const isCut = this.clock.now() < this.#faults.untilMs && this.#random.int(0, 19) === 0;
     const report = isCut ? undefined : this.#report(target, proposal);
@@ -208,7 +225,7 @@ export class FormingWorld {
     };
   }
 
-  /** A majority of the voters runs and has the log. */
+  /** Returns whether a majority of the voters is running and has the log. */
   #works(cluster: Cluster): boolean {
     return this.#working(cluster).length * 2 > cluster.voters.length;
   }
@@ -219,7 +236,7 @@ export class FormingWorld {
     return cluster.voters.filter((one) => directories.includes(one) && one.cluster === cluster);
   }
 
-  /** Clients write to every cluster that works. */
+  /** Periodically simulates a client write to every working cluster. */
   #work(): void {
     this.clock.after(50, () => {
       const working = [...this.#clusters.values()].filter((cluster) => this.#works(cluster));

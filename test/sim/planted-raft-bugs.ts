@@ -219,7 +219,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/raft/reads.ts',
     patches: [
       {
-        find: '  if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;\n  return leader.looseTimeoutNow === undefined;',
+        find: '  if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;\n  return leader.inFlightTimeoutNow === undefined;',
         replace: '  return core.appliedIndex >= leader.barrierIndex;',
       },
     ],

@@ -12,23 +12,26 @@ import type { Network, NetworkOptions, RaftDependencies, RaftProcess } from './n
 import { Paths } from './paths.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** How many bytes the simulated kernel buffers before a writer has to wait. */
+/** The number of bytes that the simulated kernel buffers before it applies backpressure. */
 const windowBytes = 4096;
-/** How often bytes on a cut path are sent again. */
+/** The retransmission interval on a cut path. */
 const retransmitMs = 5;
 
 /** One end of a simulated connection. */
 class SimulatedSocket extends Duplex {
   readonly host: Host;
-  /** The run of the host's process that this socket belongs to. */
+  /**
+   * The host's `run` counter when this socket was opened. The counter changes when the server
+   * process exits or restarts, which makes the socket dead.
+   */
   readonly run: number;
   other: SimulatedSocket | undefined;
-  /** When the newest bytes arrive at the other end. */
+  /** When the most recently written bytes will arrive at the other end. */
   arrivesAt = 0;
-  /** When the newest bytes have left this end, if the bandwidth is limited. */
+  /** When the most recently written bytes will have been sent, if the bandwidth is limited. */
   sentAt = 0;
   underWayBytes = 0;
-  /** The bytes that have not arrived yet, oldest first. */
+  /** The bytes in flight, oldest first. */
   readonly underWay: Buffer[] = [];
   whenTaken: (() => void) | undefined;
   readonly #send: (from: SimulatedSocket, bytes: Buffer, taken: () => void) => void;
@@ -46,7 +49,7 @@ class SimulatedSocket extends Duplex {
     this.#closed = closed;
   }
 
-  /** The socket is open and its process runs. */
+  /** Whether the socket is open and its process is running. */
   get alive(): boolean {
     return !this.destroyed && this.host.run === this.run;
   }
@@ -63,7 +66,7 @@ class SimulatedSocket extends Duplex {
   }
 }
 
-/** Runs the daemon's own connections between servers over simulated sockets that are slow, stall and break. */
+/** Runs the daemon's real peer links over simulated sockets that can slow down, stall and break. */
 export class SocketNetwork implements Network {
   readonly #clock: VirtualClock;
   readonly #random: Random;
@@ -118,7 +121,10 @@ export class SocketNetwork implements Network {
     return node;
   }
 
-  /** Removes the round from the answers of hosts that stand in for C servers. */
+  /**
+   * Makes hosts that emulate C dqlite servers appear not to echo the leader's round number, by
+   * zeroing it in their AppendEntries responses.
+   */
   #answerAsCServers({ driver }: RaftNode): void {
     const received = driver.received.bind(driver);
     driver.received = (from, message) => {
@@ -138,7 +144,8 @@ export class SocketNetwork implements Network {
       if (socket.host !== host) continue;
       this.#sockets.delete(socket);
       const { other } = socket;
-      // After a kill the kernel closes the connections at once. After a power cut the peer notices it later.
+      // After a kill, the kernel closes the connections immediately. After a power cut, the peer
+      // takes longer to notice.
       const longestMs = how === 'kill' ? this.#options.maxDelayMs : 500;
       if (other !== undefined) {
         this.#clock.after(this.#random.int(0, longestMs), () => this.#reset(other));
@@ -194,7 +201,10 @@ export class SocketNetwork implements Network {
     return client;
   }
 
-  /** The questions that a server asks its peers about the cluster. The main thread of the peer answers them. */
+  /**
+   * Simulates a server's queries to its peers about the cluster, which each peer's main thread
+   * answers.
+   */
   #questionsOf(from: Host): PeerQuestions {
     const ask = <T>(address: string, signal: AbortSignal, answer: (place: Transition) => T) =>
       new Promise<T>((resolve, reject) => {
@@ -215,13 +225,17 @@ export class SocketNetwork implements Network {
       members: (address, signal) =>
         ask(address, signal, ({ configuration }) => configuration.servers),
       leader: (address, signal) => ask(address, signal, ({ leader }) => leader),
-      // Only a server of a cluster with a name asks this.
+      // The simulation never sends the following two queries, because they are used only in
+      // clusters that have a name.
       identity: () => Promise.reject(new Error('the simulated clusters have no name')),
       listens: () => Promise.reject(new Error('the simulated clusters have no name')),
     };
   }
 
-  /** Does what the daemon's listener does: reads the introduction of the peer, then hands the connection to Raft. */
+  /**
+   * Mimics the daemon's listener: reads the peer's introduction, then passes the connection to
+   * Raft.
+   */
   #accept(server: SimulatedSocket, from: Host): void {
     const { address, id, isWitness } = from;
     let missing = introduction({ id, address }, server.host.id).length;
@@ -288,7 +302,7 @@ export class SocketNetwork implements Network {
     });
   }
 
-  /** One end was closed: the other end notices after it has received all bytes. */
+  /** Called when one end closes. The other end notices once it has received all bytes. */
   #closed(socket: SimulatedSocket): void {
     this.#sockets.delete(socket);
     const { other } = socket;
@@ -311,7 +325,7 @@ export class SocketNetwork implements Network {
   }
 }
 
-/** The daemon's limits, with shorter times and smaller sizes, so that the simulated clusters reach them. */
+/** Returns the daemon's limits, scaled down so that simulated clusters reach them. */
 function limitsFor(electionTimeoutMs: number): PeerLimits {
   return {
     ...peerLimits(electionTimeoutMs),
@@ -325,7 +339,7 @@ function limitsFor(electionTimeoutMs: number): PeerLimits {
     keepaliveMs: electionTimeoutMs / 4,
     askIntervalMs: electionTimeoutMs / 6,
     askTimeoutMs: electionTimeoutMs / 3,
-    patienceMs: 3 * electionTimeoutMs,
+    noLeaderTimeoutMs: 3 * electionTimeoutMs,
     queuedBytes: 16 * 1024,
     queuedMessages: 100,
     writeBytes: 512,

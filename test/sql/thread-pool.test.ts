@@ -1,5 +1,11 @@
 import t from 'tap';
+import { Writer } from '../../src/protocol/words.ts';
 import type { FromSqlThread, ToSqlThread } from '../../src/sql/thread/messages.ts';
+import {
+  type RunningStatement,
+  sendWhole,
+  transferListOf,
+} from '../../src/sql/thread/running-statement.ts';
 import type { LongStatement, ThreadStatement } from '../../src/sql/thread/sql-threads.ts';
 import {
   type SqlThreadEvents,
@@ -13,7 +19,7 @@ import { VirtualClock } from '../sim/virtual-clock.ts';
 const none = new Uint8Array(0);
 const counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
 
-/** A pool whose threads are played by the test. */
+/** A pool whose threads the test simulates. */
 class Bench {
   readonly clock = new VirtualClock();
   readonly store = new PageStore();
@@ -59,19 +65,19 @@ class Bench {
     return this.pool.run(statement);
   }
 
-  /** Threads become ready until no more are started. */
+  /** Marks threads as ready until the pool starts no more. */
   startAll(): void {
     for (const thread of this.threads) thread.events.ready();
   }
 
-  /** How many threads each client has. */
+  /** The number of threads that each client is using. */
   get clients(): Record<string, number> {
     const counts: Record<string, number> = {};
     for (const { client = '' } of this.busy) counts[client] = (counts[client] ?? 0) + 1;
     return counts;
   }
 
-  /** The threads that have a statement now. */
+  /** The threads that are running a statement. */
   get busy(): FakeThread[] {
     return this.threads.filter(({ job }) => job !== undefined);
   }
@@ -97,7 +103,10 @@ class FakeThread {
     this.terminated = true;
   }
 
-  /** @param spent see FromSqlThread */
+  /**
+   * Reports that this thread's statement has finished.
+   * @param spent whether the thread asks to be retired (see `FromSqlThread`)
+   */
   finish(spent = false): void {
     const { job: id } = this;
     if (id === undefined) throw new Error('the thread has no statement');
@@ -272,5 +281,32 @@ t.test('a pool that is closed does not keep the process alive', (t) => {
   bench.busy[0]?.finish();
   bench.pool.close();
   t.notOk(bench.clock.runNext(Number.MAX_SAFE_INTEGER), 'nothing is left to do');
+  t.end();
+});
+
+t.test('no statement starts while earlier results are waiting for memory', (t) => {
+  const bench = new Bench(1);
+  bench.pool.hasBacklog = () => true;
+  bench.run('a');
+  bench.startAll();
+  t.same(bench.clients, {});
+  bench.pool.hasBacklog = () => false;
+  while (bench.clock.runNext(1000));
+  t.same(bench.clients, { a: 1 });
+  t.end();
+});
+
+t.test('large rows reach the main thread without being copied', (t) => {
+  for (const bytes of [100, 2 * 1024 ** 2]) {
+    const writer = new Writer();
+    writer.take(bytes);
+    const { buffer } = writer.bytes;
+    const rows = { begin() {}, end() {}, rowCount: 1 };
+    const running = { job: { id: 1, maxRowsBytes: bytes }, rows, writer, more: false };
+    sendWhole(running as unknown as RunningStatement, (message) => {
+      const isOriginal = transferListOf(message).map((one) => one === buffer);
+      t.same(isOriginal, bytes > 100 ? [true] : [], 'only a shared slab is copied');
+    });
+  }
   t.end();
 });

@@ -7,13 +7,13 @@ import {
 } from '../../src/sql/thread/time-slices.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
-/** A statement that uses a processor whenever it may. */
+/** A statement that uses a CPU whenever it is allowed to. */
 interface Statement {
   readonly taker: SlicedThread;
   ranMs: number;
 }
 
-/** Statements on threads that are played by the test. */
+/** Runs statements on threads that the test simulates. */
 class Bench {
   readonly clock = new VirtualClock();
   readonly slices: TimeSlices;
@@ -29,7 +29,7 @@ class Bench {
     return { taker, ranMs: 0 };
   }
 
-  /** Returns how many statements ran at a time, at most. */
+  /** Runs the statements for `ms`, and returns the maximum number that ran at once. */
   run(statements: readonly Statement[], ms: number): number {
     let most = 0;
     for (const until = this.clock.now() + ms; this.clock.now() < until; ) {
@@ -62,7 +62,7 @@ t.test('where a processor is free, a statement never waits', (t) => {
   const slices = () => statements.map(({ taker }) => taker.state);
   t.same(
     slices(),
-    [sliceState.giveWay, sliceState.giveWay],
+    [sliceState.runAndYield, sliceState.runAndYield],
     'small requests need a processor, too',
   );
   bench.hasRequests = false;
@@ -94,7 +94,7 @@ t.test('a short statement goes first, but not for ever', (t) => {
     bench.run([short], 100);
     t.ok(short.ranMs >= 50, `${short.ranMs} of 100 ms with ${processors} processors`);
     bench.slices.end(short.taker);
-    // One short statement after another, which use all processors.
+    // Keep all CPUs busy with a stream of short statements.
     for (const statement of long) statement.ranMs = 0;
     for (let round = 0; round < 100; round++) {
       const many = Array.from({ length: processors }, () => bench.begin());
@@ -102,7 +102,8 @@ t.test('a short statement goes first, but not for ever', (t) => {
       for (const { taker } of many) bench.slices.end(taker);
     }
     const least = Math.min(...long.map(({ ranMs }) => ranMs));
-    // A slice of 10 ms at least every two seconds.
+    // Each long statement must get a 10 ms slice at least every two seconds, which adds up to 50 ms
+    // over these 10 s.
     t.ok(least >= 50, `a long one ran for ${least} ms of 10 s`);
   }
   t.end();
@@ -143,7 +144,7 @@ t.test('what waits for its client or for the disk leaves the processor to others
   const bench = new Bench(1);
   const resting = bench.begin();
   const other = bench.begin();
-  Atomics.store(resting.taker.words, sliceWord.rests, 1);
+  Atomics.store(resting.taker.words, sliceWord.blocked, 1);
   bench.run([other], 1000);
   t.ok(other.ranMs >= 980, `${other.ranMs} ms`);
   t.not(resting.taker.state, sliceState.wait, 'it goes on at once');

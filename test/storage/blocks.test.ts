@@ -2,7 +2,7 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { Blocks } from '../../src/storage/checkpoint/blocks.ts';
 
-/** A file whose pages change in small groups, as those of a checkpoint. */
+/** A simulated file whose pages change in small groups, like a checkpoint's. */
 class PlayedFile {
   readonly blocks = new Blocks(2);
   /** The block of each page. */
@@ -13,7 +13,9 @@ class PlayedFile {
     for (let page = 0; page < pages; page++) this.places.push(this.blocks.take());
   }
 
-  /** Returns how many writes these pages need. */
+  /**
+   * Rewrites these pages in newly allocated blocks, and returns the number of disk writes needed.
+   */
   change(pages: readonly number[]): number {
     const replaced = pages.map((page) => this.places[page] ?? 0);
     let writes = 0;
@@ -58,9 +60,9 @@ t.test('pages that change again and again are written in long rows', (t) => {
 
 t.test('compacting takes the first free blocks, and then the file can be shorter', (t) => {
   const file = new PlayedFile(pageCount);
-  // The first half is gone: what is left lies at the end.
+  // Free the first half, so that the remaining blocks are at the end of the file.
   const { blocks, places } = file;
-  blocks.give(places.splice(0, pageCount / 2));
+  blocks.freeNow(places.splice(0, pageCount / 2));
   t.equal(blocks.shorten(), undefined);
   const end = blocks.usedCount;
   blocks.compacting = true;
@@ -68,7 +70,7 @@ t.test('compacting takes the first free blocks, and then the file can be shorter
   const taken = moved.map(() => blocks.take());
   blocks.compacting = false;
   t.ok(taken.every((block) => block < end));
-  blocks.give(moved);
+  blocks.freeNow(moved);
   t.equal(blocks.shorten(), end);
   t.end();
 });

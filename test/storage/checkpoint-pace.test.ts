@@ -8,7 +8,7 @@ const dueBytes = 1000;
 const large = 1_000_000;
 const ofSize = (bytes: number): Entry[] => [entry(1, 1, bytes)];
 
-/** A pace, and the times at which it has asked for a checkpoint. */
+/** Creates a `CheckpointPace`, and records the times at which it requests a checkpoint. */
 function watched() {
   const clock = new VirtualClock();
   const asked: number[] = [];
@@ -26,10 +26,10 @@ t.test('a server asks once for a checkpoint when its log has grown enough', (t) 
   const { asked, pace, pass } = watched();
   pace.startsWith(large, ofSize(600));
   pass(5000);
-  pace.logGets(ofSize(399));
+  pace.recordAppend(ofSize(399));
   t.strictSame(asked, []);
-  pace.logGets(ofSize(1));
-  pace.logGets(ofSize(dueBytes));
+  pace.recordAppend(ofSize(1));
+  pace.recordAppend(ofSize(dueBytes));
   t.strictSame(asked, [5000]);
   t.end();
 });
@@ -45,7 +45,7 @@ t.test('a start with a long log goes first', (t) => {
 t.test('the pause after a checkpoint is twice as long as the checkpoint', async (t) => {
   const { asked, pace, pass } = watched();
   await pace.around(large, async () => {
-    pace.logGets(ofSize(dueBytes));
+    pace.recordAppend(ofSize(dueBytes));
     pass(3000);
     return 1;
   });
@@ -55,11 +55,11 @@ t.test('the pause after a checkpoint is twice as long as the checkpoint', async 
 
 t.test('a server without a checkpoint asks for none', async (t) => {
   const { asked, pace, pass } = watched();
-  pace.logGets(ofSize(dueBytes));
+  pace.recordAppend(ofSize(dueBytes));
   pass(5000);
   pace.startsWith(large, []);
   await pace.around(large, async () => undefined);
-  pace.logGets(ofSize(dueBytes));
+  pace.recordAppend(ofSize(dueBytes));
   pass(5000);
   t.strictSame(asked, []);
 });
@@ -69,7 +69,7 @@ t.test('small databases get no early checkpoints', async (t) => {
   pace.startsWith(large - 1, ofSize(dueBytes));
   pass(5000);
   await pace.around(large - 1, async () => 1);
-  pace.logGets(ofSize(dueBytes));
+  pace.recordAppend(ofSize(dueBytes));
   pass(5000);
   t.strictSame(asked, []);
 });
@@ -78,7 +78,7 @@ t.test('a closed store leaves no timer', async (t) => {
   const { asked, pace, pass } = watched();
   await pace.around(large, async () => {
     pace.close();
-    pace.logGets(ofSize(dueBytes));
+    pace.recordAppend(ofSize(dueBytes));
     return 1;
   });
   pass(5000);

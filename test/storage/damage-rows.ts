@@ -158,7 +158,7 @@ export const rows: readonly Row[] = [
       refused: {
         path: second,
         offset: 8 + 15 * batchBytes,
-        what: /cut off by the end of the file/,
+        what: /ends in the middle of a batch/,
       },
       automatic: [16, 1, 31],
     },

@@ -150,7 +150,7 @@ t.test('the files of a go-dqlite application', async (t) => {
       const directory = await DataDirectory.open(bad);
       await t.rejects(directory.identity(), UsageError);
       const report = await inspectDirectory(disk, bad);
-      t.match(report.findings, [{ severity: 'error', what: /info.yaml cannot be understood/ }]);
+      t.match(report.findings, [{ severity: 'error', what: /info.yaml cannot be parsed/ }]);
       await directory.close();
     }
   });

@@ -12,11 +12,13 @@ interface Outcome {
   readonly content: Buffer;
   readonly workMs: number;
   readonly restMs: number;
-  /** The most bytes between two turns of the event loop. */
+  /** The maximum number of bytes written in one event loop turn. */
   readonly longestTurn: number;
 }
 
-/** Each step of the snapshot takes a millisecond, in which the log gets so many bytes. */
+/**
+ * Writes a snapshot in steps of one millisecond, during each of which the log grows by `logBytes`.
+ */
 async function writeBeside(logBytes: number): Promise<Outcome> {
   let workMs = 0;
   let restMs = 0;
@@ -40,7 +42,7 @@ async function writeBeside(logBytes: number): Promise<Outcome> {
     workMs++;
     turnBytes += step.length;
     longestTurn = Math.max(longestTurn, turnBytes);
-    if (logBytes > 0) pace.logGets([{ data: Buffer.alloc(logBytes) } as Entry]);
+    if (logBytes > 0) pace.recordAppend([{ data: Buffer.alloc(logBytes) } as Entry]);
   }
   return { content: Buffer.concat(steps), workMs, restMs, longestTurn };
 }

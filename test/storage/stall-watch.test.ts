@@ -6,7 +6,10 @@ import { append, entry, storeOn } from './store-support.ts';
 
 const directory = '/data';
 
-/** A store with a virtual clock. Its disk ends a durable write only when the test calls `release`. */
+/**
+ * Creates a store with a virtual clock. Its disk completes a durable write only when the test calls
+ * `release`.
+ */
 async function stalling() {
   const clock = new VirtualClock();
   const nudges: number[] = [];
@@ -26,7 +29,7 @@ async function stalling() {
   return { store, clock, nudges, passes, release: () => release() };
 }
 
-/** The state of a write: `waits`, `stored`, or the message of its error. */
+/** Tracks the state of a write: `waits`, `stored`, or its error message. */
 function outcomeOf(write: Promise<void>): { is: string } {
   const outcome = { is: 'waits' };
   write.then(
@@ -48,7 +51,7 @@ t.test('a write that takes longer than the limit is a failure of the disk', asyn
   t.same([first?.is, second?.is], ['waits', 'waits'], 'both wait until the limit');
   t.ok(nudges.length > 50, 'the disk is nudged each second');
   await passes(3000);
-  const message = `/data/open-1: a write has not ended for ${stallLimitMs / 1000} s. The disk has stalled: look at the kernel's log`;
+  const message = `/data/open-1: a write has not completed for ${stallLimitMs / 1000} s. The disk has stalled: check the kernel log`;
   t.equal(first?.is, message);
   t.equal(second?.is, message, 'the write that waits for the first one fails, too');
   await t.rejects(store.persist(append(entry(2, 1, 100))), { code: 'DQL_DISK_STALLED' });
@@ -69,7 +72,8 @@ t.test('several slow writes are no failure, if each stays below the limit', asyn
 t.test('a write may take longer than the limit when the process is suspended', async (t) => {
   const { store, clock, passes, release } = await stalling();
   const write = outcomeOf(store.persist(append(entry(2, 1, 100))));
-  // As after a pause: each timer runs once, however long the pause was.
+  // Simulate a suspended process by making every timer fire 1000 times later than requested. As
+  // after a real suspension, each timer fires only once, however much time has passed.
   const late = clock.after.bind(clock);
   clock.after = (delayMs, run) => late(delayMs * 1000, run);
   await passes(10 * stallLimitMs);

@@ -4,19 +4,24 @@ import { type RequestOptions, request as secureRequest } from 'node:https';
 import { WebSocket } from 'ws';
 import { statement } from './libsql.ts';
 
-/** An answer over HTTP. */
+/** An HTTP response. */
 export interface WebAnswer {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
 }
 
-/** Sends a request with any headers, also `Host`. With a body it is a POST, and a body that is no text is sent as JSON. */
+/**
+ * Sends a request with arbitrary headers, including `Host`. Uses POST if there is a body, which is
+ * sent as JSON unless it is a string.
+ */
 export async function ask(
   url: string,
   { body, token, ...options }: RequestOptions & { body?: unknown; token?: string | undefined } = {},
 ): Promise<WebAnswer> {
   const headers = {
+    // Like most clients. With `Connection: close`, a request would never take the fast path.
+    connection: 'keep-alive',
     ...(token && { authorization: `Bearer ${token}` }),
     ...(options.headers as OutgoingHttpHeaders),
   };
@@ -29,18 +34,18 @@ export async function ask(
   return { status: answer.statusCode, headers: answer.headers, body: text };
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: tests compare the answers with `match`
+// biome-ignore lint/suspicious/noExplicitAny: tests compare the responses with `match`
 type Json = any;
 
-/** libSQL's protocol over a WebSocket, in its plainest form. */
+/** A minimal libSQL client over a WebSocket. */
 export class HranaSocket {
   readonly socket: WebSocket;
-  /** The code and the reason. */
+  /** Resolves to the close code and reason. */
   readonly closed: Promise<string>;
   readonly #waiting = new Map<unknown, (answer: Json) => void>();
   #lastId = 0;
 
-  /** @throws Error with the status when the server refuses the upgrade */
+  /** @throws Error with the HTTP status if the server rejects the upgrade */
   static async open(
     url: string,
     options: object = {},
@@ -51,7 +56,7 @@ export class HranaSocket {
     return opened;
   }
 
-  /** The same, with a hello and the stream 1. */
+  /** Like `open`, but also sends a hello and opens stream 1. */
   static async withStream(url: string, token?: string): Promise<HranaSocket> {
     const opened = await HranaSocket.open(url);
     await Promise.all([opened.hello(token), opened.request({ type: 'open_stream', stream_id: 1 })]);
@@ -74,13 +79,16 @@ export class HranaSocket {
     return this.#send({ type: 'hello', jwt }, undefined);
   }
 
-  /** The response, the error, or `{ closed }`. */
+  /**
+   * Sends a request, and resolves to its response or error, or to `{ closed }` if the socket closes
+   * first.
+   */
   request(request: object): Promise<Json> {
     const id = ++this.#lastId;
     return this.#send({ type: 'request', request_id: id, request }, id);
   }
 
-  /** The first value of the result, or the code of the error. */
+  /** Runs a statement, and returns the first value of its result, or its error code. */
   async value(sql: string, stream = 1): Promise<Json> {
     const answer = await this.request({ type: 'execute', stream_id: stream, stmt: statement(sql) });
     return answer.result === undefined ? (answer.code ?? answer) : answer.result.rows[0]?.[0].value;

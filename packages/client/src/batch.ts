@@ -4,14 +4,17 @@ import { type Effects, effectsOfText } from './effects.ts';
 import { ClientError } from './errors.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { commitOf, type WriteId } from './outcomes.ts';
-import { type BoundSql, bound, placesIn } from './parameters.ts';
+import { type BoundSql, bound, parameterNamesIn } from './parameters.ts';
 import type { Sql } from './sql.ts';
 
 /**
- * One text that runs all statements in a transaction. The server stops at the first error, and never reaches the COMMIT.
- * The transaction takes the write lock on every database: no round trip lies within it, so it could only lose by being concurrent.
- * @throws ClientError `misuse` when a text has several statements, or not the values that it needs: the next statement would get
- * the rest
+ * Joins the statements into one SQL string that runs them in a transaction. The server stops at the
+ * first error, so a failed batch never reaches the COMMIT. The transaction always takes the
+ * database's write lock (BEGIN EXCLUSIVE). Since it completes within a single request, running it
+ * optimistically without the lock would gain nothing and would risk a conflict.
+ * @throws ClientError `misuse` if an item of `statements` contains more than one statement, or has
+ * the wrong number of parameter values. All values are sent in one list, so a wrong count would
+ * shift those of the later statements
  */
 export function batchOf(
   statements: readonly (string | Sql)[],
@@ -27,7 +30,7 @@ export function batchOf(
     if (second !== undefined)
       throw new ClientError('misuse', 'write each statement of a batch by itself');
     effects.push(...effectsOfText(text));
-    const count = placesIn(text).length;
+    const count = parameterNamesIn(text).length;
     if (count !== values.length) {
       const message = `a statement of the batch has ${count} parameters and ${values.length} values`;
       throw new ClientError('misuse', message);
@@ -36,7 +39,7 @@ export function batchOf(
     all.push(...values);
   }
   refuseInTransaction(effects);
-  // A statement may end with a comment, so the semicolon needs a line of its own.
+  // A statement may end in a line comment, so the semicolon must go on a new line.
   const commit = commitOf(write);
   return {
     sql: ['BEGIN EXCLUSIVE', ...texts, commit.sql].join('\n;'),

@@ -25,7 +25,7 @@ import { Outcomes, type WriteId } from './outcomes.ts';
 import { bound } from './parameters.ts';
 import { type Call, Queries } from './queries.ts';
 import { Readers } from './readers.ts';
-import { isLeaderGone, isRepeatable, notExecuted, pauseAfter } from './repeating.ts';
+import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './repeating.ts';
 import { ReservedSession } from './reserved-session.ts';
 import type { Row } from './rows.ts';
 import { inTransaction, type Outcome, orInDoubt, withoutWrites } from './run-transaction.ts';
@@ -43,7 +43,7 @@ import type { Parameters } from './values.ts';
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 const DEFAULT_CONNECTIONS = 4;
-/** SQLite's codes for a full disk, and for a value without a parameter. */
+/** SQLite's result codes for a full disk and for an out-of-range parameter index. */
 const SQLITE_FULL = 13;
 const SQLITE_RANGE = 25;
 const OPEN_BY_HAND =
@@ -51,8 +51,8 @@ const OPEN_BY_HAND =
 
 /**
  * Connects to the leader of a cluster and opens a database.
- * @param where a URL such as `dqlite://10.0.0.1:9001,10.0.0.2:9001/app`, or all options
- * @param options more options, with a URL
+ * @param where a URL such as `dqlite://10.0.0.1:9001,10.0.0.2:9001/app`, or an options object
+ * @param options additional options, if `where` is a URL
  */
 export async function connect(
   where: string | ConnectOptions,
@@ -69,22 +69,31 @@ export async function connect(
 }
 
 /**
- * A database of a cluster. Each call goes to the server that leads, on a connection that no other call uses. When the leader
- * changes, a request that was certainly not executed is sent to the next leader, until the deadline. A request that may have been
- * executed is never repeated.
+ * A handle to a database in a cluster. Each call is sent to the leader over a pooled connection.
+ * When the leader changes, a request that was definitely not executed is retried on the new leader
+ * until the deadline. A request that may have been executed is never retried.
  */
 export class Database extends Queries {
   readonly #pool: ConnectionPool;
   readonly #sharing: Sharing;
   readonly #silence: SilenceWatch;
-  /** Connections to all servers, for reads. Undefined: the leader answers everything. */
+  /**
+   * The pool of read-only connections, which may be to any server in the cluster. Undefined if all
+   * reads go to the leader.
+   */
   readonly #readers: Readers | undefined;
-  /** Undefined: queries that only read go to all servers. */
+  /**
+   * Pipelines concurrent reads on one connection to the leader. Undefined if reads are spread
+   * across all servers instead (`readFrom: 'all'`).
+   */
   readonly #sharedReads: SharedReads | undefined;
   readonly #subscriptions: Subscriptions;
   readonly #timeoutMs: number;
   readonly #events = new EventEmitter<DatabaseEvents>();
-  /** Undefined: the servers do not remember the outcomes of writes. */
+  /**
+   * Finds out whether a write was executed when its response is lost. Undefined unless the
+   * `exactlyOnce` option is enabled.
+   */
   readonly #outcomes: Outcomes | undefined;
 
   constructor(options: ConnectOptions) {
@@ -110,7 +119,7 @@ export class Database extends Queries {
       this.#readers = new Readers(openReader, connections, servers);
     }
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
-    // Clients begin with different servers, which spreads their subscriptions.
+    // Start at a random server, so that clients spread their subscriptions across the cluster.
     const first = Math.floor(Math.random() * options.servers.length);
     this.#subscriptions = new Subscriptions({
       addresses: () => [...new Set([...options.servers.slice(first), ...servers.addresses])],
@@ -121,7 +130,7 @@ export class Database extends Queries {
     this.#outcomes = options.exactlyOnce === true ? new Outcomes() : undefined;
   }
 
-  /** Calls `listener` at each event: see `DatabaseEvents`. */
+  /** Registers an event listener. See `DatabaseEvents`. */
   on<Name extends keyof DatabaseEvents>(
     event: Name,
     listener: (...values: DatabaseEvents[Name]) => void,
@@ -130,7 +139,7 @@ export class Database extends Queries {
     return this;
   }
 
-  /** Ends what `on` has begun. */
+  /** Removes a listener that was registered with `on`. */
   off<Name extends keyof DatabaseEvents>(
     event: Name,
     listener: (...values: DatabaseEvents[Name]) => void,
@@ -139,7 +148,7 @@ export class Database extends Queries {
     return this;
   }
 
-  /** Resolves when a leader has opened the database. */
+  /** Resolves once the database has been opened on the leader. */
   async check(options: CallOptions = {}): Promise<void> {
     const connection = await this.#pool.acquire(this.#deadline(options));
     this.#pool.release(connection);
@@ -151,8 +160,8 @@ export class Database extends Queries {
   }
 
   /**
-   * Runs several statements in one transaction and one round trip (C servers: several). All of them take effect, or none. They return nothing: use
-   * `transaction` if you need their results.
+   * Runs several statements atomically in one transaction. This takes one round trip, or several if
+   * the servers run C dqlite. No results are returned, so use `transaction` if you need them.
    */
   async batch(statements: readonly (string | Sql)[], options: CallOptions = {}): Promise<void> {
     try {
@@ -164,7 +173,8 @@ export class Database extends Queries {
       });
     } catch (error) {
       if (!(error instanceof SqlError) || error.wire !== SQLITE_RANGE) throw error;
-      // C servers give all values to the first statement, and refuse it. So each statement goes by itself.
+      // A C dqlite server tries to bind all of the batch's values to its first statement, and fails
+      // with SQLITE_RANGE. Fall back to sending the statements individually.
       await this.transaction(async (tx) => {
         for (const statement of statements) await tx.exec(statement);
       }, options);
@@ -172,9 +182,10 @@ export class Database extends Queries {
   }
 
   /**
-   * Begins a transaction and calls `run`. Commits when `run` returns, and rolls back when it throws. When the leader is lost
-   * before it has got the COMMIT, or the transaction loses against another one, nothing was executed, and `run` is called again. So `run` should do nothing outside of the
-   * database that must happen only once.
+   * Calls `run` in a transaction, which commits when `run` returns and rolls back when it throws.
+   * If the leader is lost before it receives the COMMIT, or the transaction conflicts with another
+   * one, nothing has taken effect and `run` is retried. Any side effects of `run` outside the
+   * database should therefore be idempotent.
    */
   async transaction<T>(
     run: (transaction: Transaction) => Promise<T>,
@@ -204,9 +215,10 @@ export class Database extends Queries {
   }
 
   /**
-   * Calls `run` with a session, whose statements all use one new connection: for transactions that you begin with BEGIN, for
-   * settings and for temporary tables. The connection closes when `run` ends, and an open transaction is rolled back.
-   * @param options limits for the whole session. Each call in it has its own deadline in any case
+   * Calls `run` with a session whose statements all use one dedicated connection. Use it for
+   * explicit BEGIN, PRAGMA settings and temporary tables. When `run` completes, the connection is
+   * closed and any open transaction is rolled back.
+   * @param options limits for the session as a whole. Each call within it also has its own deadline
    */
   async session<T>(
     run: (session: ReservedSession) => Promise<T>,
@@ -220,12 +232,14 @@ export class Database extends Queries {
     }
   }
 
-  /** A session for as long as you need it, like the one of `session`. Call its `release` at the end. */
+  /**
+   * Like `session`, but returns the session, which stays open until you call its `release` method.
+   */
   async reserve(options: CallOptions = {}): Promise<ReservedSession> {
     const whole = Deadline.of(options);
     const connection = await this.#pool.acquireNew(
       this.#deadline(options),
-      !this.#sharing.areAllAlike,
+      !this.#sharing.areInterchangeable,
     );
     return new ReservedSession(connection, {
       reading: this.reading,
@@ -235,8 +249,9 @@ export class Database extends Queries {
   }
 
   /**
-   * The rows of a query: at once, and again whenever they have changed. A slow loop skips results, but never the last one. When a server is
-   * lost, another one goes on, and no result is older than the one before.
+   * Yields the result of a query immediately, and again whenever it changes. A slow consumer skips
+   * intermediate results but always receives the latest. If a server is lost, the query fails over
+   * to another one, and results never go back in time.
    */
   live<T extends object = Row>(
     sql: string | Sql,
@@ -251,8 +266,9 @@ export class Database extends Queries {
   }
 
   /**
-   * The commits of the database in their order, each one whole and once, also when servers are lost. Needs
-   * `dqlited database set NAME changes on`. A blob comes as a text in Base64, unless `format` is `typed`.
+   * Yields the database's commits in order, each complete and exactly once, even across server
+   * failures. Requires `dqlited database set NAME changes on`. Blobs are returned as Base64 strings
+   * unless `format` is `typed`.
    */
   changes<Tables extends object = AnyTables>(
     options: ChangesOptions = {},
@@ -263,7 +279,10 @@ export class Database extends Queries {
     );
   }
 
-  /** Like `changes`, but hands over each commit in parts as they arrive, so that memory stays bounded however large the commit is. */
+  /**
+   * Like `changes`, but yields each commit in parts as they arrive, so that memory use stays
+   * bounded however large the commit is.
+   */
   changesInParts<Tables extends object = AnyTables>(
     options: ChangesOptions = {},
   ): AsyncGenerator<CommitPart<Tables>, void> {
@@ -273,7 +292,7 @@ export class Database extends Queries {
     );
   }
 
-  /** Closes all connections. Calls that still run fail, and loops over `live` and `changes` end. */
+  /** Closes all connections. Calls in flight fail, and loops over `live` and `changes` end. */
   close(): void {
     this.#subscriptions.close();
     this.#pool.close();
@@ -303,15 +322,18 @@ export class Database extends Queries {
     );
   }
 
-  /** Whether the call needs a transaction of the client, in which the servers remember its outcome. */
+  /**
+   * Returns true if the call must be wrapped in a transaction that records its outcome for
+   * `exactlyOnce`.
+   */
   #remembersOutcomeOf({ statements }: Call): boolean {
     if (this.#outcomes === undefined || this.#sharing.inTransaction) return false;
     return statements.every(({ writes }) => writes);
   }
 
   /**
-   * Runs a transaction. When it is in doubt whether it was committed, finds out, if the servers remember outcomes: the result is
-   * then known, or the transaction runs again.
+   * Runs a transaction. With `exactlyOnce`, if the response to the COMMIT is lost, this looks up
+   * whether the transaction committed. If it did, its result is returned. Otherwise it is retried.
    */
   async #once<T>(
     options: CallOptions,
@@ -356,7 +378,11 @@ export class Database extends Queries {
     });
   }
 
-  /** Asks until the deadline: the database may be locked, or the disks full, and the answer needs a write. */
+  /**
+   * Looks up whether a write whose response was lost was executed. The lookup itself writes to the
+   * database, to prevent the original write from committing later. It can therefore fail because
+   * the database is locked or the disks are full, and is then retried until the deadline.
+   */
   async #wasExecuted(
     outcomes: Outcomes,
     write: WriteId,
@@ -375,7 +401,10 @@ export class Database extends Queries {
     }
   }
 
-  /** Calls `use` with a connection. Calls it again while its error says that nothing was executed, and `mayRepeat` agrees. */
+  /**
+   * Calls `use` with a pooled connection. Retries as long as the error shows that nothing was
+   * executed and `mayRepeat` allows it.
+   */
   async #withConnection<T>(
     deadline: Deadline | undefined,
     use: (loan: Loan) => Promise<T>,
@@ -394,15 +423,15 @@ export class Database extends Queries {
         loan?.end();
         this.#pool.release(connection, isLeaderGone(failure));
       }
-      if (!isRepeatable(failure) || !mayRepeat()) throw failure;
+      if (!shouldRetry(failure) || !mayRepeat()) throw failure;
       this.#events.emit('repeat', failure as Error);
       await pauseAfter(attempt, failure, deadline);
     }
   }
 
   /**
-   * Like `#withConnection`, for a query: the connection is free again when the query has ended. The query is not repeated when the caller
-   * has already got rows.
+   * Like `#withConnection`, but for a query, which holds its connection until the last row. The
+   * query is not retried once the caller has received rows.
    * @internal
    */
   async read(call: Call): Promise<FirstRows> {
@@ -412,7 +441,7 @@ export class Database extends Queries {
       return this.transaction(async (tx) => allAtOnce(await tx.read(call)), options);
     }
     const deadline = this.#deadline(options);
-    const runsAnywhere = this.#sharing.areAllAlike && runsOnAnyConnection(statements);
+    const runsAnywhere = this.#sharing.areInterchangeable && runsOnAnyConnection(statements);
     const shared = runsAnywhere ? this.#sharedReads : undefined;
     const isAlone = !this.#pool.isBusy && shared?.isBusy !== true;
     if (!isAlone && shared?.accepts(sql, deadline)) {
@@ -421,7 +450,9 @@ export class Database extends Queries {
     }
     const readers = runsAnywhere ? this.#readers : undefined;
     for (let attempt = 1; ; attempt++) {
-      // Without a pause here the next call finds this one busy.
+      // Without a pool of read connections, avoid an `await` before `#pool.acquire`. The connection
+      // is then acquired synchronously, so the next call already sees that the pool is busy, which
+      // is what makes it consider pipelining.
       const reader = readers && (await readers.acquire(deadline));
       const connection = reader ?? (await this.#pool.acquire(deadline));
       const pool = reader === undefined ? this.#pool : this.#readers;
@@ -440,7 +471,7 @@ export class Database extends Queries {
         return whenEnded(found, release);
       } catch (failure) {
         release(failure);
-        if (!isRepeatable(failure)) throw failure;
+        if (!shouldRetry(failure)) throw failure;
         this.#events.emit('repeat', failure as Error);
         await pauseAfter(attempt, failure, deadline);
       }
@@ -452,7 +483,10 @@ export class Database extends Queries {
   }
 }
 
-/** Programs without types may give any word as the mode. */
+/**
+ * Returns the transaction mode. Untyped callers may pass anything, so unknown modes fall back to
+ * `immediate`.
+ */
 function modeOf({ mode, readOnly }: TransactionOptions): NonNullable<TransactionOptions['mode']> {
   if (readOnly === true) return 'deferred';
   return mode === 'deferred' || mode === 'concurrent' || mode === 'exclusive' ? mode : 'immediate';
@@ -468,7 +502,10 @@ function resultOrError<T>(outcome: Outcome<T>): T {
   return outcome.result;
 }
 
-/** Reads all rows, so that the transaction can end. */
+/**
+ * Reads all of a query's rows into memory, so that the enclosing transaction can commit before the
+ * caller consumes them.
+ */
 async function allAtOnce(found: FirstRows): Promise<FirstRows> {
   const rows: RowBatch['rows'][number][] = [];
   await takeBatches(

@@ -2,17 +2,18 @@ import { anySignal } from '../../../src/base/signals.ts';
 import { ClientError } from './errors.ts';
 import type { CallOptions } from './options.ts';
 
-/** The longest time that a timer can run. */
+/** The maximum delay that `setTimeout` supports. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * The limits of one call. A signal with a timeout would say the same, but it costs as much as the whole request: so one is only made
- * for what takes long in any case, such as the search for the leader.
+ * The timeout and abort signal of one call. A single `AbortSignal` could express both, but creating
+ * one takes as much time as the rest of the request. A combined signal is therefore created only
+ * for operations that are slow anyway, such as leader discovery.
  */
 export class Deadline {
-  /** On the clock of `performance.now()`. `Infinity`: the call may take forever. */
+  /** The deadline in `performance.now()` time, or `Infinity` for none. */
   readonly endsAt: number;
-  /** With this signal the caller can end the call earlier. */
+  /** The signal with which the caller can cancel the call. */
   readonly caller: AbortSignal | undefined;
   #signal: AbortSignal | undefined;
 
@@ -21,26 +22,29 @@ export class Deadline {
     this.caller = caller;
   }
 
-  /** The limits that a call with these options has from now on. Undefined when it has none. */
+  /**
+   * Returns the deadline for a call that starts now, or undefined if it has neither a timeout nor a
+   * signal.
+   */
   static of({ timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions): Deadline | undefined {
     if (timeoutMs === Number.POSITIVE_INFINITY) return signal && new Deadline(timeoutMs, signal);
     return new Deadline(performance.now() + timeoutMs, signal);
   }
 
-  /** How long a timer has to run until the deadline. 0: it has passed. */
-  get restMs(): number {
+  /** The time remaining, as a timer delay. 0 once the deadline has passed. */
+  get remainingMs(): number {
     return Math.min(Math.max(0, Math.ceil(this.endsAt - performance.now())), LONGEST_TIMER_MS);
   }
 
-  /** Whether the call has to end now. */
+  /** Whether the call has timed out or been aborted. */
   get hasPassed(): boolean {
-    return this.caller?.aborted === true || this.restMs === 0;
+    return this.caller?.aborted === true || this.remainingMs === 0;
   }
 
-  /** Both limits as one signal. */
+  /** A signal that combines the timeout with the caller's signal. */
   get signal(): AbortSignal | undefined {
     if (this.endsAt === Number.POSITIVE_INFINITY) return this.caller;
-    this.#signal ??= eitherOf(AbortSignal.timeout(this.restMs), this.caller);
+    this.#signal ??= eitherOf(AbortSignal.timeout(this.remainingMs), this.caller);
     return this.#signal;
   }
 }
@@ -48,21 +52,22 @@ export class Deadline {
 /** A signal or a deadline that can end a wait. */
 export type Limit = AbortSignal | Deadline | undefined;
 
-/** The limit as a `Deadline`. */
+/** Normalizes a `Limit` to a `Deadline`. */
 export function deadlineOf(limit: Limit): Deadline | undefined {
   if (limit === undefined || limit instanceof Deadline) return limit;
   return new Deadline(Number.POSITIVE_INFINITY, limit);
 }
 
-/** Limits that end a call as soon as one of both would. */
+/** Combines two deadlines into one that expires as soon as either does. */
 export function earlierOf(one: Deadline | undefined, other: Deadline | undefined) {
   if (one === undefined || other === undefined) return one ?? other;
   return new Deadline(Math.min(one.endsAt, other.endsAt), eitherOf(one.caller, other.caller));
 }
 
 /**
- * Rings when a moment has come. It is set again for every request, and hardly ever rings. So it starts no timer each time: the one
- * that runs looks, when it ends, how much time is left.
+ * A timer that is cheap to reset, for a timeout that is set on every request and rarely fires.
+ * Postponing it does not start a new timer. Instead, the running timer checks the remaining time
+ * when it expires.
  */
 export class Alarm {
   readonly #ring: () => void;
@@ -74,13 +79,13 @@ export class Alarm {
     this.#ring = ring;
   }
 
-  /** @param at on the clock of `performance.now()`. `Infinity`: it does not ring */
+  /** @param at the expiry in `performance.now()` time, or `Infinity` to disarm the alarm */
   set(at: number): void {
     this.#at = at;
     if (at < this.#timerEndsAt) this.#start();
   }
 
-  /** Ends the timer. */
+  /** Cancels the timer. */
   stop(): void {
     this.#at = Number.POSITIVE_INFINITY;
     this.#timerEndsAt = Number.POSITIVE_INFINITY;
@@ -91,10 +96,10 @@ export class Alarm {
     clearTimeout(this.#timer);
     this.#timerEndsAt = this.#at;
     const restMs = Math.min(this.#at - performance.now(), LONGEST_TIMER_MS);
-    this.#timer = setTimeout(() => this.#look(), restMs);
+    this.#timer = setTimeout(() => this.#onTimer(), restMs);
   }
 
-  #look(): void {
+  #onTimer(): void {
     this.#timerEndsAt = Number.POSITIVE_INFINITY;
     if (this.#at === Number.POSITIVE_INFINITY) return;
     if (performance.now() < this.#at) {
@@ -106,12 +111,17 @@ export class Alarm {
   }
 }
 
-/** A signal that is aborted when one of the limits is reached. Undefined when there is no limit. */
+/**
+ * Returns a signal that aborts on timeout or cancellation, or undefined if the options specify
+ * neither.
+ */
 export function signalOf(options: CallOptions): AbortSignal | undefined {
   return Deadline.of(options)?.signal;
 }
 
-/** A signal that is aborted as soon as one of the two signals is. Undefined when there is no signal. */
+/**
+ * Returns a signal that aborts as soon as either signal does, or undefined if both are undefined.
+ */
 export function eitherOf(
   one: AbortSignal | undefined,
   other: AbortSignal | undefined,
@@ -120,7 +130,7 @@ export function eitherOf(
   return anySignal([one, other]);
 }
 
-/** The error of a call that an aborted signal has ended. */
+/** Returns the `timeout` or `aborted` error for an aborted signal. */
 export function errorOfSignal(signal: AbortSignal): ClientError {
   const isTimeout = signal.reason instanceof DOMException && signal.reason.name === 'TimeoutError';
   return isTimeout
@@ -128,12 +138,12 @@ export function errorOfSignal(signal: AbortSignal): ClientError {
     : new ClientError('aborted', 'aborted by the caller', { cause: signal.reason });
 }
 
-/** The error of a call that has reached its deadline. */
+/** Returns the error for a call that has timed out. */
 export function timeoutError(): ClientError {
   return new ClientError('timeout', 'the deadline passed');
 }
 
-/** Waits for `work`. Rejects as soon as the limit is reached; `work` itself goes on. */
+/** Waits for `work`, but rejects on timeout or abort. `work` itself is not cancelled. */
 export function untilAborted<T>(work: Promise<T>, limit: Limit): Promise<T> {
   const deadline = deadlineOf(limit);
   if (deadline === undefined) return work;
@@ -151,7 +161,7 @@ export function untilAborted<T>(work: Promise<T>, limit: Limit): Promise<T> {
   });
 }
 
-/** Waits for `ms` milliseconds. Rejects as soon as the limit is reached. */
+/** Sleeps for `ms` milliseconds, but rejects on timeout or abort. */
 export async function pause(ms: number, limit: Limit): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const elapsed = new Promise<void>((resolve) => {

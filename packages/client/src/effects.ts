@@ -1,5 +1,4 @@
 import {
-  behindExplain,
   callsWithoutArguments,
   creationOf,
   hasKeyword,
@@ -7,6 +6,7 @@ import {
   onlyReads,
   type Pragma,
   pragmaOf,
+  skipExplain,
   type TransactionControl,
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
@@ -14,36 +14,47 @@ import type { SqlText } from '../../../src/base/sql-lexer.ts';
 import { databasePragmas } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
-/** The functions whose result depends on earlier statements of the connection. */
+/** The SQL functions whose results depend on earlier statements on the same connection. */
 const counters = ['LAST_INSERT_ROWID', 'CHANGES', 'TOTAL_CHANGES'] as const;
 export type Counter = (typeof counters)[number];
 
-/** What one statement does to its connection, and what it needs of it. */
+/** How a statement affects, and depends on, the state of its connection. */
 export interface Effects {
-  /** Certainly changes nothing, so it may run again, and on any server. */
+  /** The statement is definitely read-only, so it can be retried and can run on any server. */
   readonly onlyReads: boolean;
-  /** Writes, and can do so inside of a transaction. */
+  /** The statement writes, and is allowed inside a transaction. */
   readonly writes: boolean;
-  /** The rows that it returns: those that it has found, those that it has changed, or none. */
+  /**
+   * The kind of rows that the statement returns: query results (`found`), the rows of a RETURNING
+   * clause (`changed`), or none.
+   */
   readonly returns: 'found' | 'changed' | 'none';
-  /** Sets `changes()`. */
+  /** Whether the statement sets `changes()`. */
   readonly changesRows: boolean;
-  /** May set `last_insert_rowid()`. */
+  /** Whether the statement may set `last_insert_rowid()`. */
   readonly inserts: boolean;
   readonly counters: readonly Counter[];
   readonly control: TransactionControl | undefined;
-  /** A PRAGMA that changes the connection, and the statement that sets it again. */
+  /**
+   * Set for a PRAGMA that changes a connection setting. `sql` is the statement that reapplies it.
+   */
   readonly setting: (Pragma & { readonly sql: string }) | undefined;
-  /** Makes or removes something that ends with the connection: CREATE TEMP, ATTACH or DETACH. */
+  /**
+   * Set if the statement creates or removes something that exists only on its connection. The value
+   * names the kind of statement: CREATE TEMP, ATTACH or DETACH.
+   */
   readonly temporary: string | undefined;
 }
 
-/** How many texts are remembered, and how long they may be. Programs send the same few texts again and again. */
+/**
+ * The limits of the cache of analyzed SQL strings: how many strings it holds, and the maximum
+ * length of each. The cache pays off because programs tend to repeat the same few statements.
+ */
 const KEPT_TEXTS = 256;
 const MAX_KEPT_LENGTH = 2000;
 const kept = new Map<string, readonly Effects[]>();
 
-/** The effects of each statement of a text. */
+/** Returns the effects of each statement in `sql`. */
 export function effectsOfText(sql: string): readonly Effects[] {
   let effects = kept.get(sql);
   if (effects !== undefined) return effects;
@@ -63,7 +74,9 @@ export function effectsOf(statement: SqlText): Effects {
   const isQuery = ['SELECT', 'VALUES', 'EXPLAIN', 'PRAGMA'].includes(keyword);
   const returnsChanged = changesRows && hasKeyword(statement, 'RETURNING');
   const creation = creationOf(statement);
-  // Triggers, views and column defaults call their functions later, for other statements.
+  // Determine whether the statement actually calls the functions, such as `changes()`, that appear
+  // in its text. A statement that defines a trigger, a view or a column default does not: those
+  // functions are called later, by other statements.
   const evaluates =
     changesRows || keyword === 'SELECT' || keyword === 'VALUES' || creation?.runsQuery === true;
   return {
@@ -85,10 +98,11 @@ function countersIn(statement: SqlText): Counter[] {
 }
 
 function settingOf(statement: SqlText): Effects['setting'] {
-  // SQLite applies a setting when it compiles it, also behind EXPLAIN.
-  const pragma = pragmaOf(statement, behindExplain(statement).start);
+  // SQLite applies a PRAGMA setting at prepare time, even under EXPLAIN.
+  const pragma = pragmaOf(statement, skipExplain(statement).start);
   if (pragma?.argument === undefined || databasePragmas.has(pragma.name)) return undefined;
-  // To repeat this one on another connection would write to the database.
+  // Don't record `auto_vacuum` as a connection setting, because replaying it on another connection
+  // would write to the database.
   if (pragma.name === 'auto_vacuum') return undefined;
   const sql = typeof statement === 'string' ? statement : Buffer.from(statement).toString();
   return { ...pragma, sql };

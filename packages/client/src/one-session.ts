@@ -6,9 +6,12 @@ import type { CallOptions } from './options.ts';
 import { SessionState } from './session-state.ts';
 import type { Loan, Sharing } from './sharing.ts';
 
-/** The calls of a `Database` with one connection. They are one session, as on a connection of SQLite, also when the leader changes. */
+/**
+ * The connection sharing policy of a `Database` with a single connection. All calls form one
+ * session, as they would on a SQLite connection, even across leader changes.
+ */
 export class OneSession implements Sharing {
-  areAllAlike = true;
+  areInterchangeable = true;
   readonly #state = new SessionState();
 
   get inTransaction(): boolean {
@@ -39,7 +42,9 @@ export class OneSession implements Sharing {
           return result;
         } catch (error) {
           if (!isManaged) throw await state.failed(statements, error);
-          // `Transaction` finds out by itself what is left of it, and is repeated as a whole.
+          // The statement ran inside `Database.transaction`, so no recovery is needed here.
+          // `Transaction` checks whether it is still open after a failure, and is retried as a
+          // whole.
           state.mayHaveRun(statements);
           throw error;
         }
@@ -55,7 +60,7 @@ export class OneSession implements Sharing {
 
   #expect(statements: readonly Effects[]): void {
     if (statements.some((one) => one.control ?? one.setting ?? one.temporary)) {
-      this.areAllAlike = false;
+      this.areInterchangeable = false;
     }
   }
 }

@@ -5,13 +5,16 @@ import { ClientError } from './errors.ts';
 import { Sql } from './sql.ts';
 import type { Parameter, Parameters } from './values.ts';
 
-/** A statement as the protocol has it. */
+/** An SQL string with its parameters as wire values. */
 export interface BoundSql {
   readonly sql: string;
   readonly values: readonly Value[];
 }
 
-/** Converts what the caller has given. @throws ClientError `misuse` when a value cannot be sent or is missing */
+/**
+ * Converts the caller's statement and parameters to wire form.
+ * @throws ClientError `misuse` if a value is missing or cannot be sent
+ */
 export function bound(statement: string | Sql, parameters: Parameters = []): BoundSql {
   if (statement instanceof Sql) {
     return { sql: statement.text, values: statement.parameters.map(toWire) };
@@ -19,10 +22,10 @@ export function bound(statement: string | Sql, parameters: Parameters = []): Bou
   return { sql: statement, values: valuesFor(statement, parameters) };
 }
 
-/** The values for the parameters of `sql`, in their order. */
+/** Returns the values for the parameters of `sql`, in index order. */
 function valuesFor(sql: string, parameters: Parameters): Value[] {
   if (isList(parameters)) return parameters.map(toWire);
-  return placesIn(sql).map((name) => {
+  return parameterNamesIn(sql).map((name) => {
     const key = name?.slice(1) ?? '';
     if (name !== undefined && Object.hasOwn(parameters, key)) return toWire(parameters[key]);
     const what =
@@ -31,14 +34,15 @@ function valuesFor(sql: string, parameters: Parameters): Value[] {
   });
 }
 
-/** SQLite refuses a parameter with a higher number. */
+/** The highest parameter index that SQLite accepts. */
 const MAX_PARAMETERS = 250_000;
 
 /**
- * The parameters of a statement. SQLite numbers them: a name that comes again has the same number, and `?` has the next one.
- * @returns for each number the name, or undefined when it has none
+ * Lists the parameters of a statement as SQLite numbers them: a repeated name reuses its index, and
+ * `?` takes the next one.
+ * @returns the name at each index, or undefined for an unnamed parameter
  */
-export function placesIn(sql: string): (string | undefined)[] {
+export function parameterNamesIn(sql: string): (string | undefined)[] {
   const places: (string | undefined)[] = [];
   const names = new Set<string>();
   const lexer = new SqlLexer(sql);

@@ -3,31 +3,34 @@ import { type Limit, pause } from './deadline.ts';
 import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 
-/** The pause between two attempts. */
+/** The delay between retries. */
 const RETRY_PAUSE_MS = 50;
 
-/** Whether the server does not lead any more. */
+/** Returns true if the error means that the server is no longer the leader. */
 export function isLeaderGone(error: unknown): boolean {
   return error instanceof ClientError && ['notLeader', 'leadershipLost'].includes(error.code);
 }
 
 /**
- * Whether the client sends the request again, because it was certainly not executed. A `busy` request is not repeated: it has
- * already waited on the server for as long as --busy-timeout allows.
+ * Returns true if the client should retry the request, which was definitely not executed. A `busy`
+ * request is not retried, because it has already waited on the server for the whole --busy-timeout.
  */
-export function isRepeatable(error: unknown): boolean {
+export function shouldRetry(error: unknown): boolean {
   return error instanceof ClientError && error.retryable && error.code !== 'busy';
 }
 
-/** Whether a transaction has lost against another one. Nothing of it is committed. */
+/**
+ * Returns true if a transaction conflicted with another one, in which case none of it was
+ * committed.
+ */
 export function isConflict(error: unknown): error is ClientError {
   return error instanceof ClientError && error.wire === conflictCode;
 }
 
 /**
- * Waits before the next attempt, but not after the first one: then the client has just learned that the leader has changed, and
- * the search for the new leader has pauses of its own.
- * @throws `failure` when the deadline comes first, because it tells more than the deadline
+ * Waits before a retry. The first retry is immediate, because the client has just learned of a
+ * leader change, and leader discovery has its own backoff.
+ * @throws `failure` if the deadline passes first, since it is more informative than a timeout
  */
 export async function pauseAfter(attempt: number, failure: unknown, limit: Limit): Promise<void> {
   if (attempt === 1) return;
@@ -37,9 +40,9 @@ export async function pauseAfter(attempt: number, failure: unknown, limit: Limit
 }
 
 /**
- * Converts the error of a request that cannot have changed the database, for example of a query, or of a statement before
- * COMMIT. A lost connection and a lost leadership become `notLeader`, which means: send the request to the next leader. Other
- * errors stay as they are.
+ * Reclassifies the error of a request that cannot have changed the database, such as a query or a
+ * statement before COMMIT. A lost connection or lost leadership becomes `notLeader`, so the request
+ * is retried on the next leader. Other errors are returned unchanged.
  */
 export function notExecuted(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
@@ -48,8 +51,9 @@ export function notExecuted(error: unknown): unknown {
 }
 
 /**
- * Converts the error of a request with several statements. When the server refuses one of them, it may have executed the statements
- * before. So `notLeader` becomes `leadershipLost`, and `busy` is not `retryable`, unless the request is one transaction.
+ * Reclassifies the error of a multi-statement request, whose earlier statements may have been
+ * executed. `notLeader` becomes `leadershipLost`, and `busy` is marked as not retryable unless the
+ * request is a single transaction.
  */
 export function partlyExecuted(error: unknown, statements: readonly Effects[] = []): unknown {
   if (!(error instanceof ClientError)) return error;

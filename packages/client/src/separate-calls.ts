@@ -7,9 +7,12 @@ import { refuseLastingEffects } from './lasting-effects.ts';
 import { partlyExecuted } from './repeating.ts';
 import type { Loan, Sharing } from './sharing.ts';
 
-/** The calls of a pool with several connections. No call finds a setting, a temporary table or a transaction of another one. */
+/**
+ * The sharing policy of a pool with several connections. No call sees another call's settings,
+ * temporary tables or transaction.
+ */
 export class SeparateCalls implements Sharing {
-  readonly areAllAlike = true;
+  readonly areInterchangeable = true;
   readonly inTransaction = false;
   readonly isAborted = false;
   readonly #lastWrite = new LastWrite();
@@ -24,24 +27,28 @@ export class SeparateCalls implements Sharing {
 }
 
 /**
- * Knows the connection of the last write. A program that waits for each call gets this connection again, and may ask it for
- * `last_insert_rowid()`. Any other connection would answer with the row of an older call.
+ * Tracks which pooled connection performed the last write, because `last_insert_rowid()` is correct
+ * only on that connection. Any other would return a stale rowid. A program that awaits each call
+ * before making the next is given the same connection again, so it can use the function.
  */
 class LastWrite {
-  /** Undefined: nothing was written. `unknown`: several calls have written at the same time. */
+  /**
+   * The connection that performed the last write. Undefined if nothing has been written, or
+   * `unknown` if several calls wrote concurrently.
+   */
   #connection: DatabaseConnection | 'unknown' | undefined;
-  #underWay = 0;
+  #inFlight = 0;
 
   wasOn(connection: DatabaseConnection): boolean {
     return this.#connection === undefined || this.#connection === connection;
   }
 
   begin(connection: DatabaseConnection): void {
-    this.#connection = this.#underWay++ === 0 ? connection : 'unknown';
+    this.#connection = this.#inFlight++ === 0 ? connection : 'unknown';
   }
 
   end(): void {
-    this.#underWay--;
+    this.#inFlight--;
   }
 }
 
@@ -70,7 +77,7 @@ class SeparateLoan implements Loan {
       return await send();
     } catch (error) {
       if (statements.length <= 1 || this.#inTransaction) throw error;
-      // If the text has begun a transaction and did not reach its COMMIT, this rolls it back.
+      // Closing rolls back any transaction that the statements began but did not commit.
       this.connection.close();
       throw partlyExecuted(error, statements);
     }
@@ -98,7 +105,8 @@ class SeparateLoan implements Loan {
     }
     if (changesRows && this.#changes++ === 0) this.#lastWrite.begin(this.connection);
     this.#hasInserted ||= inserts;
-    // The end of the transaction resets defer_foreign_keys.
+    // `defer_foreign_keys` does not count as state left on the connection, because SQLite resets it
+    // when the transaction ends.
     const isSetting = setting !== undefined && setting.name !== 'defer_foreign_keys';
     this.#leavesState ||= isSetting || temporary !== undefined;
   }

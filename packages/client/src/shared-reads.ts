@@ -5,40 +5,49 @@ import { Alarm, type Deadline } from './deadline.ts';
 import { SqlError } from './errors.ts';
 import type { FirstRows } from './first-rows.ts';
 
-/** A query is quick when it takes less than this. */
+/**
+ * A query becomes eligible for pipelining once an earlier run of the same SQL has completed in less
+ * than this time.
+ */
 const QUICK_MS = 10;
-/** When no answer comes for so long, the queries do not wait behind each other any more. */
+/**
+ * If no response arrives for this long, the pipelined connection is closed, so that one slow query
+ * does not hold up those behind it.
+ */
 const SLOW_MS = 100;
-/** Queries go the usual way until the connection is open. After this time another attempt begins. */
+/** The timeout for one attempt to open the connection. Queries use the pool until it is open. */
 const OPEN_MS = 5000;
-/** How many texts of quick queries are remembered. */
+/** The maximum number of SQL strings to remember as fast enough for pipelining. */
 const KEPT_TEXTS = 64;
 
 /**
- * Sends queries of many calls on one connection, without waiting for the answers in between. One packet then has many of them, which takes
- * much less time than a packet for each. The server answers one after the other, so only queries that were quick before may go this way. When
- * one is slow nevertheless, all of them are sent again in the usual way: they only read.
+ * Pipelines the queries of concurrent calls on one connection. Many queries then share a packet,
+ * which is much cheaper than sending one packet per query. The server responds in order, so only
+ * queries that have been fast before are eligible. If one turns out to be slow, all pending queries
+ * are retried through the pool, which is safe because they are read-only.
  */
 export class SharedReads {
   readonly #openConnection: OpenConnection;
-  /** The texts of queries that were quick, the oldest first. */
+  /** The SQL of the queries that were quick, oldest first. */
   readonly #quick = new Set<string>();
   readonly #alarm = new Alarm(() => this.#connection?.close());
   #connection: DatabaseConnection | undefined;
   #isOpening = false;
   #isClosed = false;
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(openConnection: OpenConnection) {
     this.#openConnection = openConnection;
   }
 
-  /** Queries wait for their answers. */
+  /** Whether any queries are in flight. */
   get isBusy(): boolean {
-    return this.#underWay > 0;
+    return this.#inFlight > 0;
   }
 
-  /** A query that only reads has taken so long in the usual way, and had one batch of rows. */
+  /**
+   * Records the latency of a read-only query that ran through the pool and returned a single batch.
+   */
   learn(sql: string, tookMs: number): void {
     if (tookMs >= QUICK_MS || this.#quick.has(sql)) return;
     const [oldest = ''] = this.#quick;
@@ -46,27 +55,27 @@ export class SharedReads {
     this.#quick.add(sql);
   }
 
-  /** Whether a query may go this way. */
+  /** Returns true if the query is eligible for pipelining. */
   accepts(sql: string, deadline: Deadline | undefined): boolean {
     if (!this.#quick.has(sql)) return false;
-    return deadline === undefined || (!deadline.caller && deadline.restMs > 2 * SLOW_MS);
+    return deadline === undefined || (!deadline.caller && deadline.remainingMs > 2 * SLOW_MS);
   }
 
-  /** Runs a query. Undefined: it has to go the usual way. */
+  /** Runs a query. Returns undefined if the caller must fall back to the pool. */
   async read(sql: string, values: readonly Value[]): Promise<FirstRows | undefined> {
     const connection = this.#connection;
     if (connection?.usable !== true) {
       void this.#open();
       return undefined;
     }
-    if (this.#underWay++ === 0) this.#alarm.set(performance.now() + SLOW_MS);
+    if (this.#inFlight++ === 0) this.#alarm.set(performance.now() + SLOW_MS);
     try {
       const found = await connection.readPrepared(sql, values);
       if (found.others === undefined) return found;
     } catch (error) {
       if (!(error instanceof SqlError)) connection.close();
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
       this.#alarm.set(this.isBusy ? performance.now() + SLOW_MS : Number.POSITIVE_INFINITY);
     }
     this.#quick.delete(sql);
@@ -86,7 +95,8 @@ export class SharedReads {
       this.#connection = (await this.#openConnection(AbortSignal.timeout(OPEN_MS))).share();
       if (this.#isClosed) this.#connection.close();
     } catch {
-      // The usual way tells what is wrong.
+      // Ignore the failure to open the pipelined connection. Queries fall back to the pool, which
+      // reports the error if it persists.
     } finally {
       this.#isOpening = false;
     }

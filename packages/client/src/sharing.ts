@@ -4,33 +4,52 @@ import type { Deadline } from './deadline.ts';
 import type { Effects } from './effects.ts';
 import type { CallOptions } from './options.ts';
 
-/** How the calls of a `Database` share its connections: `SeparateCalls` or `OneSession`. */
+/**
+ * The policy by which the calls of a `Database` share its connections: `SeparateCalls` or
+ * `OneSession`.
+ */
 export interface Sharing {
-  /** Call this before a call waits for its connection. @throws ClientError `misuse` for statements that it cannot have */
+  /**
+   * Validates a call before it waits for a connection.
+   * @throws ClientError `misuse` if the policy does not allow the statements
+   */
   accept(statements: readonly Effects[], options: CallOptions): void;
-  /** No connection has a setting, a table or a transaction of its own, so a query may run on any. */
-  readonly areAllAlike: boolean;
-  /** A call has begun a transaction for the calls behind it. */
+  /**
+   * Whether the connections are interchangeable, because none has its own settings, tables or
+   * transaction.
+   */
+  readonly areInterchangeable: boolean;
+  /** Whether an earlier call has left a transaction open. */
   readonly inTransaction: boolean;
-  /** That transaction is gone. Calls fail until one ends it or begins another. */
+  /**
+   * Whether the transaction that an earlier call left open has since been aborted. If so, calls
+   * fail until one of them ends that transaction or begins another.
+   */
   readonly isAborted: boolean;
-  /** A call has got a connection. */
+  /** Lends a newly acquired connection to a call. */
   borrow(connection: DatabaseConnection, deadline: Deadline | undefined): Loan | Promise<Loan>;
 }
 
-/** A connection while one call or one transaction has it. */
+/** A connection on loan to one call or transaction. */
 export interface Loan {
   readonly connection: DatabaseConnection;
-  /** Calls `send`, which sends the statements. @throws ClientError also when they would not mean what their caller expects */
+  /**
+   * Calls `send` to send the statements, and tracks their effects.
+   * @throws ClientError if they fail, or would not behave as the caller expects
+   */
   run<T>(
     statements: readonly Effects[],
     deadline: Deadline | undefined,
     send: () => Promise<T>,
   ): Promise<T>;
-  /** Tells of a transaction that the client itself begins and ends. */
+  /** Reports the start or end of a transaction that the client manages. */
   setInTransaction(isOpen: boolean): void;
-  /** The counts of the last statement, without what other calls have left in them. */
+  /**
+   * Returns this call's `rowsAffected` and `lastInsertId`, given those that the server reported.
+   * The server reports them per connection, so any value left over from another call is replaced
+   * with zero.
+   */
   own(counts: ResponseOf<'result'>): ResponseOf<'result'>;
-  /** Call this before the connection goes back to the pool. */
+  /** Call this before returning the connection to the pool. */
   end(): void;
 }

@@ -2,22 +2,29 @@ import type { ConnectionPool } from './connection-pool.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
 
 /**
- * A server that answers nothing for so long may be gone. The watch notices that within twice this
- * time, which is before the other servers can have elected a new leader.
+ * A server that has not responded for this long is suspected of being down. Checks run at the same
+ * interval, so the silence is noticed within twice this time. That is sooner than the other servers
+ * can elect a new leader.
  */
 const SILENCE_MS = 500;
-/** While the same server leads, the calls are only long ones: the pauses between the questions grow up to this. */
+/**
+ * The maximum interval between checks for an unresponsive leader. If a check finds that the leader
+ * has not changed, the waiting calls are merely slow, so the interval grows, up to this limit.
+ */
 const LONGEST_PAUSE_MS = 30_000;
-/** How long the other servers may take to say who leads. */
+/** The timeout for asking the cluster who the leader is. */
 const QUESTION_MS = 5000;
 
-/** A server that takes longer to answer on a new connection hangs, rather than running a long query. */
+/**
+ * The probe timeout. A server that takes longer to respond on a new connection is hung, not just
+ * running a long query.
+ */
 const PROBE_MS = 2000;
 
 /**
- * Notices that a server is gone without a word. When a machine loses its power or its network, no
- * connection ends, and calls would wait until their deadline. The watch closes such connections, so
- * that their calls go on as after any other loss of the server.
+ * Detects servers that fail silently. When a machine loses power or its network, its connections
+ * are not reset, and calls would wait until their deadline. The watch closes those connections, so
+ * that the calls fail over as usual.
  */
 export class SilenceWatch {
   readonly #pool: ConnectionPool;
@@ -26,7 +33,7 @@ export class SilenceWatch {
   #pauseMs = SILENCE_MS;
   #isStopped = false;
 
-  /** Watches connections to the leader, and closes them when another server leads. */
+  /** Watches connections to the leader, and closes them if another server has become leader. */
   static ofLeader(pool: ConnectionPool, servers: ServerList): SilenceWatch {
     return new SilenceWatch(pool, () => leaveOldLeader(pool, servers));
   }
@@ -48,13 +55,16 @@ export class SilenceWatch {
     clearTimeout(this.#timer);
   }
 
-  /** Looks once after a while, and again as long as calls run. Calls are too many for a timer each. */
+  /**
+   * Schedules a check for unresponsive servers, which repeats while calls are running. One timer
+   * serves all calls, because a timer per call would be too expensive.
+   */
   #begin(): void {
     if (this.#isStopped) return;
-    this.#timer ??= setTimeout(() => void this.#look(), this.#pauseMs);
+    this.#timer ??= setTimeout(() => void this.#check(), this.#pauseMs);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const isSilent = this.#pool.silentMs >= SILENCE_MS;
     this.#pauseMs = isSilent ? Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS) : SILENCE_MS;
     if (isSilent) await this.#ask();
@@ -73,7 +83,10 @@ async function leaveOldLeader(pool: ConnectionPool, servers: ServerList): Promis
   }
 }
 
-/** The probe asks for the members, because a healthy server answers that at once, also during an election. */
+/**
+ * Probes a server and closes its connections if it is hung. The probe requests the member list,
+ * which a healthy server returns immediately, even during an election.
+ */
 async function leaveIfHung(
   pool: ConnectionPool,
   servers: ServerList,
@@ -86,7 +99,8 @@ async function leaveIfHung(
       .ask({ kind: 'cluster', format: 1n }, 'servers', signal)
       .finally(() => probe.close());
   } catch {
-    // A refusal shows that the server runs, and so does an answer to a call in the meantime.
+    // Treat the server as hung only if the probe timed out. If it refused the connection, or
+    // responded to another call in the meantime, it is not hung.
     if (signal.aborted && pool.silentServers(PROBE_MS).includes(address)) pool.closeAllTo(address);
   }
 }

@@ -4,40 +4,49 @@ import { errorOfSignal, pause } from './deadline.ts';
 import { ClientError, SubscriptionError } from './errors.ts';
 import { connectionError, type Dial, openSocket, refusalOf } from './socket.ts';
 
-/** Where subscriptions get their lines. */
+/** The cluster and database that a subscription reads from. */
 export interface Source {
-  /** The servers in the order in which they are tried. */
+  /** Returns the server addresses in the order to try them. */
   addresses(): readonly string[];
   readonly dial: Dial;
   readonly database: string;
-  /** How long all servers may fail. */
+  /** How long to keep retrying while no server is available. */
   readonly timeoutMs: number;
-  /** Ends the subscription with an error. */
+  /** Aborting this signal ends the subscription with an error. */
   readonly signal: AbortSignal;
-  /** Called when a server has failed, and another one is tried. */
+  /** Called when the current server fails, before failing over to the next. */
   readonly onLoss?: (error: ClientError) => void;
-  /** Called when a server has begun to answer. */
+  /** Called when a server starts streaming. */
   readonly onServed?: () => void;
 }
 
-/** One kind of subscription. */
+/**
+ * Describes one kind of subscription, such as a live query or the change feed: the HTTP request
+ * that starts it, and its read timeout.
+ */
 export interface Subject {
-  /** The path below the database, and the body of a POST. Asked for each connection. */
+  /**
+   * Returns the path relative to the database, plus the body for a POST. Called for each new
+   * connection.
+   */
   request(): { readonly path: string; readonly body?: string };
-  /** A server that sends nothing for this time is dead, or cut off from the others. */
+  /** The read timeout. A server that is silent for this long is presumed dead or partitioned. */
   readonly silenceMs: number;
 }
 
-/** Comes before the lines of each connection. */
+/** A marker that is yielded before the first line of each connection. */
 export const connected = Symbol('connected');
 
 const CONNECT_MS = 2000;
-/** The pause when all servers have failed. */
+/** The delay before another round, after all servers have failed. */
 const PAUSE_MS = 100;
 const LINE_FEED = 0x0a;
 
-/** The subscription can be retried on another server, or on a new connection with the renewed certificate. */
-const passingCodes = [
+/**
+ * The error codes of transient failures. After one of these, the subscription is retried on a new
+ * connection, which may be to another server or use a renewed certificate.
+ */
+const transientCodes = [
   'CERTIFICATE_ENDED',
   'NO_LEADER',
   'STOPPING',
@@ -47,8 +56,9 @@ const passingCodes = [
 ];
 
 /**
- * The lines of a subscription, without empty ones. When a server fails, the next one is asked.
- * @throws SubscriptionError; ClientError `noLeader` when no server has answered for `timeoutMs`, or `aborted`
+ * Yields the non-empty lines of a subscription, failing over to the next server when one fails.
+ * @throws SubscriptionError; or ClientError `aborted`, or `noLeader` if no server has been
+ * available for `timeoutMs`
  */
 export async function* linesOf(
   source: Source,
@@ -87,7 +97,7 @@ export async function* linesOf(
   }
 }
 
-/** The lines of one server. Ends only with an error. */
+/** Yields the lines from one server. Never returns normally. */
 async function* linesFrom(
   address: string,
   source: Source,
@@ -123,7 +133,8 @@ async function connectTo(address: string, dial: Dial, signal: AbortSignal): Prom
   const timer = setTimeout(abort, CONNECT_MS);
   signal.addEventListener('abort', abort);
   try {
-    // The lines end after an error, too.
+    // Ignore `error` events. A socket error also makes the loop that reads the socket fail, and is
+    // handled there.
     return (await openSocket(address, attempt.signal, dial)).on('error', () => {});
   } catch (error) {
     throw attempt.signal.aborted ? new ClientError('connection', `${address} is silent`) : error;
@@ -133,7 +144,11 @@ async function connectTo(address: string, dial: Dial, signal: AbortSignal): Prom
   }
 }
 
-/** With HTTP/1.0 the answer has no chunks. And the request needs no `Host`, which servers without TLS would have to know. */
+/**
+ * Builds the HTTP request. It uses HTTP/1.0, which avoids chunked encoding and lets the client omit
+ * the `Host` header. That matters because a server without TLS rejects requests whose `Host` it
+ * doesn't recognize.
+ */
 function requestText({ database, dial: { login } }: Source, subject: Subject): string {
   const { body, path } = subject.request();
   const method = body === undefined ? 'GET' : 'POST';
@@ -146,7 +161,10 @@ function requestText({ database, dial: { login } }: Source, subject: Subject): s
   return `${head.join('\r\n')}\r\n\r\n${body ?? ''}`;
 }
 
-/** The whole lines that arrive. Only the time counts as silence in which the caller waits for one. */
+/**
+ * Yields complete lines as they arrive. The read timeout runs only while the caller is waiting for
+ * data.
+ */
 async function* linesIn(
   socket: Socket,
   address: string,
@@ -175,7 +193,7 @@ async function* linesIn(
   }
 }
 
-/** The error in the body of an answer, or in its last line. */
+/** Parses the error in a response body or in the last line of a stream. */
 function errorIn(line: string, address: string): ClientError {
   if (!line.startsWith('{')) return new ClientError('misuse', `${address}: ${line}`);
   const json = JSON.parse(line);
@@ -183,7 +201,7 @@ function errorIn(line: string, address: string): ClientError {
   if (message.startsWith('there is nothing at ')) {
     return new ClientError('protocol', `${address} is of a release without subscriptions`);
   }
-  if (passingCodes.includes(code)) return new ClientError('notLeader', `${address}: ${message}`);
+  if (transientCodes.includes(code)) return new ClientError('notLeader', `${address}: ${message}`);
   const baseCodes = Array.from({ length: 26 }, (_, i) => i + 1);
   const wire = baseCodes.find((one) => `${code}_`.startsWith(`${baseCode(one)}_`));
   return new SubscriptionError(code, message, wire);

@@ -1,13 +1,13 @@
 import type { Operations } from '../../../src/operations/observe/operations.ts';
 
-/** A value as it arrives in JSON. Integers beyond 2^53 are texts. */
+/** The type of a value after JSON serialization. Integers beyond 2^53 arrive as strings. */
 export type Json<T> = T extends bigint
   ? number | string
   : T extends object
     ? { readonly [K in keyof T]: Json<T[K]> }
     : T;
 
-/** What a method of `Operations` answers over HTTP. */
+/** The HTTP response body for a method of `Operations`. */
 type Answer<Q extends keyof Operations> = Json<Awaited<ReturnType<Operations[Q]>>>;
 
 export type Status = Answer<'status'>;
@@ -21,16 +21,18 @@ export type SlowText = Answer<'slowStatements'>[number];
 export type LogEntry = Answer<'log'>[number];
 export type Setting = Answer<'settings'>[number];
 
-/** Who looks at the console. */
+/** The user of the console. */
 export interface Viewer {
   readonly name: string;
-  /** The viewer may change the cluster, its settings, and end what others do. */
+  /** Whether the user may change the cluster and its settings, and kill other clients' work. */
   readonly mayChange: boolean;
 }
 
-/** The server has refused a request, or did not answer. The message is for people. */
+/**
+ * Thrown if the server rejects a request or does not respond. The message is suitable for display.
+ */
 export class RequestFailed extends Error {
-  /** The server's name for the error. */
+  /** The server's error code. */
   readonly code: string | undefined;
 
   constructor(message: string, code?: string) {
@@ -40,14 +42,14 @@ export class RequestFailed extends Error {
 }
 
 export function noAnswer(): RequestFailed {
-  return new RequestFailed('The server does not answer.');
+  return new RequestFailed('The server is not responding.');
 }
 
-/** The error in an answer whose status is not OK. */
+/** Extracts the error from a response whose status is not OK. */
 export async function failureOf(response: Response): Promise<RequestFailed> {
   const answer: unknown = await response.json().catch(() => undefined);
   const { code, message } = (answer ?? {}) as { code?: string; message?: string };
-  return new RequestFailed(message ?? `The server answers with status ${response.status}.`, code);
+  return new RequestFailed(message ?? `The server responded with status ${response.status}.`, code);
 }
 
 async function request(path: string, init: RequestInit): Promise<unknown> {
@@ -57,13 +59,19 @@ async function request(path: string, init: RequestInit): Promise<unknown> {
   return response.json().catch(() => Promise.reject(noAnswer()));
 }
 
-/** Asks the server for something. @throws RequestFailed */
-export async function ask<T>(path: string): Promise<T> {
+/**
+ * Sends a GET request and returns the parsed response.
+ * @throws RequestFailed
+ */
+export async function getJson<T>(path: string): Promise<T> {
   return (await request(path, {})) as T;
 }
 
-/** Makes the server do something. @throws RequestFailed */
-export async function order<T>(
+/**
+ * Sends a request that changes something, and returns the parsed response.
+ * @throws RequestFailed
+ */
+export async function sendCommand<T>(
   method: 'POST' | 'PUT' | 'DELETE',
   path: string,
   body?: unknown,
@@ -73,7 +81,10 @@ export async function order<T>(
   return (await request(path, { method, body: text, ...(signal && { signal }) })) as T;
 }
 
-/** Sends a file, for as long as that takes. Returns the server's warnings. @throws RequestFailed */
+/**
+ * Uploads a file with no timeout, and returns the server's warnings.
+ * @throws RequestFailed
+ */
 export async function upload(path: string, file: File, headers: HeadersInit): Promise<string[]> {
   const answer = await request(path, {
     method: 'PUT',

@@ -1,7 +1,7 @@
 import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { useAddress } from './address.ts';
-import { ask, type Viewer } from './api.ts';
+import { getJson, type Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
 import { useLive } from './live.ts';
 import { Activity } from './pages/activity.tsx';
@@ -27,7 +27,7 @@ const everybody: Viewer = { name: 'nobody', mayChange: false };
 function useViewer(): Viewer {
   const [viewer, setViewer] = useState(everybody);
   useEffect(() => {
-    ask<Viewer>('/api/me').then(setViewer, () => {});
+    getJson<Viewer>('/api/me').then(setViewer, () => {});
   }, []);
   return viewer;
 }
@@ -46,7 +46,7 @@ export function App() {
   return (
     <>
       <button type="button" class="skip" onClick={toContent}>
-        Skip to the content
+        Skip to content
       </button>
       <header class="top">
         <a class="brand" href="#/">
@@ -66,7 +66,7 @@ export function App() {
       </header>
       <main id="content" tabIndex={-1}>
         {live?.problem && (
-          <Notice tone="bad">{live.problem} The page shows what it knew last.</Notice>
+          <Notice tone="bad">{live.problem} This page shows the last known state.</Notice>
         )}
         {typeof answer === 'string' && <Notice tone="bad">{answer}</Notice>}
         {live ? (

@@ -1,23 +1,35 @@
-import { ask, type ClusterOverview, type Status } from './api.ts';
+import { type ClusterOverview, getJson, type Status } from './api.ts';
 
-/** The server asks all others for each answer. */
+/**
+ * How often to fetch the cluster overview (`/api/overview`). Each request makes the server query
+ * all other members.
+ */
 const EVERY_MS = 3000;
-/** A member that hangs delays the overview for seconds. The page then keeps showing the previous one. */
+/**
+ * How long to wait for a new overview before showing the previous one. A hung member can delay the
+ * overview for seconds.
+ */
 const WAIT_MS = 300;
 
 let last: { readonly at: number; readonly overview: ClusterOverview } | undefined;
 let asking: Promise<void> | undefined;
 
-/** The conditions of all members, from the last overview. */
+/**
+ * Returns the conditions (problems that need an operator's attention) of all members, as of the
+ * last cluster overview that was fetched.
+ */
 export function knownConditions(): NonNullable<ClusterOverview['conditions']> {
   return last?.overview.conditions ?? [];
 }
 
-/** Callers share the question that is under way. */
+/**
+ * Fetches a new overview if the cached one is stale. Concurrent callers share the request in
+ * flight.
+ */
 function refresh({ leader }: Status): Promise<void> {
   const isRecent = last !== undefined && performance.now() - last.at <= EVERY_MS;
   if (isRecent && last?.overview.leader?.id === leader?.id) return Promise.resolve();
-  asking ??= ask<ClusterOverview>('/api/overview')
+  asking ??= getJson<ClusterOverview>('/api/overview')
     .then((overview) => {
       last = { at: performance.now(), overview };
     })
@@ -28,10 +40,11 @@ function refresh({ leader }: Status): Promise<void> {
 }
 
 /**
- * A server that follows does not know how far the others are. It asks them, so that its console shows the same as that of the
- * leader. @throws RequestFailed
+ * Completes a status with data from the cluster overview. A follower does not know the other
+ * members' progress, so without this its console would show less than the leader's.
+ * @throws RequestFailed
  */
-export async function completed(status: Status): Promise<Status> {
+export async function withClusterView(status: Status): Promise<Status> {
   const refreshed = refresh(status);
   if (last === undefined) await refreshed;
   else await Promise.race([refreshed, new Promise((resolve) => setTimeout(resolve, WAIT_MS))]);
@@ -41,19 +54,23 @@ export async function completed(status: Status): Promise<Status> {
     const member = members.find(({ id }) => id === server.id);
     if (member === undefined) return server;
     const { answers, lag, problem } = member;
-    // The leader knows the rest better, but a member that hangs still looks connected to it.
+    // If the console's server is the leader, keep its own view of each member, which is more
+    // accurate than the cluster overview. The exception is a hung member: it still looks connected
+    // to the leader, and only the overview shows that it is not responding.
     if (status.state === 'leader')
-      return answers ? server : { ...server, problem: 'does not answer' };
+      return answers ? server : { ...server, problem: 'not responding' };
     return {
       ...server,
-      // Followers are not connected with each other.
+      // Followers don't connect to each other, so use the overview to tell whether a member is
+      // reachable.
       connected: server.connected === undefined ? undefined : answers,
       matchIndex: lag === undefined ? undefined : status.lastIndex - lag,
-      problem: answers ? problem : 'does not answer',
+      problem: answers ? problem : 'not responding',
     };
   });
   if (status.state === 'leader') return { ...status, servers };
-  // The leader does not talk to spares, so a spare knows it only from the other members.
+  // The leader does not contact spares (members that neither vote nor replicate the log). If this
+  // server is a spare, take the leader's identity from the cluster overview instead.
   const leader = status.role === 'spare' ? last.overview.leader : status.leader;
   return { ...status, leader, servers, toleratedFailures: survives };
 }

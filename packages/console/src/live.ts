@@ -1,29 +1,32 @@
 import { useEffect, useState } from 'preact/hooks';
 import { ratesBetween } from '../../../src/operations/observe/load-rates.ts';
-import { ask, type Load, type Moment, noAnswer, RequestFailed, type Status } from './api.ts';
-import { completed, knownConditions } from './follower-view.ts';
+import { getJson, type Load, type Moment, noAnswer, RequestFailed, type Status } from './api.ts';
+import { knownConditions, withClusterView } from './follower-view.ts';
 
-/** What the console knows of the server now. */
+/** The console's latest view of the server. */
 export interface Live {
   readonly status: Status;
   readonly conditions: ReturnType<typeof knownConditions>;
   readonly load: Load;
-  /** The oldest first. */
+  /** The load history, oldest first. */
   readonly moments: readonly Moment[];
-  /** Why the last question was not answered. The rest is older then. */
+  /** Why the last poll failed, if it did. The other fields are then stale. */
   readonly problem: string | undefined;
 }
 
 const INTERVAL_MS = 1000;
-/** A server that hangs keeps its connections open, so the page reports it long before the request times out. */
+/**
+ * A hung server keeps its connections open, so report it after this long instead of waiting for the
+ * request to time out.
+ */
 const OVERDUE_MS = 3000;
 const LONG_PAUSE_MS = 15_000;
-/** As much as the server remembers. */
+/** How much load history the charts show: 30 minutes, which is as much as the server retains. */
 const SHOWN_MS = 1_800_000;
 
 /**
- * Asks the server each second, while somebody looks at the page. Undefined until the first answer. A text says why there is no
- * answer.
+ * Polls the server every second while the page is visible. Until the first response, returns
+ * undefined or an error message.
  */
 export function useLive(): Live | string | undefined {
   const [live, setLive] = useState<Live | string>();
@@ -51,13 +54,15 @@ export function useLive(): Live | string | undefined {
 async function next(before: Live | undefined): Promise<Live | string> {
   try {
     const [status, load] = await Promise.all([
-      ask<Status>('/api/status').then(completed),
-      ask<Load>('/api/load'),
+      getJson<Status>('/api/status').then(withClusterView),
+      getJson<Load>('/api/load'),
     ]);
-    // A server that has started again counts from 0. After a long pause the server knows better what has happened meanwhile.
+    // Normally, each poll extends the load history that the console already has. Fetch the whole
+    // history from the server instead on the first poll, after a long gap in polling, or after a
+    // server restart, which resets its counters.
     const pauseMs = before === undefined ? -1 : load.at - before.load.at;
     const isNext = before !== undefined && pauseMs > 0 && pauseMs < LONG_PAUSE_MS;
-    const earlier = isNext ? before.moments : await ask<Moment[]>('/api/history');
+    const earlier = isNext ? before.moments : await getJson<Moment[]>('/api/history');
     const now = Date.now();
     const moments = earlier.filter(({ at }) => at > now - SHOWN_MS);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
@@ -68,7 +73,7 @@ async function next(before: Live | undefined): Promise<Live | string> {
   }
 }
 
-/** Asks for something again and again. `again` asks at once. */
+/** Polls `path` at a fixed interval. Calling `again` refreshes the value immediately. */
 export function usePolled<T>(
   path: string,
   everyMs: number,
@@ -84,7 +89,7 @@ export function usePolled<T>(
     let over = false;
     const look = async (): Promise<void> => {
       if (!document.hidden) {
-        const answer = await ask<T>(path).then(
+        const answer = await getJson<T>(path).then(
           (value) => ({ value }),
           (error: Error) => ({ problem: error.message }),
         );

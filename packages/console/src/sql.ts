@@ -1,19 +1,21 @@
-import { order, RequestFailed } from './api.ts';
+import { RequestFailed, sendCommand } from './api.ts';
 
-/** A value of a result. Integers are texts, since a number would round the large ones. */
+/**
+ * A value in a result. Integers are strings, because a JavaScript number would round large ones.
+ */
 export type Cell =
   | { readonly type: 'null' }
   | { readonly type: 'integer' | 'text'; readonly value: string }
   | { readonly type: 'float'; readonly value: number }
   | { readonly type: 'blob'; readonly base64: string };
 
-/** SQL with the values of its parameters. */
+/** An SQL statement and its parameter values. */
 export interface Statement {
   readonly sql: string;
   readonly args: readonly Cell[];
 }
 
-/** What one statement has answered. */
+/** The result of one statement. */
 export interface Result {
   readonly cols: readonly { readonly name: string | null; readonly decltype?: string | null }[];
   readonly rows: readonly (readonly Cell[])[];
@@ -34,11 +36,11 @@ type Reply =
   | { readonly type: 'ok'; readonly response: { readonly result?: BatchResult } }
   | { readonly type: 'error'; readonly error: StepError };
 
-/** A statement has failed, or the last one has left its transaction open. */
+/** Thrown if a statement fails, or if the script ends with a transaction still open. */
 export class ScriptStopped extends RequestFailed {
-  /** The number of the statement that has failed, from 0. Undefined: none has. */
+  /** The zero-based index of the statement that failed, or undefined if none did. */
   readonly failed: number | undefined;
-  /** A transaction was open, and is rolled back. */
+  /** Whether an open transaction was rolled back. */
   readonly wasOpen: boolean;
 
   constructor(message: string, failed: number | undefined, wasOpen: boolean) {
@@ -49,9 +51,10 @@ export class ScriptStopped extends RequestFailed {
 }
 
 /**
- * Runs statements one after the other in one session, with libSQL's protocol. The first error stops them. An open transaction is
- * rolled back at the end.
- * @throws RequestFailed, or ScriptStopped when the server has said what became of the statements
+ * Runs statements sequentially in one session over the libSQL protocol, stopping at the first
+ * error. A transaction that is still open at the end is rolled back.
+ * @throws ScriptStopped if the server reported the outcome of the statements, and RequestFailed
+ * otherwise
  */
 export async function runSql(
   database: string,
@@ -70,7 +73,12 @@ export async function runSql(
   ];
   const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
   const path = `/db/${encodeURIComponent(database)}/v3/pipeline`;
-  const answer = await order<{ results: readonly Reply[] }>('POST', path, { requests }, signal);
+  const answer = await sendCommand<{ results: readonly Reply[] }>(
+    'POST',
+    path,
+    { requests },
+    signal,
+  );
   const [reply] = answer.results;
   if (reply?.type === 'error') throw new RequestFailed(reply.error.message);
   const { step_errors: errors = [], step_results: results = [] } = reply?.response.result ?? {};
@@ -81,7 +89,7 @@ export async function runSql(
   return results.filter((result) => result !== null);
 }
 
-/** A cell as text. */
+/** Formats a cell for display. */
 export function textOf(cell: Cell): string {
   switch (cell.type) {
     case 'null':
@@ -99,7 +107,7 @@ function bytesOf(base64: string): string {
   );
 }
 
-/** A name as SQL. */
+/** Quotes a name as an SQL identifier. */
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }

@@ -9,32 +9,36 @@ import { nameOf } from './server-names.ts';
 
 export type Tone = 'good' | 'warn' | 'bad';
 
-/** The state of the cluster in words. */
+/** A human-readable summary of the cluster's health. */
 export interface State {
   readonly tone: Tone;
-  /** For the head of every page. */
+  /** The label in the header of every page. */
   readonly short: string;
-  /** What it means, and what to do. */
+  /** An explanation, with advice on what to do. */
   readonly long: string;
 }
 
-/** Why a member does not help at present. Undefined: it does, as far as this server knows. */
+/** Returns what is wrong with a member, or undefined if this server considers it healthy. */
 export function troubleOf({ connected, problem }: Member): string | undefined {
   if (connected === false) return 'not connected';
   return problem;
 }
 
-/** The tone of a condition. */
+/** Returns the tone (the colour used for display) for a condition's severity. */
 export function toneOf({ severity }: Live['conditions'][number]): Tone {
   return severity === 'critical' ? 'bad' : 'warn';
 }
 
-/** The heading of a condition. */
+/** Returns the heading for a condition. */
 export function titleOf({ name }: Live['conditions'][number]): string {
   return Object.hasOwn(conditionTable, name) ? conditionTable[name as ConditionName].title : name;
 }
 
-/** Judges the cluster as this server sees it. The most urgent condition decides, if it is worse. */
+/**
+ * Summarizes the cluster's health from this server's point of view. The summary normally describes
+ * the state of the members. If the most urgent reported condition is more severe than that state,
+ * the summary describes the condition instead.
+ */
 export function stateOf(live: Live): State {
   const state = stateOfMembers(live);
   const [first] = live.conditions;
@@ -44,21 +48,25 @@ export function stateOf(live: Live): State {
   return { tone: toneOf(first), short: titleOf(first), long };
 }
 
-/** Why this server cannot know whether its data is current. Returns undefined when nothing speaks against it. */
-export function whyOutOfTouch({ conditions, problem, status }: Live): string | undefined {
-  if (problem !== undefined) return 'The server does not answer.';
+/** Returns the reason why this server's data may be stale, or undefined if there is none. */
+export function stalenessReason({ conditions, problem, status }: Live): string | undefined {
+  if (problem !== undefined) return 'The server is not responding.';
   if (status.stoppedBecause !== undefined) return 'This server has stopped.';
-  // The leader sends nothing to a spare, so a spare never knows it.
+  // The leader sends nothing to spares, so it is normal for a spare not to know the leader.
   const knowsLeader = status.leader !== undefined || status.role === 'spare';
   const hasLeader = knowsLeader && !conditions.some(({ name }) => name === 'no_leader');
   return hasLeader ? undefined : 'This server cannot reach a leader.';
 }
 
 function stateOfMembers({ problem, status }: Live): State {
-  if (problem !== undefined) return { tone: 'bad', short: 'No answer', long: problem };
+  if (problem !== undefined) return { tone: 'bad', short: 'No response', long: problem };
   const { leader, noLeaderBecause, servers, stoppedBecause, toleratedFailures } = status;
   if (stoppedBecause !== undefined) {
-    return { tone: 'bad', short: 'Stopped', long: `This server cannot go on: ${stoppedBecause}.` };
+    return {
+      tone: 'bad',
+      short: 'Stopped',
+      long: `This server cannot continue: ${stoppedBecause}.`,
+    };
   }
   if (leader === undefined) {
     return {
@@ -71,44 +79,45 @@ function stateOfMembers({ problem, status }: Live): State {
     return {
       tone: 'bad',
       short: 'Disk full',
-      long: 'This server takes no writes until there is space on its disk.',
+      long: 'This server rejects writes until disk space is freed.',
     };
   }
   const voters = servers.filter(({ role }) => role === 'voter').length;
   const missing = servers.filter((member) => troubleOf(member) !== undefined);
   if (toleratedFailures === undefined) {
-    const long = `${capital(nameOf(leader))} leads, and too few servers answer: nothing can be written.`;
-    return { tone: 'bad', short: 'No writes', long };
+    const long = `${capital(nameOf(leader))} is the leader, but has no quorum, so writes cannot commit.`;
+    return { tone: 'bad', short: 'No quorum', long };
   }
   if (voters === 1) {
-    const long = 'One server has all data. With three servers, any one of them may fail.';
-    return { tone: 'good', short: 'One server', long };
+    const long =
+      'All data is on one server. A three-server cluster can tolerate the failure of any one.';
+    return { tone: 'good', short: 'Single server', long };
   }
   if (toleratedFailures === 0) {
     const names = missing.map(nameOf).join(' and ');
     const next = names === '' ? 'Add a server.' : `Bring back ${names}.`;
     return {
       tone: 'warn',
-      short: 'One failure from a stop',
-      long: `The next failure stops all writes. ${next}`,
+      short: 'No fault tolerance',
+      long: `One more failure will stop all writes. ${next}`,
     };
   }
   const failures = counted(toleratedFailures, 'more failure');
   if (missing.length > 0) {
     return {
       tone: 'warn',
-      short: 'A server is missing',
-      long: `The cluster still survives ${failures}.`,
+      short: 'Degraded',
+      long: `The cluster can still tolerate ${failures}.`,
     };
   }
   return {
     tone: 'good',
     short: 'Healthy',
-    long: `All servers work. The cluster survives ${failures}.`,
+    long: `All servers are up. The cluster can tolerate ${failures}.`,
   };
 }
 
-/** Makes the first letter of a sentence a capital. */
+/** Capitalizes the first letter of a sentence. */
 export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }

@@ -20,24 +20,26 @@ interface VerifyOptions extends ArchiveOptions {
 
 /** Adds `dqlited backup list` and `dqlited backup verify`. */
 export function addBackupCommands(program: Command, terminal: Terminal): void {
-  const backup = program.command('backup').description('look at the archive of a cluster');
+  const backup = program
+    .command('backup')
+    .description('inspect and verify the archive of a cluster');
   const list = backup
     .command('list')
-    .description('list the times of which every moment can be restored')
+    .description('list the time ranges available for point-in-time restore')
     .addHelpText('after', '\nExample:\n  dqlited backup list --from s3://bucket/path');
   withJson(withArchive(list)).action((options: ArchiveOptions & { readonly json?: boolean }) =>
     printPeriods(options, terminal),
   );
   const verify = backup
     .command('verify')
-    .description('restore from the archive into a temporary directory, and compare')
+    .description('verify the archive by restoring it into a temporary directory')
     .option('--all', 'check every timeline and every snapshot, not only the newest ones')
     .addOption(timelineOption('the newest'))
     .addHelpText(
       'after',
       `
-Restores the newest state, compares it with digests that a server took of its databases, and runs SQLite's integrity
-check. It also compares the newest snapshot with the log that leads to it. TMPDIR names the directory for the databases.
+Restores the newest state, compares it with the digests that a server computed from its live databases, and runs
+SQLite's integrity check. It also compares the newest snapshot with a replay of the log. Temporary files go to TMPDIR.
 
 Example:
   dqlited backup verify --from s3://bucket/path`,
@@ -115,8 +117,8 @@ function verificationLines(found: Verification): string[] {
     `the newest state${newest} in timeline ${timeline} can be restored: ${names || 'no databases'}`,
     "the databases pass SQLite's integrity check",
     comparedMs === undefined
-      ? 'no server has taken digests of its databases since the newest snapshot'
-      : `the pages are those that a server had at ${textOf(comparedMs)}`,
+      ? 'no server has recorded digests of its databases since the newest snapshot'
+      : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,
     ...(compared > 0 ? [`${count(compared)} the same as the log that leads to it`] : []),
     ...(alone > 0 ? [`${count(alone)} not compared, because no log leads to it`] : []),
   ];

@@ -26,20 +26,20 @@ interface RenewOptions extends FolderOptions {
   readonly join?: string;
 }
 
-/** The common name of the operator. */
+/** The common name in the operator's certificate. */
 const operatorName = 'ops';
 
-/** The folder that `dqlited cert init` makes, unless --dir names another. */
+/** The directory that `dqlited cert init` creates, unless --dir overrides it. */
 export const defaultFolder = 'dqlited-certs';
 const DAY_MS = 86_400_000;
 
-/** How users write a server that gets a certificate. */
+/** Describes the syntax of a server argument, for help and error messages. */
 export const hostForm =
-  'a host name or an IP address, or several names of one server with commas between';
+  'a host name or an IP address, or a comma-separated list of names for one server';
 
-/** Adds `dqlited cert ...`: makes certificates for TLS, for those who have no certificate authority of their own. */
+/** Adds `dqlited cert ...`, which issues TLS certificates for users who don't have their own CA. */
 export function addCertCommands(program: Command, terminal: Terminal): void {
-  const cert = program.command('cert').description('make and show certificates for TLS');
+  const cert = program.command('cert').description('issue and inspect TLS certificates');
   addInit(cert, terminal);
   addIssue(cert, terminal);
   addRenew(cert, terminal);
@@ -58,7 +58,7 @@ function withFolder(command: Command): Command {
 
 function addInit(cert: Command, terminal: Terminal): void {
   withFolder(cert.command('init'))
-    .description('make a CA, a certificate for each server, and one for you')
+    .description('create a CA, a certificate for each server, and one for you')
     .argument('<host...>', `the servers, each as ${hostForm}`, addServer)
     .addHelpText(
       'after',
@@ -69,7 +69,7 @@ function addInit(cert: Command, terminal: Terminal): void {
         '../../security/certificates/folder.ts'
       );
       const authority = await createFolder(dir);
-      // Servers on the same host, with different ports, share a certificate.
+      // Servers on different ports of the same host share a certificate.
       const different = [...new Map(servers.map((hosts) => [hosts[0] ?? '', hosts]))];
       const made: { host: string; directory: string }[] = [];
       for (const [host, hosts] of different) {
@@ -80,11 +80,14 @@ function addInit(cert: Command, terminal: Terminal): void {
         await print(terminal, `${directory}\n`);
       }
       for (const line of nextSteps(made, own)) say(terminal, line);
-      say(terminal, `Keep ${join(dir, AUTHORITY_KEY)} secret: its owner can make certificates.`);
+      say(
+        terminal,
+        `Keep ${join(dir, AUTHORITY_KEY)} secret: anyone who has it can issue certificates.`,
+      );
     });
 }
 
-/** Complete commands, which found a cluster of the servers. */
+/** Returns ready-to-run commands that start these servers as a new cluster. */
 function nextSteps(
   servers: readonly { readonly host: string; readonly directory: string }[],
   own: string,
@@ -98,30 +101,33 @@ function nextSteps(
       const own = `--address ${addressOf(server)} --tls-dir ${server.directory}`;
       return `  dqlited start ${own} --cluster ${all}`;
     }),
-    'Your own certificate may do everything:',
+    'Your own certificate has full access:',
     `  dqlited sql --servers ${all} --tls-dir ${own} app "SELECT 1"`,
   ];
 }
 
 function addIssue(cert: Command, terminal: Terminal): void {
   withFolder(cert.command('issue'))
-    .description('make a certificate for a user or a program, or for one more server')
+    .description('issue a certificate for a user, a program or an additional server')
     .argument('<name>', `the name of the user; with --server: ${hostForm}`)
-    .option('--server', 'make the certificate of a server')
+    .option('--server', 'issue a server certificate')
     .action(async (name: string, { dir, server }: FolderOptions & { server?: boolean }) => {
-      const { issue, readAuthority } = await import('../../security/certificates/folder.ts');
+      const { issue, readValidAuthority } = await import('../../security/certificates/folder.ts');
       const holder = server ? serverOn(parseHosts(name)) : clientNamed(parseName(name));
-      await print(terminal, `${await issue(dir, await readAuthority(dir), holder)}\n`);
+      await print(terminal, `${await issue(dir, await readValidAuthority(dir), holder)}\n`);
     });
 }
 
 function addRenew(cert: Command, terminal: Terminal): void {
   withFolder(cert.command('renew'))
-    .description('make certificates valid for longer; keys and names stay')
-    .argument('[directory...]', 'the directories of the certificates (default: all in --dir)')
-    .option('--join <TOKEN>', 'on a machine without the CA: a token of `dqlited cluster invite`')
+    .description('renew certificates, keeping their keys and names')
+    .argument('[directory...]', 'the certificate directories (default: all in --dir)')
+    .option(
+      '--join <TOKEN>',
+      'a token from `dqlited cluster invite`, to renew on a machine without the CA',
+    )
     .action(async (given: readonly string[], { dir, join: token }: RenewOptions) => {
-      const { directoriesOf, readAuthority } = await import(
+      const { directoriesOf, readValidAuthority } = await import(
         '../../security/certificates/folder.ts'
       );
       const { renew, renewByToken } = await import('../../security/certificates/renew.ts');
@@ -134,27 +140,32 @@ function addRenew(cert: Command, terminal: Terminal): void {
         }
         return tell(await renewByToken(token, directory), directory);
       }
-      const authority = await readAuthority(dir);
+      const authority = await readValidAuthority(dir);
       for (const directory of given.length > 0 ? given : await directoriesOf(dir)) {
         await tell(await renew(authority, directory), directory);
       }
-      say(terminal, 'Copy each tls.crt and ca.crt to its server or user. The keys are the same.');
+      say(
+        terminal,
+        'Copy each tls.crt and ca.crt to its server or user. The keys have not changed.',
+      );
     });
 }
 
-/** What the operator has to do after each step. */
+/** The instructions that are printed for the operator after each step of rotating the CA. */
 const rotationSteps: { readonly [step in RotationStep]: string } = {
-  introduced: `Step 1 of 3: there is a new CA, and the old one still signs.
+  introduced: `Step 1 of 3: a new CA has been created, but certificates are still signed by the old one.
 Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
-  'in use': `Step 2 of 3: the new CA signs, and everybody still trusts the old one.
+  'in use': `Step 2 of 3: certificates are now signed by the new CA, and the old one is still trusted.
 Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
-  alone: `Step 3 of 3: the old CA is not trusted any more.
+  alone: `Step 3 of 3: the old CA is no longer trusted.
 Copy each tls.crt and ca.crt to its server or user, and you are done.`,
+  replaced: `The CA had expired, so it has been replaced in a single step.
+Copy each tls.crt and ca.crt to its server or user. On a server that joined with a token, run \`dqlited cert renew --join\` with a new token.`,
 };
 
 function addRotate(cert: Command, terminal: Terminal): void {
   withFolder(cert.command('rotate'))
-    .description('change the CA for a new one, in three steps, while all servers run')
+    .description('replace the CA in three steps, without downtime')
     .action(async ({ dir }: FolderOptions) => {
       const { rotateAuthority } = await import('../../security/certificates/rotation.ts');
       say(terminal, rotationSteps[await rotateAuthority(dir)]);
@@ -163,7 +174,7 @@ function addRotate(cert: Command, terminal: Terminal): void {
 
 function addShow(cert: Command, terminal: Terminal): void {
   withJson(withFolder(cert.command('show')))
-    .description('show who certificates are for, until when they are valid, and who signed them')
+    .description('show the holder, expiry date and issuer of certificates')
     .argument('[path...]', 'files, or directories with tls.crt (default: all in --dir)')
     .action(async (given: readonly string[], { dir, json }: FolderOptions & { json?: boolean }) => {
       const { fileNames } = await import('../../security/certificates/files.ts');
@@ -178,7 +189,7 @@ function addShow(cert: Command, terminal: Terminal): void {
           const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
           const file = isDirectory ? join(path, fileNames.certificate) : path;
           const certificates = await readCertificates(file);
-          // Behind the certificate of a server or a client are those of its CAs.
+          // In a leaf certificate's file, the CA chain follows the leaf. Show only the leaf.
           const isOwn = certificates[0]?.isAuthority === false;
           return (isOwn ? certificates.slice(0, 1) : certificates).map((one) => ({ file, ...one }));
         }),
@@ -223,7 +234,7 @@ function dateOf(date: Date): string {
   return date.toISOString().slice(0, 10);
 }
 
-/** Names become directories and entries of the access file. */
+/** Validates a user name, which becomes a directory name and a key in the access file. */
 function parseName(text: string): string {
   if (text === SERVER_NAME) {
     throw new UsageError(
@@ -232,16 +243,19 @@ function parseName(text: string): string {
   }
   if (/^\w[\w.@-]{0,63}$/.test(text)) return text;
   throw new UsageError(
-    `a name has at most 64 letters, digits and signs of "_.@-", not "${text}"; for a server use --server HOST`,
+    `a name must consist of at most 64 letters, digits and characters from "_.@-", not "${text}"; for a server use --server HOST`,
   );
 }
 
-/** Parses one of several servers on a command line. */
+/** Parses one server argument and appends it to the previous ones. */
 export function addServer(text: string, before: readonly (readonly string[])[] = []) {
   return [...before, parseHosts(text)];
 }
 
-/** Accepts whole addresses, too, and ignores the port. */
+/**
+ * Parses a comma-separated list of hosts. Full addresses are accepted too, and their ports are
+ * ignored.
+ */
 function parseHosts(text: string): readonly string[] {
   return text.split(',').map((part) => {
     const endpoint = isIP(part) === 0 ? parseAddress(part) : { host: part };

@@ -15,19 +15,19 @@ interface CheckBackupOptions extends AccessOptions {
   readonly json?: boolean;
 }
 
-/** Adds `dqlited check backup`: tries everything that an archive needs of its place. */
+/** Adds `dqlited check backup`, which tests every storage operation that an archive needs. */
 export function addCheckBackupCommand(check: Command, terminal: Terminal): void {
   const parsePlace = parserOf(backupSettings.backupTo.kind);
   const command = check
     .command('backup')
-    .description('write, list, read and delete an object in the place for the archive')
+    .description('test an archive location by writing, listing, reading and deleting an object')
     .argument('[place]', 'a directory, or s3://BUCKET/PATH', parsePlace)
-    .addOption(placeOption('--backup-to <DIR|URL>', 'the place, as the server gets it'))
-    .option('--from <DIR|URL>', 'the place, as `dqlited restore` gets it', parsePlace)
+    .addOption(placeOption('--backup-to <DIR|URL>', 'the location, as given to the server'))
+    .option('--from <DIR|URL>', 'the location, as given to `dqlited restore`', parsePlace)
     .addHelpText(
       'after',
       `
-Run it with the user and the credentials of the server. The exit code is 1 when an archive cannot be kept there.
+Run it as the server's user, with the server's credentials. The exit code is 1 if the location cannot hold an archive.
 
 Example:
   dqlited check backup s3://bucket/path`,

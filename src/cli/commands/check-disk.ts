@@ -14,14 +14,17 @@ interface CheckDiskOptions {
 
 const SECONDS = 6;
 const MAX_SECONDS = 600;
-/** The longest bar of the histogram, in characters. */
+/** The width of the longest histogram bar, in characters. */
 const BAR_WIDTH = 40;
 
-/** Adds `dqlited check`, with `check disk DIR`, which measures how fast the log can be written there. */
+/**
+ * Adds `dqlited check` and its subcommand `check disk DIR`, which measures how fast the log can be
+ * written to a directory.
+ */
 export function addCheckCommands(program: Command, terminal: Terminal): void {
   const check = program
     .command('check')
-    .description('find out how well a disk suits a server, or a place its archive');
+    .description('test a disk or an archive location before using it');
   addCheckBackupCommand(check, terminal);
   const command = check
     .command('disk')
@@ -29,14 +32,14 @@ export function addCheckCommands(program: Command, terminal: Terminal): void {
     .argument('<directory>', 'an existing directory, for example the --data-dir of a server')
     .option(
       '--seconds <N>',
-      'how long the whole measurement takes',
+      'the total duration of the measurement',
       parserOf(time('SECONDS', 1, MAX_SECONDS)),
       SECONDS,
     )
     .addHelpText(
       'after',
       `
-Writes 8 MiB to a temporary file and removes the file. The exit code is 1 when the directory is not writable.
+Writes 8 MiB to a temporary file and then removes it. The exit code is 1 if the directory is not writable.
 
 Example:
   dqlited check disk /var/lib/dqlited --json`,
@@ -76,8 +79,8 @@ function cells({ sizeBytes, p50Us, p99Us, maxUs, perSecond, count }: AppendTimes
 }
 
 /**
- * Estimates the transactions per second with the best back end. One client waits for one append in each transaction. The
- * transactions of many clients are written together, in large appends.
+ * Estimates the transactions per second with the fastest backend. A single client waits for one
+ * append per transaction, whereas the transactions of many clients are batched into large appends.
  */
 function expectation({ backends }: DiskReport): string {
   const best = backends.find(({ obstacle }) => obstacle === undefined);
@@ -87,7 +90,10 @@ function expectation({ backends }: DiskReport): string {
   return `up to ${page.perSecond} small transactions a second from one client, ${pages} from many (with ${best.backend})`;
 }
 
-/** How long appends of one page took, for all back ends. The bars are for the best one. */
+/**
+ * Renders a histogram of the latency of single-page log appends. It lists counts for every disk
+ * backend, but draws bars only for the best backend.
+ */
 function histogramText({ backends }: DiskReport): string {
   const measured = backends.flatMap(({ backend, appends: [page] }) =>
     page === undefined ? [] : [{ backend, counts: countsOf(page) }],

@@ -31,18 +31,23 @@ interface ChangeOptions extends ServersOptions {
 }
 
 const READ_TIMEOUT_MS = 10_000;
-/** Before a server becomes a voter it gets the log of the leader: dqlite allows up to 50 s for that. */
+/**
+ * The default timeout for a membership change. It must exceed the 50 s that dqlite allows a server
+ * for catching up with the leader's log before it becomes a voter.
+ */
 const CHANGE_TIMEOUT_MS = 60_000;
-/** A server that does not answer in this time counts as unreachable. */
+/** A server that doesn't respond within this time is reported as unreachable. */
 const PROBE_TIMEOUT_MS = 2000;
 
-const force = ['--force', 'do it even if the cluster cannot write afterwards'] as const;
+const force = ['--force', 'proceed even if the cluster would no longer accept writes'] as const;
 
 const role = choice(['voter', 'standby', 'spare'] as const satisfies readonly Role[]);
 
-/** Adds `dqlited cluster ...`: commands that show and change the members of a cluster. */
+/** Adds `dqlited cluster ...`, the commands that show and change a cluster's membership. */
 export function addClusterCommands(program: Command, terminal: Terminal): void {
-  const cluster = program.command('cluster').description('show and change the members');
+  const cluster = program
+    .command('cluster')
+    .description('show and change the members of the cluster');
   addReading(cluster, terminal);
   addChanges(cluster, terminal);
   addInviteCommand(cluster, terminal);
@@ -51,9 +56,7 @@ export function addClusterCommands(program: Command, terminal: Terminal): void {
 
 function addReading(cluster: Command, terminal: Terminal): void {
   withJson(withServers(cluster.command('list'), READ_TIMEOUT_MS))
-    .description(
-      'show the members: their roles, whether they answer, and whether they follow the leader',
-    )
+    .description('list the members with their roles, reachability and replication lag')
     .option('--data-dir <DIR>', 'the data directory of a member on this machine', parsePath)
     .action(async (options: ReadOptions & LocalServerOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
@@ -89,7 +92,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
     });
   withJson(withServers(cluster.command('describe'), READ_TIMEOUT_MS))
     .description('show the failure domain and the weight of a server')
-    .argument('[server]', 'its id or address (default: the leader)')
+    .argument('[server]', 'the id or address of the server (default: the leader)')
     .action(async (server: string | undefined, options: ReadOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const at = await addressOf(server, options, signal);
@@ -107,18 +110,18 @@ function addReading(cluster: Command, terminal: Terminal): void {
 function addChanges(cluster: Command, terminal: Terminal): void {
   withServers(cluster.command('weight'), READ_TIMEOUT_MS)
     .description(
-      'set the weight of a server until it restarts: servers with a low weight become voters first',
+      'set the weight of a server until it restarts; servers with a lower weight become voters first',
     )
-    .argument('<server>', 'its id or address')
-    .argument('<weight>', 'a whole number', parserOf(unsigned64(0n)))
+    .argument('<server>', 'the id or address of the server')
+    .argument('<weight>', 'a non-negative integer', parserOf(unsigned64(0n)))
     .action(async (server: string, weight: bigint, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       await setWeight(await addressOf(server, options, signal), weight, signal, options.dial);
     });
   withServers(cluster.command('add'), CHANGE_TIMEOUT_MS)
     .description('add a server that was started with --no-bootstrap')
-    .argument('<id>', 'its --id', parserOf(unsigned64(1n)))
-    .argument('<address>', 'its address', parserOf(memberAddress))
+    .argument('<id>', 'the --id of the new server', parserOf(unsigned64(1n)))
+    .argument('<address>', 'the address of the new server', parserOf(memberAddress))
     .argument('[role]', `${role.allowed} (default: spare)`, parserOf(role))
     .action(async (id: bigint, at: string, wanted: Role | undefined, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
@@ -128,18 +131,18 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       say(terminal, `server ${id} at ${at} is now a ${wanted ?? 'spare'}`);
     });
   withServers(cluster.command('remove'), CHANGE_TIMEOUT_MS)
-    .description('remove a server; never start a server with its data directory again')
-    .argument('<server>', 'its id or address')
+    .description('remove a server; its data directory must never be used again')
+    .argument('<server>', 'the id or address of the server')
     .option(...force)
     .action(async (server: string, options: ChangeOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const member = await memberOf(server, options, signal);
       await new Cluster(options.servers, options.dial).remove(member.id, signal, options.force);
-      say(terminal, `server ${member.id} at ${member.address} was removed: it may be stopped now`);
+      say(terminal, `server ${member.id} at ${member.address} was removed: you can stop it now`);
     });
   withServers(cluster.command('assign'), CHANGE_TIMEOUT_MS)
-    .description('give a server another role; a new voter first gets the data')
-    .argument('<server>', 'its id or address')
+    .description('change the role of a server; a new voter catches up with the leader first')
+    .argument('<server>', 'the id or address of the server')
     .argument('<role>', role.allowed, parserOf(role))
     .option(...force)
     .action(async (server: string, wanted: Role, options: ChangeOptions) => {
@@ -154,14 +157,17 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       say(terminal, `server ${member.id} at ${member.address} is now a ${wanted}`);
     });
   withServers(cluster.command('transfer'), CHANGE_TIMEOUT_MS)
-    .description('make another voter the leader')
-    .argument('[server]', 'its id or address (default: the leader chooses)')
+    .description('transfer leadership to another voter')
+    .argument(
+      '[server]',
+      'the id or address of the new leader (default: chosen by the current one)',
+    )
     .action(async (server: string | undefined, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const id = server === undefined ? 0n : (await memberOf(server, options, signal)).id;
       const members = new Cluster(options.servers, options.dial);
       await members.transfer(id, signal);
-      say(terminal, `${await members.leader(signal)} leads now`);
+      say(terminal, `${await members.leader(signal)} is now the leader`);
     });
 }
 
@@ -178,7 +184,7 @@ async function memberOf(
   throw new UsageError(`no server ${server} in the cluster: it has ${known}`);
 }
 
-/** The address of a server. `server` is an id or an address; undefined means the leader. */
+/** Resolves a server id or address to an address. Undefined selects the leader. */
 async function addressOf(
   server: string | undefined,
   options: ServersOptions,

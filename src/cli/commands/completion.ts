@@ -8,15 +8,15 @@ import { print, type Terminal } from '../output/terminal.ts';
 const shells = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };
 type Shell = keyof typeof shells;
 
-/** Adds `dqlited completion`: prints a script with which a shell completes commands and options. */
+/** Adds `dqlited completion`, which prints a shell completion script. */
 export function addCompletionCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('completion')
-    .description('print the script with which your shell completes this command line')
+    .description('print a shell completion script')
     .addHelpText(
       'after',
       `
-The Debian package has installed the scripts already.
+The Debian package installs these scripts for you.
 
 Examples:
   dqlited completion bash > ~/.local/share/bash-completion/completions/dqlited

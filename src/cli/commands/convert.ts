@@ -1,19 +1,19 @@
 import { type Command, Option } from 'commander';
 import { say, type Terminal } from '../output/terminal.ts';
 
-/** Adds `dqlited convert DIR --to c`: prepares a data directory for C dqlite. */
+/** Adds `dqlited convert DIR --to c`, which prepares a data directory for C dqlite. */
 export function addConvertCommand(program: Command, terminal: Terminal): void {
   program
     .command('convert')
     .description('prepare the data directory of a stopped server for C dqlite')
     .argument('<directory>', 'the data directory of the server')
     .addOption(
-      new Option('--to <FORMAT>', 'for which program').choices(['c']).makeOptionMandatory(true),
+      new Option('--to <FORMAT>', 'the target format').choices(['c']).makeOptionMandatory(true),
     )
     .addHelpText(
       'after',
       `
-dqlited can use the directory again, too. It needs no command for that. The stored change feeds are removed.
+dqlited can still use the directory afterwards, without converting it back. The stored change feeds are removed.
 
 Example:
   dqlited convert /var/lib/dqlited --to c`,

@@ -6,7 +6,7 @@ import { type CopyProgress, Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { databaseSettingTable } from '../../protocol/database-settings.ts';
+import { databaseSettingTable, unknownSetting } from '../../protocol/database-settings.ts';
 import { confirmsByName } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
@@ -17,7 +17,7 @@ const READ_TIMEOUT_MS = 10_000;
 const SET_TIMEOUT_MS = 30_000;
 const CHANGE_TIMEOUT_MS = 3_600_000;
 
-/** Adds `dqlited database ...`: commands for whole databases. */
+/** Adds `dqlited database ...`, the commands that operate on whole databases. */
 export function addDatabaseCommands(program: Command, terminal: Terminal): void {
   const group = program
     .command('database')
@@ -25,16 +25,16 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
   addList(group, terminal);
   addSettings(group, terminal);
   withServers(group.command('drop'), CHANGE_TIMEOUT_MS)
-    .description('delete a database with everything in it')
+    .description('delete a database and all its contents')
     .argument('<name>', 'the database')
-    .option('--yes', 'do not ask')
+    .option('--yes', 'do not ask for confirmation')
     .action(async (name: string, options: ServersOptions & { readonly yes?: boolean }) => {
       if (options.yes !== true) await confirm(terminal, name);
       await databases(options).drop(name);
       say(terminal, `dropped ${name}`);
     });
   withServers(group.command('copy'), CHANGE_TIMEOUT_MS)
-    .description('make a new database with the same content')
+    .description('copy a database to a new name')
     .argument('<name>', 'the database')
     .argument('<new>', 'the name of the copy')
     .action(async (from: string, to: string, options: ServersOptions) => {
@@ -42,25 +42,25 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       say(terminal, `copied ${from} to ${to}`);
     });
   withServers(group.command('rename'), CHANGE_TIMEOUT_MS)
-    .description('give a database another name; writes to it wait meanwhile')
+    .description('rename a database; writes to it are blocked in the meantime')
     .argument('<name>', 'the database')
-    .argument('<new>', 'its new name')
+    .argument('<new>', 'the new name')
     .action(async (from: string, to: string, options: ServersOptions) => {
       await withBar(terminal, to, (show) => databases(options).rename(from, to, show));
       say(terminal, `${from} is now ${to}`);
     });
   withServers(group.command('vacuum'), CHANGE_TIMEOUT_MS)
-    .description('give back the space of deleted rows')
+    .description('reclaim the space left by deleted rows')
     .argument('<name>', 'the database')
     .action(async (name: string, options: ServersOptions) => {
       const { before, after } = await databases(options).vacuum(name);
-      say(terminal, `${name} has ${after} bytes now, and had ${before}`);
+      say(terminal, `${name} now takes ${after} bytes (was ${before})`);
     });
 }
 
 function addList(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('list'), READ_TIMEOUT_MS))
-    .description('show the databases: size, tables, last write')
+    .description('list the databases with their size, table count and last write')
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
       const listed = await databases(options).list();
       await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
@@ -71,7 +71,7 @@ function addSettings(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('get'), READ_TIMEOUT_MS))
     .description('show the settings of a database')
     .argument('<name>', 'the database')
-    .argument('[setting]', 'show only the value of this one')
+    .argument('[setting]', 'print only the value of this setting')
     .action(
       async (
         name: string,
@@ -86,10 +86,10 @@ function addSettings(group: Command, terminal: Terminal): void {
     ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(33)}${doc}`,
   );
   withServers(group.command('set'), SET_TIMEOUT_MS)
-    .description('change a setting of a database, in the whole cluster')
+    .description('change a setting of a database across the cluster')
     .argument('<name>', 'the database')
     .argument('<setting>', 'see below')
-    .argument('<value>', 'its new value')
+    .argument('<value>', 'the new value')
     .addHelpText('after', `\nSettings (the first value is the default):\n${help.join('\n')}`)
     .action(async (name: string, setting: string, value: string, options: ServersOptions) => {
       await databases(options).set(name, setting, value);
@@ -102,7 +102,7 @@ function textOfSettings(all: Settings, only: string | undefined, asJson: boolean
     return asJson ? `${toJson(all)}\n` : textTable(['SETTING', 'VALUE'], Object.entries(all));
   }
   if (!Object.hasOwn(all, only)) {
-    throw new UsageError(`a database has the settings ${Object.keys(all).join(' and ')}`);
+    throw new UsageError(unknownSetting(Object.keys(all)));
   }
   return `${asJson ? toJson(all[only]) : all[only]}\n`;
 }
@@ -139,10 +139,10 @@ async function withBar(
   }
 }
 
-/** @throws UsageError unless the user types the name */
+/** @throws UsageError unless the user confirms by typing the name */
 async function confirm(terminal: Terminal, name: string): Promise<void> {
   if (terminal.in.isTTY !== true) {
-    throw new UsageError(`this deletes ${name} with everything in it: add --yes if you mean it`);
+    throw new UsageError(`this deletes ${name} and everything in it: add --yes if you mean it`);
   }
   if (await confirmsByName(terminal, `This deletes everything in ${name}.`, name)) return;
   throw new UsageError('nothing was dropped');

@@ -15,25 +15,26 @@ import { CTRL_C, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf } from '../shared-options.ts';
 
-/** `dqlited demo`: a cluster of three servers for the user to kill. */
+/** Adds `dqlited demo`, which runs a three-server cluster and lets the user kill its servers. */
 export function addDemoCommand(program: Command, terminal: Terminal): void {
   program
     .command('demo')
-    .description('show three servers at work: kill the leader, and the writes go on')
+    .description('run a three-server demo: kill the leader and watch the writes continue')
     .addOption(
-      new Option('--seconds <N>', 'end after this many seconds, and not at Ctrl-C').argParser(
-        parserOf(time('SECONDS', 1, 86_400)),
-      ),
+      new Option(
+        '--seconds <N>',
+        'stop after this many seconds instead of waiting for Ctrl-C',
+      ).argParser(parserOf(time('SECONDS', 1, 86_400))),
     )
     .addHelpText(
       'after',
       `
-The demo starts three servers on free ports of this machine, and clients that write to them. The
-data is in a temporary folder, which the demo removes at the end. The exit code is 0 when every
-acknowledged write is there at the end.
+The demo starts three servers on free local ports, along with clients that write to them. The data
+lives in a temporary folder, which is removed on exit. The exit code is 0 if no acknowledged write
+was lost.
 
-The servers run with --network-latency 50: an election begins 0.25 s after the last sign of the
-leader. With the default of 200 it begins after 1 s.
+The servers run with --network-latency 50, so an election starts about 0.25 s after the leader's
+process dies.
 
 Examples:
   dqlited demo
@@ -50,7 +51,10 @@ Examples:
     });
 }
 
-/** The first signal ends the demo, the second one the process. The servers end with the process. */
+/**
+ * Handles signals: the first stops the demo gracefully, and the second exits the process
+ * immediately. The servers exit along with it.
+ */
 function onSignals(end: AbortController): () => void {
   const take = (): void => {
     if (end.signal.aborted) process.exit(1);
@@ -78,7 +82,7 @@ async function runDemo(
     await show(cluster, load, terminal, end);
     clearTimeout(timer);
     if (cluster.startMajority()) {
-      await print(terminal, 'The dead servers start again, so that the writes can be counted.\n');
+      await print(terminal, 'Restarting the dead servers, so that the writes can be counted.\n');
     }
     await print(terminal, `${verdictOn(await load.check())}\n${nextStep(terminal)}`);
   } finally {
@@ -87,7 +91,7 @@ async function runDemo(
   }
 }
 
-/** Says in the words of the demo why something did not start. */
+/** Awaits `start`, and rephrases a client error in terms that make sense to a demo user. */
 async function started<T>(start: Promise<T>, ending: AbortSignal): Promise<T> {
   try {
     return await start;
@@ -95,12 +99,12 @@ async function started<T>(start: Promise<T>, ending: AbortSignal): Promise<T> {
     if (!(error instanceof ClientError)) throw error;
     if (ending.aborted) throw new Failure('the demo ended before its servers were ready');
     throw new Failure(
-      `the servers are no cluster yet, the machine may be too busy: ${error.message}`,
+      `the servers have not formed a cluster yet, the machine may be too busy: ${error.message}`,
     );
   }
 }
 
-/** Shows the cluster, and ends the load with the demo. */
+/** Displays the cluster until the demo ends, and then stops the workload. */
 async function show(
   cluster: DemoCluster,
   load: DemoLoad,
@@ -118,7 +122,7 @@ async function show(
   const release = readKeys(terminal, press);
   try {
     while (!end.signal.aborted) {
-      view = await watch.look();
+      view = await watch.poll();
       display.show(view);
       await Promise.race([
         pause(LOOK_INTERVAL_MS, undefined, { signal: end.signal }),
@@ -141,8 +145,8 @@ function leaderOf(view: View | undefined, cluster: DemoCluster): DemoServer | un
 
 function introduction(addresses: readonly string[], terminal: Terminal): string {
   const hint = terminal.in.isTTY === true ? ' (press k)' : '';
-  return `Three servers are one cluster, and clients write to it.
-Kill the leader${hint} or any other server, and see the writes go on.
+  return `Three servers form a cluster, and clients are writing to it.
+Kill the leader${hint} or any other server, and watch the writes continue.
 Ctrl-C ends the demo. To query the database from another terminal:
 
   ${programName(terminal)} sql --servers ${addresses.join(',')} ${DATABASE}
@@ -150,16 +154,16 @@ Ctrl-C ends the demo. To query the database from another terminal:
 `;
 }
 
-/** @throws Failure when something was lost */
+/** @throws Failure if an acknowledged write was lost or a read was stale */
 function verdictOn({ acknowledged, lost, staleReads }: Outcome): string {
   if (lost > 0) {
     throw new Failure(
-      `${lost} of ${acknowledged} acknowledged writes are missing: if you did not delete them, this is a bug of dqlited, please report it`,
+      `${lost} of ${acknowledged} acknowledged writes are missing: if you did not delete them, this is a bug in dqlited, please report it`,
     );
   }
   if (staleReads > 0) {
     throw new Failure(
-      `${staleReads} reads did not see a write that was acknowledged before: this is a bug of dqlited, please report it`,
+      `${staleReads} reads did not see a write that was acknowledged before: this is a bug in dqlited, please report it`,
     );
   }
   return `${number(acknowledged)} writes were acknowledged, and every one of them is there.`;
@@ -169,7 +173,7 @@ function nextStep(terminal: Terminal): string {
   return `Next: ${programName(terminal)} start runs a server that keeps its data.\n`;
 }
 
-/** How the user calls this program from the current folder. */
+/** Returns the command with which the user can run this program from the current directory. */
 function programName({ environment }: Terminal): string {
   const path = process.argv[1] ?? '';
   if (environment.PATH?.split(delimiter).includes(dirname(path))) return 'dqlited';

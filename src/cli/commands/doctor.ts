@@ -7,16 +7,16 @@ import { fieldList, textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
 
-/** Adds `dqlited doctor DIR`: checks a data directory. */
+/** Adds `dqlited doctor DIR`, which checks a data directory. */
 export function addDoctorCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('doctor')
     .description('check the data directory of a stopped server')
-    .argument('<directory>', 'the data directory of dqlited or of C dqlite')
+    .argument('<directory>', 'a data directory of dqlited or C dqlite')
     .addHelpText(
       'after',
       `
-Changes nothing. The exit code is 1 when a server would refuse to start with this directory.
+The directory is not modified. The exit code is 1 if a server would refuse to start with this directory.
 
 Example:
   dqlited doctor /var/lib/dqlited`,

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { listDatabases } from '../../admin/database-list.ts';
-import { DumpConnection, type DumpedImage, withoutLog } from '../../admin/dump.ts';
+import { asStandaloneFile, DumpConnection, type DumpedImage } from '../../admin/dump.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { errorTable, Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.ts';
@@ -24,10 +24,16 @@ interface DumpOptions extends ServersOptions {
 }
 
 const TIMEOUT_MS = 600_000;
-/** File systems allow 255 bytes, and SQLite needs room for `.db-journal`. */
+/**
+ * The maximum length of a dump's file name without its extension. File systems allow 255 bytes, of
+ * which 11 are reserved for `.db-journal`, the suffix of the journal file that SQLite may create
+ * next to the dump.
+ */
 const MAX_FILE_NAME_BYTES = 244;
 
-/** Adds `dqlited dump DB [FILE]`: writes the committed version of a database to an SQLite file. */
+/**
+ * Adds `dqlited dump DB [FILE]`, which writes the committed state of a database to an SQLite file.
+ */
 export function addDumpCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('dump')
@@ -39,8 +45,8 @@ export function addDumpCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Any SQLite program can open the file. Its pages are compared with those of the server, and when the command fails,
-an older file stays as it was. With --all a database that fails does not stop the others; the exit code is 1 then.
+Any SQLite program can open the file. Its pages are verified against the server's, and an existing file is left
+untouched if the command fails. With --all, a failure in one database does not stop the others, but the exit code is 1.
 
 Examples:
   dqlited dump app backup.db && sqlite3 backup.db "PRAGMA integrity_check"
@@ -72,12 +78,16 @@ async function dumpOne(
   const isFileName = !/[/\\]|^\.\.?$/.test(database) && name.length <= MAX_FILE_NAME_BYTES;
   const target = file ?? (isFileName ? database : fileNameOf(name));
   if (target !== '-') return writeFile(terminal, source, name, target);
-  // What is printed cannot be taken back, so only the search for the leader is repeated.
+  // Output to stdout cannot be taken back, so retry only until the dump starts to arrive, and never
+  // after printing has begun.
   const image = await source.read(name, async (found) => found);
-  for await (const chunk of withoutLog(image)) await print(terminal, chunk);
+  for await (const chunk of asStandaloneFile(image)) await print(terminal, chunk);
 }
 
-/** Writes each database to a file of its own. Writes go on meanwhile: each file shows its database at one moment. */
+/**
+ * Writes each database to its own file. Clients can keep writing meanwhile. Each file is a
+ * consistent snapshot, but the snapshots are taken at different times.
+ */
 async function dumpAll(terminal: Terminal, source: DumpSource, directory: string): Promise<void> {
   const databases = await source.list();
   await mkdir(directory, { recursive: true });
@@ -87,7 +97,9 @@ async function dumpAll(terminal: Terminal, source: DumpSource, directory: string
   for (const { exactName, name } of databases) {
     try {
       let target = join(directory, fileNameOf(exactName));
-      // Where the file system ignores the case of letters, "App" would replace "app".
+      // If the path refers to a file that this dump has already written, add a hash to the name.
+      // This happens on a case-insensitive file system, where "App" would otherwise overwrite
+      // "app".
       if (written.has(await inodeOf(target))) target = join(directory, fileNameOf(exactName, true));
       await writeFile(terminal, source, exactName, target);
       written.add((await inodeOf(target)) ?? -1n);
@@ -106,8 +118,9 @@ async function inodeOf(path: string): Promise<bigint | undefined> {
 }
 
 /**
- * A file name for every database: what file names cannot hold is written as in URLs, and a long name is cut and gets a hash.
- * @param name has one character for each byte
+ * Derives a valid file name from any database name. Unsafe characters are percent-encoded, and a
+ * long name is truncated and gets a hash suffix.
+ * @param name the database name, decoded as Latin-1
  */
 function fileNameOf(name: string, withHash = false): string {
   const isText = nameOfText(textOfName(name)) === name;
@@ -117,11 +130,16 @@ function fileNameOf(name: string, withHash = false): string {
   if (!withHash && escaped.length <= MAX_FILE_NAME_BYTES) return `${textOfName(escaped)}.db`;
   const hash = createHash('sha256').update(name, 'latin1').digest('hex').slice(0, 16);
   const start = textOfName(escaped.slice(0, MAX_FILE_NAME_BYTES - hash.length - 2));
-  // No escaped name has "%-". The cut may have split a character.
+  // Separate the hash with "%-", which never occurs in a percent-encoded name, so that a shortened
+  // name cannot collide with a complete one. If the truncation split the last character, it decodes
+  // as U+FFFD and is dropped.
   return `${start.replace(/\ufffd$/, '')}%-${hash}.db`;
 }
 
-/** The leader, or the server of `--from`. One connection serves all dumps while nothing fails. */
+/**
+ * Reads dumps from the leader, or from the `--from` server. One connection is reused for all dumps
+ * until something fails.
+ */
 class DumpSource {
   readonly #terminal: Terminal;
   readonly #leader: LeaderAccess;
@@ -140,7 +158,7 @@ class DumpSource {
     return this.#use(({ address }) => listDatabases(address, signal, dial));
   }
 
-  /** Calls `work` with a database, and again when the leader is lost meanwhile. */
+  /** Calls `work` with a snapshot of the database, and retries if the leader is lost meanwhile. */
   read<T>(name: string, work: (image: DumpedImage) => Promise<T>): Promise<T> {
     return this.#use(async (connection) => {
       const image = await connection.image(name);
@@ -171,7 +189,7 @@ class DumpSource {
         throw error;
       }
     };
-    return this.#from === undefined ? this.#leader.repeating(attempt) : attempt();
+    return this.#from === undefined ? this.#leader.withRetries(attempt) : attempt();
   }
 
   #connect(): Promise<DumpConnection> {
@@ -192,11 +210,12 @@ async function writeFile(
   await warnOfAddedSql(terminal, target);
 }
 
-/** Says when the schema in a file needs functions that only the servers have. */
+/** Warns if the file's schema needs functions that the servers have but plain SQLite lacks. */
 async function warnOfAddedSql(terminal: Terminal, path: string): Promise<void> {
   const { examine } = await import('../../sqlite-file/examine.ts');
   const added = await examine(path, (file) => file.added).catch((error: unknown) => {
-    // The file is what the server has, whatever SQLite thinks of it.
+    // The file is an exact copy of the server's database, so don't fail the dump if SQLite rejects
+    // it.
     if (!isExpected(error)) throw error;
     return [];
   });
@@ -207,7 +226,10 @@ async function warnOfAddedSql(terminal: Terminal, path: string): Promise<void> {
   );
 }
 
-/** Writes to a temporary file, which gets its name at the end. Removes it after a failure or a signal. Returns the file's size. */
+/**
+ * Writes to a temporary file and renames it into place, cleaning up after a failure or a signal.
+ * Returns the file's size.
+ */
 async function writeWhole(target: string, image: DumpedImage): Promise<number> {
   const path = await targetOf(target);
   const temporary = join(dirname(path), `.dqlited-${randomUUID()}.tmp`);
@@ -218,7 +240,7 @@ async function writeWhole(target: string, image: DumpedImage): Promise<number> {
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
     const stream = createWriteStream(temporary, { flags: 'wx', mode: 0o600, flush: true });
-    await pipeline(withoutLog(image), stream);
+    await pipeline(asStandaloneFile(image), stream);
     const { size } = await stat(temporary);
     if (size !== image.sizeBytes) {
       throw new Failure(`${target} cannot be written: ${size} of ${image.sizeBytes} bytes arrived`);
@@ -228,7 +250,8 @@ async function writeWhole(target: string, image: DumpedImage): Promise<number> {
   } catch (error) {
     await rm(temporary, { force: true });
     if (!(error instanceof Error && 'syscall' in error)) throw error;
-    // The part before the comma does not have the name of the temporary file, which the user does not know.
+    // Keep only the part of the message before the comma. The rest names the temporary file, which
+    // would mean nothing to the user.
     throw new Failure(`${target} cannot be written: ${error.message.split(',')[0]}`);
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt);

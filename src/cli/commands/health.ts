@@ -13,16 +13,18 @@ interface HealthOptions extends LocalServerOptions {
 
 const TIMEOUT_MS = 5000;
 
-/** Adds `dqlited health`, for containers and scripts: its exit code tells whether the server is ready. */
+/**
+ * Adds `dqlited health`, whose exit code tells containers and scripts whether the server is ready.
+ */
 export function addHealthCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('health')
-    .description('check whether the server on this machine is ready: it leads or knows a leader')
-    .option('--live', 'check only that the server answers, like /livez')
+    .description('check whether the local server is ready: it is the leader or knows the leader')
+    .option('--live', 'check only that the server responds, like /livez')
     .addHelpText(
       'after',
       `
-The exit code is 0 when the server is ready, and 1 when it is not. Over HTTP the path /readyz tells the same.
+The exit code is 0 if the server is ready, and 1 otherwise. The HTTP endpoint /readyz runs the same checks.
 
 Examples:
   dqlited health

@@ -12,16 +12,19 @@ import { type ServersOptions, withServers } from '../shared-options.ts';
 import type { TableOptions } from '../table-import/table.ts';
 import { tableOptions } from '../table-import/table-options.ts';
 
-/** How long a file may take, unless --timeout says so. */
+/** The default --timeout of an import. */
 export const importTimeoutMs = 3_600_000;
 
-/** The options for an SQLite file. */
+/** The options for importing an SQLite file. */
 export interface ImportOptions extends ServersOptions {
   readonly force?: boolean;
   readonly quickCheck?: boolean;
 }
 
-/** Adds `dqlited import DB FILE`: makes an SQLite file the content of a database, or adds the rows of a file to a table. */
+/**
+ * Adds `dqlited import DB FILE`, which replaces a database with an SQLite file, or loads a file's
+ * rows into a table.
+ */
 export function addImportCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('import')
@@ -29,25 +32,25 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
     .argument('<database>', 'name of the database; an SQLite file replaces its content')
     .argument(
       '<file>',
-      'an SQLite file; with --table a file with rows, also gzipped, or "-" for stdin',
+      'an SQLite file; with --table, a CSV or JSON file (optionally gzipped), or "-" for stdin',
     )
     .addOption(
       new Option(
         '--force',
-        'load a schema that needs a module, function or collation that dqlited lacks',
+        'load the file even if its schema needs a module, function or collation that dqlited lacks',
       ).conflicts('table'),
     )
     .addOption(
       new Option(
         '--quick-check',
-        'do not compare indexes with their tables, which is slow in large files',
+        'skip checking indexes against their tables, which is slow for large files',
       ).conflicts('table'),
     )
     .addHelpText(
       'after',
       `
-All clients see the old content until the whole file is in the cluster, and then the new one. When the command
-fails or is interrupted, nothing has changed. A damaged file is refused. For a file with SQL use \`dqlited sql\`.
+The import is atomic: clients see the old contents until the whole file has been loaded. If the command fails or is
+interrupted, nothing changes. A corrupt file is rejected. To run an SQL script, use \`dqlited sql\`.
 
 Examples:
   dqlited import app app.db
@@ -70,7 +73,7 @@ Examples:
   );
 }
 
-/** Wraps an attempt to import, so that each call after a failed one tells the user why it starts over. */
+/** Wraps an import attempt, so that each retry tells the user why it is starting over. */
 export function announcingRetries<A extends unknown[], T>(
   terminal: Terminal,
   attempt: (...args: A) => Promise<T>,
@@ -90,19 +93,19 @@ export function announcingRetries<A extends unknown[], T>(
   };
 }
 
-/** Adds the rows of a file to a table. Begins again when the leader changes before the commit. */
+/** Loads a file's rows into a table. Starts over if the leader changes before the commit. */
 async function importRows(
   terminal: Terminal,
   database: string,
   path: string,
   options: ServersOptions & TableOptions,
 ): Promise<void> {
-  // The parsers are loaded only when they are needed.
+  // Import the file parsers lazily, since only a table import needs them.
   const { loadTable, withSourceFile } = await import('../table-import/import-table.ts');
   const signal = signalOf({ timeoutMs: options.timeout });
   const leader = new LeaderAccess(options.servers, options.dial, signal);
   await withSourceFile(terminal, path, (file) =>
-    leader.repeating(
+    leader.withRetries(
       announcingRetries(terminal, () =>
         leader.withConnection(async (connection) => {
           const opened = await DatabaseConnection.open(connection, database, signal);
@@ -113,7 +116,7 @@ async function importRows(
   );
 }
 
-/** Makes an SQLite file the content of a database, and says so. */
+/** Replaces a database's contents with an SQLite file, and reports the result. */
 export async function importFile(
   terminal: Terminal,
   database: string,
@@ -126,7 +129,7 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const { isCompared } = await leader.repeating(
+    const { isCompared } = await leader.withRetries(
       announcingRetries(terminal, () =>
         loadFile(file, { leader, database, onProgress }).finally(() => bar.end()),
       ),

@@ -20,21 +20,24 @@ interface InviteOptions extends LocalServerOptions {
 
 const TIMEOUT_MS = 10_000;
 
-/** Adds `dqlited cluster invite`: makes tokens with which new servers get their certificates and join. */
+/**
+ * Adds `dqlited cluster invite`, which issues the tokens that new servers use to get a certificate
+ * and join.
+ */
 export function addInviteCommand(cluster: Command, terminal: Terminal): void {
   withLocalServer(cluster.command('invite'), TIMEOUT_MS)
-    .description('print a token with which a new server gets its certificate and joins')
+    .description('print a token that lets a new server obtain a certificate and join')
     .argument(
       '[host...]',
-      `a token for each of these servers, which is good for no other; each is ${hostForm}`,
+      `print one token per server, valid only for that server; each is ${hostForm}`,
       addServer,
     )
     .option('--dir <DIR>', `the folder with the CA (default: "${defaultFolder}")`, parsePath)
     .addHelpText(
       'after',
       `
-Run it on a machine with a server and with the folder that \`dqlited cert init\` has made. A token is good once
-and for an hour, as long as the server is not restarted.
+Run it on a machine that has a running server and the folder created by \`dqlited cert init\`. A token can be
+used once. It expires after an hour, or when that server restarts.
 
 Example:
   dqlited cluster invite
@@ -62,27 +65,34 @@ Example:
         say(terminal, `On ${hosts?.[0] ?? 'the new machine'}, with the package installed:`, 'dim');
         say(terminal, serviceCommand(text, environment), 'dim');
       }
-      say(terminal, 'A token is good once and for an hour.', 'dim');
+      say(terminal, 'A token can be used once, and expires after an hour.', 'dim');
       if (dataDir === packagedService.dataDir) return;
       say(terminal, 'On the new machine: dqlited start --address HOST:PORT --join TOKEN', 'dim');
     });
 }
 
-/** Makes the packaged service of another machine join with a token. It gets the same list of servers as the service here. */
+/**
+ * Returns a shell command to run on another machine where the dqlited package is installed. The
+ * command adds the invitation token and this machine's `cluster` setting to that machine's
+ * configuration file, and restarts its service so that it joins the cluster.
+ */
 function serviceCommand(token: string, environment: Terminal['environment']): string {
   const { cluster } = serviceConfig(environment) ?? {};
   const list = cluster === undefined ? '' : `cluster: ${cluster.join(',')}\\n`;
   return `printf '${list}join: ${token}\\n' | sudo tee -a ${packagedService.config} && sudo systemctl restart dqlited`;
 }
 
-/** The CA in a folder, and the fingerprint of its certificate that the server shows. */
+/**
+ * Reads the CA from a directory, and finds the fingerprint of the CA certificate that the server
+ * presents.
+ */
 async function authorityFor(address: string, folder: string) {
   const { authorityOf } = await import('../../security/certificates/accept-invitation.ts');
   const { fingerprintOf, splitCertificates } = await import(
     '../../security/certificates/description.ts'
   );
-  const { readAuthority } = await import('../../security/certificates/folder.ts');
-  const authority = await readAuthority(folder);
+  const { readValidAuthority } = await import('../../security/certificates/folder.ts');
+  const authority = await readValidAuthority(folder);
   const fingerprints = splitCertificates(authority.certificate).map(fingerprintOf);
   const endpoint = parseAddress(address);
   const shown =
@@ -96,7 +106,10 @@ async function authorityFor(address: string, folder: string) {
   );
 }
 
-/** The folder with the CA: the one in the working directory, or the one from which the server has its certificate. */
+/**
+ * Locates the directory that holds the CA. This is `dqlited-certs` in the working directory if it
+ * exists, and otherwise the parent of the directory that holds the server's certificate.
+ */
 function folderOf(certificate: string): string {
   return existsSync(defaultFolder) ? defaultFolder : dirname(dirname(certificate));
 }

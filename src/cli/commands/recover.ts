@@ -19,26 +19,28 @@ const parseRole = parserOf(
   choice(['voter', 'standby', 'spare'] as const satisfies readonly Role[]),
 );
 
-/** Adds `dqlited recover DIR`: gives a cluster new members after it has lost the majority of its voters. */
+/**
+ * Adds `dqlited recover DIR`, which forces a new membership on a cluster that has lost its quorum.
+ */
 export function addRecoverCommand(program: Command, terminal: Terminal): void {
   program
     .command('recover')
-    .description('give a cluster new members after it has lost most of its voters')
-    .argument('<directory>', 'the data directory of the server, of dqlited or of C dqlite')
+    .description('force a new membership on a cluster that has lost its quorum')
+    .argument('<directory>', 'the data directory of a dqlited or C dqlite server')
     .option(
       `--member <${memberForm.split(' ')[0]}[=ROLE]>`,
-      'a member of the new cluster (repeat the option for more); default role: voter. Without it, this server is the only member',
+      'a member of the new cluster (repeatable); the role defaults to voter. Without this option, this server is the only member',
       addMember,
     )
-    .option('--dry-run', 'show what would be changed, and change nothing')
+    .option('--dry-run', 'show the changes without applying them')
     .addHelpText(
       'after',
       `
 Do not use this command if a majority of the voters can still be started: start them, and no data is lost.
 
 Otherwise stop all servers, and recover the server with the newest log. \`dqlited doctor DIR\` shows the
-last entry of a log: the newest log has the highest term, and with equal terms the highest index. Data
-that only the lost servers had is lost.
+last entry of a log: the newest log has the highest term, with ties broken by the highest index. Any data
+that existed only on the lost servers is gone.
 
 Examples:
   dqlited recover /var/lib/dqlited --dry-run
@@ -86,7 +88,7 @@ function nextSteps({ after, archive, directory, identity }: Recovery, dryRun: bo
   if (others.length > 0) {
     const names = others.map(({ id, address: at }) => `${id} (${at})`).join(', ');
     steps.push(
-      `- on ${names}: replace all files of the data directory by a copy of ${directory}, but keep the old info.yaml`,
+      `- on ${names}: replace all files in the data directory with a copy of ${directory}, but keep the old info.yaml`,
       '- then start all members',
     );
   } else {

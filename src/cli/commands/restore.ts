@@ -29,25 +29,25 @@ interface RestoreOptions extends ArchiveOptions, ServersOptions {
   readonly yes?: boolean;
 }
 
-/** Adds `dqlited restore`: brings back databases from an archive, as they were at any moment. */
+/** Adds `dqlited restore`, which restores databases from an archive to any point in time. */
 export function addRestoreCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('restore')
-    .description('bring databases back from the archive, as they were at any moment')
-    .argument('[path]', 'the SQLite file to write; without --database an empty data directory')
+    .description('restore databases from the archive to any point in time')
+    .argument('[path]', 'the SQLite file to write or, without --database, an empty data directory')
     .option(
       '--at <TIME>',
-      'the moment, like "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
+      'the point in time, such as "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
       (text) => parseMoment(text, Date.now()),
     )
     .addOption(timelineOption('the newest, or the one that was current at --at'))
     .option(
       '--force',
-      "go on when the pages differ from a server's digests, or the moment exists twice",
+      "continue even if the pages differ from a server's digests, or the time is ambiguous",
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
-    .option('--as <NAME>', 'load it into the running cluster, as the database NAME')
-    .option('--yes', 'do not ask before --as replaces a database that exists')
+    .option('--as <NAME>', 'restore into the running cluster, as the database NAME')
+    .option('--yes', 'do not ask for confirmation before --as replaces an existing database')
     .addOption(
       new Option('--address <ADDRESS>', 'the address of the new server')
         .env(variableOf('address'))
@@ -56,8 +56,8 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-The result has everything that was acknowledged before the moment, and nothing that began later. Times without a
-zone are those of this machine.
+The result contains every write acknowledged before the given time, and none that began later. A time without a
+zone is in local time.
 
 Examples:
   dqlited restore --from /mnt/backup --at "2026-12-17 14:03" --database app before.db
@@ -111,14 +111,20 @@ async function restoreAll(
   const request = requestOf(options, terminal);
   const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
   say(terminal, `wrote ${path}${newestIn(restored)}`);
+  if (restored.databaseCount === 0) {
+    say(
+      terminal,
+      'warning: the cluster had no databases at that time; `dqlited backup list` shows the times that the archive covers',
+    );
+  }
   say(terminal, `start the server: dqlited start --data-dir ${path} --address ${address}`);
   if (!isLocal(address)) {
-    say(terminal, 'like a new server it needs certificates (--tls-dir), or --insecure');
+    say(terminal, 'like any new server, it needs certificates (--tls-dir), or --insecure');
   }
-  say(terminal, `others join it with an empty --data-dir and --join ${address}`);
+  say(terminal, `other servers can join it with an empty --data-dir and --join ${address}`);
 }
 
-/** Restores a database beside the living ones. */
+/** Restores a database into the running cluster, alongside the live ones. */
 async function restoreAs(
   terminal: Terminal,
   name: string,
@@ -132,7 +138,8 @@ async function restoreAs(
   try {
     const path = join(directory, 'database');
     const restored = await restoreOne(terminal, path, database, options);
-    // A schema that was in the cluster must come back, whatever it needs.
+    // Use `force` to skip the check for modules, functions and collations that dqlited lacks. The
+    // cluster accepted this schema once, so it must be possible to restore it.
     await importFile(terminal, name, path, { ...options, force: true });
     say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
   } finally {
@@ -141,7 +148,10 @@ async function restoreAs(
   }
 }
 
-/** Scripts are not asked. @throws UsageError when a person declines to replace a live database */
+/**
+ * Asks before replacing a live database, unless stdin is not a terminal.
+ * @throws UsageError if the user declines
+ */
 async function confirmReplacement(
   terminal: Terminal,
   name: string,
@@ -171,7 +181,7 @@ function requestOf(options: RestoreOptions, terminal: Terminal): RestoreRequest 
   return { place: placeOf(options, terminal), cluster, beforeMs, timeline, force };
 }
 
-/** Ctrl-C ends the process, which removes its temporary files then. */
+/** Turns Ctrl-C into a normal exit, so that the exit handlers remove the temporary files. */
 async function endingOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
   const interrupt = (): void => process.exit(exitCode.failed);
   process.once('SIGINT', interrupt);

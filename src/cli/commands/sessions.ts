@@ -15,13 +15,15 @@ interface SessionsOptions extends LocalServerOptions {
 
 const TIMEOUT_MS = 5000;
 
-/** What `dqlited kill` says about each outcome. The command fails when it has ended nothing. */
+/**
+ * The message that `dqlited kill` prints for each outcome. The command fails if nothing was killed.
+ */
 const outcomes: { readonly [outcome in Killed]: string } = {
-  statement: 'the statement is ended',
+  statement: 'the statement was interrupted',
   transaction: 'the open transaction is rolled back',
-  subscription: 'the subscription is ended',
-  commit: 'the statement has run already, and waits until the other servers have it',
-  nothing: 'this client runs no statement and has no open transaction',
+  subscription: 'the subscription was ended',
+  commit: 'the statement has already run, and is waiting to be replicated',
+  nothing: 'this client has no running statement and no open transaction',
   gone: 'there is no such connection: see `dqlited sessions`',
 };
 
@@ -29,12 +31,12 @@ const outcomes: { readonly [outcome in Killed]: string } = {
 export function addSessionCommands(program: Command, terminal: Terminal): void {
   const sessions = program
     .command('sessions')
-    .description('list the clients of the server on this machine, and what they wait for')
-    .option('--all', 'also those that do nothing')
+    .description('list the clients of the local server and what they are waiting for')
+    .option('--all', 'include idle connections')
     .addHelpText(
       'after',
       `
-LOCK says whether other writers of the database wait for the client.
+LOCK shows whether the client holds the write lock, which blocks other writers of the database.
 
 Examples:
   dqlited sessions
@@ -46,12 +48,12 @@ Examples:
     if (options.json) return print(terminal, `${toJson(shown)}\n`);
     if (shown.length > 0) await print(terminal, sessionsTable(shown));
     const idle = all.length - shown.length;
-    if (idle > 0) say(terminal, `${idle} more connections do nothing: --all lists them`, 'dim');
+    if (idle > 0) say(terminal, `${idle} more connections are idle: --all lists them`, 'dim');
   });
   const kill = program
     .command('kill')
-    .argument('<ID>', 'the number of the connection, from `dqlited sessions` or `dqlited top`')
-    .description('end the running statement of a client, its open transaction, or a subscription')
+    .argument('<ID>', 'the connection id, from `dqlited sessions` or `dqlited top`')
+    .description('kill the running statement or open transaction of a client, or a subscription')
     .addHelpText(
       'after',
       `
@@ -62,7 +64,7 @@ Example:
     );
   withLocalServer(kill, TIMEOUT_MS).action(async (text: string, options: LocalServerOptions) => {
     if (!/^\d{1,15}$/.test(text)) {
-      throw new UsageError(`"${text}" is not the number of a connection: see \`dqlited sessions\``);
+      throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
     }
     const { ended } = await askLocalServer(options, terminal.environment, 'kill', Number(text));
     const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
@@ -71,7 +73,7 @@ Example:
   });
 }
 
-/** One line for each client. */
+/** Renders a table with one row per client. */
 export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60): string {
   const rows = sessions.map((session) => [
     String(session.id),

@@ -14,17 +14,19 @@ interface SettingsOptions extends LocalServerOptions {
 
 const TIMEOUT_MS = 5000;
 
-/** Adds `dqlited settings`: shows the settings of the running server, and changes some of them. */
+/**
+ * Adds `dqlited settings`, which shows the running server's settings and can change some of them.
+ */
 export function addSettingsCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('settings')
-    .argument('[NAME]', 'a setting, as in the configuration file')
-    .argument('[VALUE]', 'its new value, until the server ends')
-    .description('show the settings of the server on this machine, or change one while it runs')
+    .argument('[NAME]', 'a setting, named as in the configuration file')
+    .argument('[VALUE]', 'the new value, which lasts until the server restarts')
+    .description('show the settings of the local server, or change one at runtime')
     .addHelpText(
       'after',
       `
-A change is forgotten when the server ends. To keep it, write it into the configuration file, too.
+Changes are lost when the server restarts. To keep one, also add it to the configuration file.
 
 Examples:
   dqlited settings
@@ -42,7 +44,7 @@ Examples:
       const [{ name } = { name: '' }] = named;
       const change = await askLocalServer(options, terminal.environment, 'change', name, value);
       if (change.problem !== undefined) throw new UsageError(`${key}: ${change.problem}`);
-      say(terminal, `${key} is ${value} until the server ends`);
+      say(terminal, `${key} is ${value} until the server restarts`);
     },
   );
 }

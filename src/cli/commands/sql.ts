@@ -21,10 +21,16 @@ interface SqlOptions extends ServersOptions {
 }
 
 const TIMEOUT_MS = 60_000;
-/** An election takes about three seconds. */
+/**
+ * How long to wait for a leader before telling the user. An ordinary failover finishes within this
+ * time.
+ */
 const NOTICE_AFTER_MS = 3000;
 
-/** Adds `dqlited sql DB [STATEMENT]`: runs statements from the command line or from stdin, or the interactive shell. */
+/**
+ * Adds `dqlited sql DB [STATEMENT]`, which runs statements from the arguments or from stdin, or
+ * starts the interactive shell.
+ */
 export function addSqlCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('sql')
@@ -32,10 +38,10 @@ export function addSqlCommand(program: Command, terminal: Terminal): void {
     .argument('<database>', 'name of the database; the first write creates it')
     .argument(
       '[statement...]',
-      'SQL or commands of the shell like .tables, each in quotes (default: read both from stdin)',
+      'SQL or dot commands such as .tables, each in quotes (default: read them from stdin)',
     )
     .addOption(
-      new Option('--format <FORMAT>', 'how rows are printed')
+      new Option('--format <FORMAT>', 'the output format')
         .choices(rowFormats)
         .argParser(parserOf(choice(rowFormats)))
         .default('table'),
@@ -69,7 +75,10 @@ Examples:
   );
 }
 
-/** Runs the arguments, or else stdin. @throws Failure when writes are left without a COMMIT */
+/**
+ * Runs the SQL in the arguments, or else from stdin.
+ * @throws Failure if the script leaves writes uncommitted
+ */
 async function runScripts(session: ShellSession, words: readonly string[]): Promise<void> {
   const { runner, terminal } = session;
   if (words.length === 0) await shellScript(session).read(scriptFrom(terminal));
@@ -88,11 +97,17 @@ async function runScripts(session: ShellSession, words: readonly string[]): Prom
 }
 
 const MISSING_COMMIT = 'the open transaction is rolled back: COMMIT is missing';
-/** Node.js replaces them before a program sees its arguments. */
+/**
+ * The warning for an argument that may have lost bytes. Node.js replaces invalid UTF-8 in arguments
+ * with U+FFFD before the program sees them.
+ */
 const LOST_BYTES =
   'warning: the argument has U+FFFD, which stands for bytes that are not UTF-8; a script on stdin keeps its bytes';
 
-/** Whether each argument is SQL or a whole command. Otherwise the arguments are the words of one command, or a mistake. */
+/**
+ * Returns true if each argument can be run on its own, as SQL or as a complete dot command. If not,
+ * the arguments are either the words of a single dot command or a usage error.
+ */
 function areScripts(words: readonly string[]): boolean {
   return words.length === 1 || words.every((word) => isStatement(word) || isShellCommand(word));
 }
@@ -102,46 +117,50 @@ const firstWords = new Set(
   VACUUM ANALYZE REINDEX ATTACH DETACH`.split(/\s+/),
 );
 
-/** Whether a text is probably a statement and not a name: more SQL follows a keyword. */
+/**
+ * Returns true if `text` is a keyword followed by more SQL, and thus looks like a statement rather
+ * than a name.
+ */
 function isStatement(text: string): boolean {
   const lexer = atFirstToken(text);
   if (!firstWords.has(lexer.keyword()) || !lexer.nextOfAnyKind()) return false;
   return lexer.kind === 'blank' ? lexer.next() : lexer.is(';') || lexer.is('(') || lexer.is('*');
 }
 
-/** Explains two frequent mistakes: a missing name of the database, and SQL without quotes. */
+/** Diagnoses two common mistakes: a missing database name, and unquoted SQL. */
 function checkWords(database: string, words: readonly string[]): void {
   if (isStatement(database)) {
     throw new UsageError(
-      `the name of a database comes before the SQL, as in: dqlited sql ${words[0] ?? 'app'} "${database}"`,
+      `the database name comes before the SQL, as in: dqlited sql ${words[0] ?? 'app'} "${database}"`,
     );
   }
   const [first = ''] = words;
   if (!areScripts(words) && !(first.startsWith('.') && !first.includes(' '))) {
-    throw new UsageError(`put the SQL into quotes: dqlited sql ${database} "${words.join(' ')}"`);
+    throw new UsageError(`put the SQL in quotes: dqlited sql ${database} "${words.join(' ')}"`);
   }
 }
 
-/** Connects to the leader. Prints a message when that takes long. */
+/** Connects to the leader, and prints a notice if that takes a while. */
 async function connect(
   runner: SqlRunner,
   { timeout }: SqlOptions,
   terminal: Terminal,
 ): Promise<void> {
   const notice = setTimeout(() => {
-    say(terminal, `no leader found yet: trying for up to ${Math.round(timeout / 1000)} s`);
+    say(terminal, `no leader found yet: retrying for up to ${Math.round(timeout / 1000)} s`);
   }, NOTICE_AFTER_MS);
   try {
     await runner.connect(signalOf({ timeoutMs: timeout }));
   } catch (error) {
-    // The leader has just changed. The first statement will look for the new one.
+    // Ignore `notLeader`: the leader has just changed, and the first statement will find the new
+    // one.
     if (!(error instanceof ClientError && error.code === 'notLeader')) throw error;
   } finally {
     clearTimeout(notice);
   }
 }
 
-/** The script on stdin. On a terminal, a bar shows how far it has come. */
+/** Yields the script from stdin, with a progress bar on a terminal. */
 async function* scriptFrom(terminal: Terminal): AsyncGenerator<string | Buffer> {
   const bar = new ProgressBar(terminal, 'SQL');
   const total = sizeOf(terminal);
@@ -157,7 +176,7 @@ async function* scriptFrom(terminal: Terminal): AsyncGenerator<string | Buffer> 
   }
 }
 
-/** Undefined: stdin is no file. */
+/** Returns the size of stdin, or undefined if it is not a regular file. */
 function sizeOf({ in: input }: Terminal): number | undefined {
   if (!('fd' in input) || typeof input.fd !== 'number') return undefined;
   const stat = fstatSync(input.fd);

@@ -11,7 +11,10 @@ import { defaultOf } from '../../operations/settings/options-docs.ts';
 import { settingGroups } from '../../operations/settings/setting-row.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 
-/** Adds `dqlited start`. Its options come from the table of settings (src/operations/settings/options.ts). */
+/**
+ * Adds `dqlited start`. Its options are generated from the settings table in
+ * src/operations/settings/options.ts.
+ */
 export function addStartCommand(program: Command, terminal: Terminal, version: string): void {
   const command = program
     .command('start')
@@ -19,8 +22,8 @@ export function addStartCommand(program: Command, terminal: Terminal, version: s
     .addHelpText(
       'after',
       `
-Every option can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the file of --config
-(data-dir: …). An option on the command line replaces the variable, and a variable replaces the file.
+Every option can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the --config file
+(data-dir: …). The command line overrides the environment, which overrides the file.
 
 Examples:
   dqlited start
@@ -34,7 +37,7 @@ Examples:
       given.map((name) => [name, String(command.getOptionValue(name))]),
     );
     const config = loadConfig(flags, terminal.environment);
-    // Imported only here, so that the other commands start faster.
+    // Imported lazily, so that the other commands start faster.
     const { runDaemon } = await import('../../server/run-daemon.ts');
     await runDaemon(config, {
       environment: terminal.environment,
@@ -48,7 +51,8 @@ function optionOf(name: SettingName): Option {
   const { doc, group, kind } = settingOf(name);
   const words = kind.placeholder === '' ? '' : ` (${defaultOf(name).replaceAll('`', '')})`;
   const option = new Option(flagOf(name), `${doc}${words} [${variableOf(name)}]`);
-  // Commander stores the value under this name. By itself it would take `--no-http` for the opposite of `--http`.
+  // Make Commander store the value under the setting's name. By default it would treat `--no-http`
+  // as the negation of `--http`.
   option.attributeName = () => name;
   return option.helpGroup(`${settingGroups[group]}:`);
 }

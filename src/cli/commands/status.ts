@@ -15,22 +15,25 @@ interface StatusOptions extends LocalServerOptions {
 }
 
 const TIMEOUT_MS = 5000;
-/** How many characters of a statement are shown. `--json` has more. */
+/** Statements are truncated to this many characters. `--json` shows more. */
 const SQL_SHOWN = 60;
-/** Where a server listens that reads files which were set aside. */
+/**
+ * When a server's data diverges from the cluster's, it is moved to a separate directory. `dqlited
+ * status` suggests this address for a temporary server with which to inspect that data.
+ */
 const READING_ADDRESS = '127.0.0.1:9099';
 
-/** Adds `dqlited status`: shows the state of the server on this machine. */
+/** Adds `dqlited status`, which shows the state of the local server. */
 export function addStatusCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('status')
     .description(
-      'show the whole cluster, what to do next, and the server on this machine; also without a leader',
+      'show the state of the cluster and the local server, with next steps; works without a leader',
     )
     .addHelpText(
       'after',
       `
-The exit code is 0 when the server answers, even if there is no leader, and 1 when it does not answer.
+The exit code is 0 if the server responds, even without a leader, and 1 otherwise.
 
 Examples:
   dqlited status
@@ -73,7 +76,11 @@ function statusText(status: AnyStatus): string {
   return `${fields}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
 }
 
-/** The folder becomes the directory of a cluster of one, with a new name: the real cluster does not talk to it. */
+/**
+ * Explains how to inspect data that the server moved to a separate directory because it diverged
+ * from the cluster's. The suggested commands turn that directory into a single-server cluster with
+ * a new name, so that the real cluster won't talk to it.
+ */
 function asideText({ at, path, server, why }: AsideStatus): string {
   const folder = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
   return `
@@ -86,12 +93,12 @@ Then stop that server, and move the folder out of the data directory. No server 
 `;
 }
 
-/** Who may use the port. */
+/** Describes who can use the port. */
 function portText({ protection, tls }: AnyStatus): string | undefined {
   if (protection === undefined) return undefined;
   const texts: { readonly [protection: string]: string } = {
     'this machine': 'for programs on this machine only',
-    'nobody checked': 'OPEN: without TLS, whoever reaches the port may do everything',
+    'nobody checked': 'OPEN: without TLS, anyone who can reach the port has full access',
   };
   if (tls === undefined) return texts[protection] ?? protection;
   const { daysLeft, validUntil } = tls;
@@ -100,7 +107,10 @@ function portText({ protection, tls }: AnyStatus): string | undefined {
   return `${protection}; certificate "${tls.name}", ${soon}valid until ${date}`;
 }
 
-/** `NOSPACE` is in capitals because the operator must do something about it. */
+/**
+ * Describes the state of the disk. `NOSPACE` is in capitals because it needs the operator's
+ * attention.
+ */
 function diskText({ disk, diskReason, lacksSpace }: AnyStatus): string {
   const backend = diskReason === '' ? `log on ${disk}` : `log on ${disk} (${diskReason})`;
   return lacksSpace
@@ -113,14 +123,20 @@ function logText(status: AnyStatus): string {
   return `last ${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}, snapshot ${snapshotIndex}`;
 }
 
-/** `DAMAGED` is in capitals because the disk may be about to fail. */
+/**
+ * Describes the result of the last scrub, the periodic check of the server's files for corruption.
+ * `DAMAGED` is in capitals because the disk may be about to fail.
+ */
 function filesText({ scrub }: AnyStatus): string | undefined {
   const { ageMs, damaged = 0 } = scrub ?? {};
   if (damaged > 0) return `DAMAGED in ${damaged} places since the start: replace the disk`;
-  return ageMs === undefined ? undefined : `all whole ${duration(ageMs)} ago`;
+  return ageMs === undefined ? undefined : `verified intact ${duration(ageMs)} ago`;
 }
 
-/** `LAGS` is in capitals because the operator must do something about it. */
+/**
+ * Describes the state of the backup archive. `LAGS` is in capitals because it needs the operator's
+ * attention.
+ */
 function archiveText({ archive }: AnyStatus): string | undefined {
   if (archive === undefined) return undefined;
   const { ageMs, lags, problem, timeline = 1, to, writer } = archive;
@@ -131,7 +147,10 @@ function archiveText({ archive }: AnyStatus): string | undefined {
   return `${lags ? 'LAGS: ' : ''}${to}, ${age}, ${by}${line}${why}`;
 }
 
-/** How long clients and other servers had to wait because a thread was busy. */
+/**
+ * Describes each thread's longest event loop iteration in the last minute, which is how long that
+ * thread kept clients or peers waiting.
+ */
 function turnsText({ longestTurns }: AnyStatus): string | undefined {
   if (longestTurns === undefined) return undefined;
   const turns = Object.entries(longestTurns).map(([thread, { because, ms }]) => {
@@ -141,7 +160,7 @@ function turnsText({ longestTurns }: AnyStatus): string | undefined {
   return `${turns.join(', ')}, in the last minute`;
 }
 
-/** One line for each request for SQL that is not answered yet. */
+/** Renders a table of the SQL requests in flight. */
 function statementsText({ statements = [] }: AnyStatus): string {
   if (statements.length === 0) return '';
   const rows = statements.map(({ client, database, forMs, waitsFor, sql }) => [

@@ -13,7 +13,7 @@ interface TokenOptions {
   readonly key: string;
   readonly database?: readonly string[];
   readonly readOnly?: boolean;
-  /** In seconds. */
+  /** The token's lifetime, in seconds. */
   readonly expires?: number;
   readonly name?: string;
 }
@@ -23,11 +23,11 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
   access
     .command('key')
     .description(
-      'make a pair of keys: the private one signs tokens, and servers get the public one',
+      'generate a key pair: the private key signs tokens, and servers verify them with the public key',
     )
     .argument(
       '[file]',
-      'for the private key; the public key gets the ending .pub',
+      'the file for the private key; the public key gets the extension .pub',
       parsePath,
       'jwt.key',
     )
@@ -48,13 +48,13 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
       'a database that the token may use; may be repeated (default: all)',
       addName,
     )
-    .option('--read-only', 'the token may not write')
+    .option('--read-only', 'grant read-only access')
     .option(
       '--expires <TIME>',
-      'how long the token is valid, like 30d or 15min (default: for ever)',
+      'how long the token is valid, such as 30d or 15min (default: forever)',
       parseSeconds,
     )
-    .option('--name <NAME>', 'who gets the token, for the audit trail')
+    .option('--name <NAME>', 'the holder of the token, for the audit trail')
     .action(async (options: TokenOptions) => {
       const token = await signToken(options);
       if (token.length > maxTokenBytes) {
@@ -67,10 +67,13 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
     });
 }
 
-/** A login has to fit into the 4096 bytes that a message may have before a database is open. */
+/**
+ * The maximum size of a token. Until a client has opened a database, the server accepts messages of
+ * at most 4096 bytes, and the login message that carries the token must fit within that limit.
+ */
 const maxTokenBytes = 4000;
 
-/** Returns the path of the public key. */
+/** Generates and writes a key pair. Returns the path of the public key. */
 async function writeKeys(path: string): Promise<string> {
   const publicPath = `${path.replace(/\.(key|pem)$/, '')}.pub`;
   const taken = [path, publicPath].find((one) => existsSync(one));

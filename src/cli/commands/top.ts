@@ -9,19 +9,19 @@ import { topLines } from '../output/top-screen.ts';
 const TIMEOUT_MS = 5000;
 const INTERVAL_MS = 1000;
 
-/** Control sequences: another screen, whose content is gone when the program ends; and back. */
+/** The escape sequences that enter and leave the terminal's alternate screen. */
 const enterScreen = '\u001b[?1049h\u001b[?25l';
 const leaveScreen = '\u001b[?25h\u001b[?1049l';
 
-/** Adds `dqlited top`: what the server on this machine does, each second. */
+/** Adds `dqlited top`, which shows the local server's activity every second. */
 export function addTopCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('top')
-    .description('watch the server on this machine: requests, time, members, running statements')
+    .description('monitor the local server: request rates, latency, members and running statements')
     .addHelpText(
       'after',
       `
-Press q to leave. Without a terminal it prints the load of one second and ends.
+Press q to quit. If the output is not a terminal, it prints a one-second sample and exits.
 
 Example:
   dqlited top`,
@@ -38,8 +38,9 @@ async function watch(terminal: Terminal, options: LocalServerOptions): Promise<v
   });
   const stop = (): void => stopped.abort();
   process.once('SIGTERM', stop);
-  const look = new Look(terminal, options);
-  // Before the other screen: a failure has to stay visible.
+  const look = new Poller(terminal, options);
+  // Poll the server once before switching to the alternate screen. If the poll fails, its error is
+  // then printed on the normal screen, where it stays visible.
   await look.take();
   terminal.out.write(enterScreen);
   try {
@@ -58,14 +59,14 @@ async function watch(terminal: Terminal, options: LocalServerOptions): Promise<v
 }
 
 async function printOnce(terminal: Terminal, options: LocalServerOptions): Promise<void> {
-  const look = new Look(terminal, options);
+  const look = new Poller(terminal, options);
   await look.take();
   await pause(INTERVAL_MS, undefined);
   await print(terminal, `${(await look.take()).join('\n')}\n`);
 }
 
-/** Looks at the server again and again. */
-class Look {
+/** Polls the server, and remembers the previous reading. */
+class Poller {
   readonly #terminal: Terminal;
   readonly #options: LocalServerOptions;
   #before: Load | undefined;
@@ -75,7 +76,7 @@ class Look {
     this.#options = options;
   }
 
-  /** What the server has done since the last call, as lines. */
+  /** Returns the screen lines for the server's activity since the last call. */
   async take(): Promise<string[]> {
     const { environment } = this.#terminal;
     const [status, load, sessions] = await Promise.all([
@@ -89,7 +90,10 @@ class Look {
   }
 }
 
-/** The server may be restarting: the next look shows it again. */
+/**
+ * Formats a failed poll for display. `top` keeps running, because the server may just be
+ * restarting.
+ */
 function failureLines(error: unknown): string[] {
   if (!(error instanceof Failure)) throw error;
   return [error.message];

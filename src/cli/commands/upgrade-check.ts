@@ -13,18 +13,23 @@ interface UpgradeCheckOptions extends LocalServerOptions {
   readonly json?: boolean;
 }
 
-/** The server asks all others, which may take some seconds when they do not answer. */
+/** The server queries all other members, which can take a few seconds if some don't respond. */
 const TIMEOUT_MS = 10_000;
 
-/** Adds `dqlited cluster upgrade-check`: its exit code tells whether the next server can be restarted. */
+/**
+ * Adds `dqlited cluster upgrade-check`, whose exit code indicates whether the next server can be
+ * restarted.
+ */
 export function addUpgradeCheckCommand(cluster: Command, terminal: Terminal): void {
   const command = cluster
     .command('upgrade-check')
-    .description('say which server to restart next in an upgrade, and whether that is safe now')
+    .description(
+      'show which server to restart next in a rolling upgrade, and whether that is safe now',
+    )
     .addHelpText(
       'after',
       `
-It asks the server on this machine, which asks all others. The exit code is 0 when the next restart is safe, and 1 when it is not.
+The command queries the local server, which queries all others. The exit code is 0 if the next restart is safe, and 1 otherwise.
 
 Examples:
   dqlited cluster upgrade-check

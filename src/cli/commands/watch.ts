@@ -23,31 +23,34 @@ interface WatchOptions
 
 const TIMEOUT_MS = 60_000;
 
-/** Adds `dqlited watch DB [SELECT]`: prints the feed of a database, or the result of a query whenever it changes. */
+/**
+ * Adds `dqlited watch DB [SELECT]`, which prints a database's change feed, or a query's result
+ * whenever it changes.
+ */
 export function addWatchCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('watch')
     .description('print the changes of a database, or the result of a query whenever it changes')
     .argument('<database>', 'name of the database')
     .argument('[select...]', 'a query, in quotes (default: the feed of changed rows)')
-    .option('--after <CURSOR>', 'the feed goes on behind this commit')
+    .option('--after <CURSOR>', 'resume the feed after this commit')
     .addOption(
       new Option(
         '--initial <rows|all>',
-        'the feed begins with all rows, or also the schema',
+        'start the feed with the existing rows, or with the schema and the rows',
       ).choices(['rows', 'all']),
     )
-    .option('--tables <NAME[,NAME…]>', 'the feed has only these tables', (text) => text.split(','))
+    .option('--tables <NAME[,NAME…]>', 'limit the feed to these tables', (text) => text.split(','))
     .addOption(
       new Option(
         '--format <json|typed>',
-        'typed: the feed tells blobs from texts, and loses no bytes',
+        'typed is lossless, and distinguishes blobs from text',
       ).choices(['json', 'typed']),
     )
     .addHelpText(
       'after',
       `
-It goes on with another server when one is lost, and ends with Ctrl-C. Without a terminal it prints JSON lines.
+The command fails over when a server is lost, and runs until Ctrl-C. If the output is not a terminal, it prints JSON lines.
 The feed needs \`dqlited database set app changes on\`. A query does not.
 
 Examples:
@@ -72,26 +75,33 @@ Examples:
   );
 }
 
-/** Undefined: the feed is wanted. @throws UsageError */
+/**
+ * Returns the query to watch, or undefined to watch the change feed.
+ * @throws UsageError
+ */
 function queryOf(database: string, words: readonly string[], options: WatchOptions) {
   if (onlyReads(database) && /\s/.test(database)) {
     throw new UsageError(
-      `the name of a database comes before the query, as in: dqlited watch app "${database}"`,
+      `the database name comes before the query, as in: dqlited watch app "${database}"`,
     );
   }
   if (words.length === 0) return undefined;
-  // The shell has replaced a * by the names of files.
+  // Several words mean that the query was not quoted. Reject them rather than join them, because
+  // the shell may have expanded a * to file names.
   if (words.length > 1) {
-    throw new UsageError(`put the query into quotes: dqlited watch ${database} "SELECT …"`);
+    throw new UsageError(`put the query in quotes: dqlited watch ${database} "SELECT …"`);
   }
   if ((options.after ?? options.format ?? options.initial ?? options.tables) === undefined)
     return words[0];
   throw new UsageError(
-    '--after, --format, --initial and --tables are for the feed: leave out the query',
+    '--after, --format, --initial and --tables apply only to the feed: omit the query',
   );
 }
 
-/** Learns the other members first, so that the watch outlives the servers that the user has named. */
+/**
+ * Discovers the other members first, so that the watch survives the loss of the servers that the
+ * user listed.
+ */
 async function sourceOf(database: string, options: WatchOptions, signal: AbortSignal) {
   const { dial, servers, timeout } = options;
   const list = new ServerList(servers, dial);
@@ -100,8 +110,8 @@ async function sourceOf(database: string, options: WatchOptions, signal: AbortSi
   return { addresses, database, dial, signal, timeoutMs: timeout } satisfies Source;
 }
 
-/** Tells the user on stderr when a server is lost. */
-function telling(source: Source, terminal: Terminal): Source {
+/** Wraps a source so that it reports lost servers on stderr. */
+function reportingLosses(source: Source, terminal: Terminal): Source {
   return { ...source, onLoss: ({ message }) => say(terminal, `${message}; trying others`, 'dim') };
 }
 
@@ -114,11 +124,13 @@ async function printFeed(
   const onWarning = (message: string): void => say(terminal, `warning: ${message}`, 'dim');
   const options = { after, format, initial, tables, onWarning, heartbeats: true };
   let hasBegun = false;
-  // A commit is printed when it is complete, because a lost server makes it start over.
+  // Print a commit only once all of its changes have arrived. If the connection is lost partway,
+  // the next server resends the commit from its start, and the changes would otherwise be printed
+  // twice.
   const output = new HeldOutput();
   try {
-    for await (const line of feedLines(telling(source, terminal), options)) {
-      if (!hasBegun) say(terminal, `watching ${source.database}: Ctrl-C ends`, 'dim');
+    for await (const line of feedLines(reportingLosses(source, terminal), options)) {
+      if (!hasBegun) say(terminal, `watching ${source.database}: press Ctrl-C to stop`, 'dim');
       hasBegun = true;
       if (line.isFirst) output.discard();
       if (line.isFirst && line.changes.length === 0) continue;
@@ -132,7 +144,7 @@ async function printFeed(
 }
 
 async function printResults(source: Source, sql: string, terminal: Terminal): Promise<void> {
-  for await (const line of resultLines(telling(source, terminal), { sql, values: [] })) {
+  for await (const line of resultLines(reportingLosses(source, terminal), { sql, values: [] })) {
     await print(terminal, `${line}\n`);
   }
 }

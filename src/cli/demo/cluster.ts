@@ -16,12 +16,15 @@ const SERVERS = 3;
 const FIRST_PORT = 9101;
 const LAST_PORT = 9991;
 const PORT_STEP = 10;
-/** The servers share one machine: an election may begin after 0.75 s of silence instead of 3 s. */
+/**
+ * The demo's servers share one machine, so they can assume a low network latency of 50 ms. The
+ * election timeout is 15 times the latency, or 0.75 s.
+ */
 const FLAGS = ['--network-latency', '50', '--role-interval', '200', '--log-level', 'error'];
 const START_TIMEOUT_MS = 60_000;
 const POLL_MS = 50;
 
-/** Three servers on 127.0.0.1 that are one cluster, with their data in a temporary folder. */
+/** A three-server cluster on 127.0.0.1, with its data in a temporary directory. */
 export class DemoCluster {
   readonly servers: readonly DemoServer[];
   readonly #folder: string;
@@ -36,14 +39,14 @@ export class DemoCluster {
   }
 
   /**
-   * Resolves when all three servers are voters.
-   * @throws Failure when a server does not start
+   * Starts the cluster, and resolves when all three servers are voters.
+   * @throws Failure if a server doesn't start
    */
   static async start(environment: Environment, signal: AbortSignal): Promise<DemoCluster> {
     const ports = await freePorts();
     const folder = await mkdtemp(join(tmpdir(), 'dqlited-demo-')).catch((error: Error) => {
       throw new Failure(
-        `the demo cannot make its folder, choose another place with TMPDIR: ${error.message}`,
+        `the demo cannot create its folder; choose another place with TMPDIR: ${error.message}`,
       );
     });
     const cluster = new DemoCluster(folder, ports, environment);
@@ -61,14 +64,17 @@ export class DemoCluster {
     return this.servers.map(({ address }) => address);
   }
 
-  /** Kills the server with this number, or starts it when it is dead. */
+  /** Kills the server with this id, or restarts it if it is dead. */
   toggle(id: number): void {
     const server = this.servers.find((one) => one.id === id);
     if (server?.processId === undefined) server?.start();
     else void server.kill();
   }
 
-  /** Without a majority nothing can be read: starts the dead servers when two or more are dead. Returns whether it did. */
+  /**
+   * Restarts the dead servers if the quorum is lost, since nothing can be read without a quorum.
+   * Returns true if it restarted any.
+   */
   startMajority(): boolean {
     const dead = this.servers.filter(({ processId }) => processId === undefined);
     if (dead.length < SERVERS / 2) return false;
@@ -87,7 +93,7 @@ export class DemoCluster {
     for (;;) {
       const ended = this.servers.find(({ processId }) => processId === undefined);
       if (ended !== undefined) {
-        const reason = ended.lastWords() || 'its process was killed';
+        const reason = ended.lastLogMessage() || 'its process was killed';
         throw new Failure(`server ${ended.id} of the demo did not start: ${reason}`);
       }
       try {
@@ -101,14 +107,17 @@ export class DemoCluster {
   }
 }
 
-/** Three ports side by side that are free. A demo that runs already keeps its three, also while one of its servers is dead. */
+/**
+ * Finds three consecutive free ports. Skips the port range of any demo that is already running,
+ * even if one of its servers is dead.
+ */
 async function freePorts(): Promise<number[]> {
   for (let first = FIRST_PORT; first < LAST_PORT; first += PORT_STEP) {
     const ports = Array.from({ length: SERVERS }, (_, i) => first + i);
     const free = await Promise.all(ports.map(isFree));
     if (free.every(Boolean)) return ports;
   }
-  throw new Failure(`the demo found no three free ports from ${FIRST_PORT} to ${LAST_PORT}`);
+  throw new Failure(`the demo could not find three free ports from ${FIRST_PORT} to ${LAST_PORT}`);
 }
 
 function isFree(port: number): Promise<boolean> {

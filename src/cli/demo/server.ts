@@ -9,18 +9,18 @@ import type { ServerState } from './view.ts';
 type Environment = Terminal['environment'];
 
 const ENTRY = join(import.meta.dirname, 'server-worker.js');
-/** A server that is alive answers sooner. */
+/** A healthy server responds well within this time. */
 const STATUS_TIMEOUT_MS = 400;
 
 /** Where a demo server runs. */
 export interface Place {
   readonly id: number;
   readonly address: string;
-  /** The folder of the demo, with the data of all its servers. */
+  /** The demo's temporary directory, which holds the data of all its servers. */
   readonly folder: string;
 }
 
-/** One server of the demo, through all its restarts. */
+/** One demo server, across all its restarts. */
 export class DemoServer {
   readonly id: number;
   readonly address: string;
@@ -28,7 +28,7 @@ export class DemoServer {
   readonly #flags: readonly string[];
   readonly #environment: Environment;
   #process: ChildProcess | undefined;
-  /** Whether the server has answered since it was started. */
+  /** Whether the server has responded since it was last started. */
   #hasAnswered = false;
 
   constructor(place: Place, flags: readonly string[], environment: Environment) {
@@ -44,7 +44,7 @@ export class DemoServer {
     return this.#process?.pid;
   }
 
-  /** Starts the server on the data that it has. */
+  /** Starts the server with its existing data. */
   start(): void {
     const { id, address } = this;
     const name = ['--id', String(id), '--address', address, '--data-dir', this.#directory()];
@@ -53,7 +53,8 @@ export class DemoServer {
     const child = spawn(process.execPath, args, {
       stdio: ['pipe', log, log],
       env: withoutSettings(this.#environment),
-      // Ctrl-C reaches every process of the terminal's group: the demo alone has to stop the servers.
+      // Use a separate process group. Ctrl-C signals the whole foreground group, but only the demo
+      // should stop the servers.
       detached: true,
     });
     closeSync(log);
@@ -63,11 +64,11 @@ export class DemoServer {
       if (this.#process === child) this.#process = undefined;
     };
     child.once('exit', forget).once('error', forget);
-    // The server may end before the demo closes its stdin.
+    // Ignore errors on the pipe, which occur if the server exits before the demo closes its stdin.
     child.stdin?.on('error', () => {});
   }
 
-  /** `kill -9`; resolves when the process is gone. */
+  /** Sends SIGKILL, and resolves when the process has exited. */
   async kill(): Promise<void> {
     const child = this.#process;
     if (child === undefined) return;
@@ -76,7 +77,7 @@ export class DemoServer {
     await gone;
   }
 
-  /** What the server does at this moment. */
+  /** Returns the server's current state. */
   async state(): Promise<ServerState> {
     const state = await this.#stateByItself();
     if (this.#process === undefined) return 'dead';
@@ -85,14 +86,14 @@ export class DemoServer {
     return state === 'preCandidate' ? 'candidate' : (state as ServerState);
   }
 
-  /** The last message that the server wrote, which says why it ended. */
-  lastWords(): string {
+  /** Returns the server's last log message, which explains why it exited. */
+  lastLogMessage(): string {
     const last = readFileSync(this.#log(), 'utf8').trimEnd().split('\n').at(-1) ?? '';
     const message = /"msg":"((?:[^"\\]|\\.)*)"/.exec(last)?.[1];
     return message ?? last.replace(/^dqlited: /, '');
   }
 
-  /** What the server says of itself; undefined when it does not answer in time. */
+  /** Asks the server for its state. Returns undefined if it doesn't respond in time. */
   async #stateByItself(): Promise<string | undefined> {
     try {
       return (await askControl(this.#directory(), 'status', STATUS_TIMEOUT_MS)).state;
@@ -111,7 +112,10 @@ export class DemoServer {
   }
 }
 
-/** The demo's servers take no settings from variables: those are meant for another server. */
+/**
+ * Removes dqlite and dqlited variables from the environment, since they are meant for some other
+ * server.
+ */
 function withoutSettings(environment: Environment): Environment {
   const kept = Object.entries(environment).filter(([name]) => !/^(LIB)?DQLITED?_/.test(name));
   return Object.fromEntries(kept);

@@ -1,9 +1,9 @@
 import { styleText } from 'node:util';
 
-/** What a demo server does at this moment. */
+/** The current state of a demo server. */
 export type ServerState = 'leader' | 'follower' | 'candidate' | 'starting' | 'hangs' | 'dead';
 
-/** One server as the demo shows it. */
+/** One server, as displayed by the demo. */
 export interface ServerView {
   readonly id: number;
   readonly address: string;
@@ -12,13 +12,13 @@ export interface ServerView {
   readonly state: ServerState;
 }
 
-/** What the demo shows at one moment. */
+/** One frame of the demo's display. */
 export interface View {
   readonly elapsedMs: number;
   readonly servers: readonly ServerView[];
-  /** Acknowledged writes a second, a figure for each look, the newest last. */
+  /** Acknowledged writes per second, one sample per poll, newest last. */
   readonly rates: readonly number[];
-  /** The mean of the last second. */
+  /** The average over the last second. */
   readonly writesPerSecond: number;
   readonly acknowledged: number;
   readonly longestPauseMs: number;
@@ -35,7 +35,10 @@ const colours = {
 
 const bars = '▁▂▃▄▅▆▇█';
 
-/** The lines of the live view. After a change here scripts/demo-picture.ts draws the picture in the README again. */
+/**
+ * Renders the live view. After changing it, run scripts/demo-picture.ts to regenerate the picture
+ * in the README.
+ */
 export function screenOf(view: View): string[] {
   const { servers, rates, acknowledged, longestPauseMs, writesPerSecond } = view;
   const rate = number(writesPerSecond).padStart(7);
@@ -59,7 +62,7 @@ function serverRow({ id, address, processId, state }: ServerView): string {
   return `  server ${id}  ${address.padEnd(16)}${shown}${styleText('dim', next)}`;
 }
 
-/** The same as one line of plain text. */
+/** Renders the view as one line of plain text. */
 export function lineOf(view: View): string {
   const states = view.servers.map(({ id, state }) => `${id} ${state}`).join(', ');
   const figures = [
@@ -70,24 +73,24 @@ export function lineOf(view: View): string {
   return `${Math.round(view.elapsedMs / 1000)} s: servers ${states}; ${figures.join(', ')}`;
 }
 
-/** `26,301` */
+/** Formats a number like `26,301`. */
 export function number(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }
 
-/** What the states of the servers mean for the clients. */
+/** Explains what the servers' states mean for clients. */
 function sentenceOf(servers: readonly ServerView[]): string {
   const dead = servers.filter(({ state }) => state === 'dead').map(({ id }) => id);
   const leader = servers.find(({ state }) => state === 'leader');
   if (dead.length === servers.length) return 'All servers are dead. Their data is on disk.';
   if (dead.length > 1) {
-    return `Servers ${dead.join(' and ')} are dead. Writes wait until two of the three servers run.`;
+    return `Servers ${dead.join(' and ')} are dead. Writes wait until two of the three servers are running.`;
   }
-  if (leader === undefined) return 'No server leads. The servers elect a leader, and writes wait.';
+  if (leader === undefined) return 'There is no leader. Writes wait while the servers elect one.';
   if (dead.length === 1) {
-    return `Server ${dead[0]} is dead. Server ${leader.id} leads, and the writes go on.`;
+    return `Server ${dead[0]} is dead. Server ${leader.id} is the leader, and writes continue.`;
   }
-  return `Server ${leader.id} leads. A write is acknowledged when two servers have it on disk.`;
+  return `Server ${leader.id} is the leader. A write is acknowledged when two servers have it on disk.`;
 }
 
 function barsOf(rates: readonly number[]): string {

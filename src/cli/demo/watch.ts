@@ -2,14 +2,17 @@ import type { DemoCluster } from './cluster.ts';
 import type { DemoLoad } from './load.ts';
 import type { View } from './view.ts';
 
-/** Rates that the view keeps, and how many of them are the last second. */
+/**
+ * The view keeps the last `KEPT_RATES` samples of the write rate, and `LOOKS_A_SECOND` samples are
+ * taken per second.
+ */
 const KEPT_RATES = 40;
 const LOOKS_A_SECOND = 4;
 
-/** Time between two looks. */
+/** The polling interval. */
 export const LOOK_INTERVAL_MS = 1000 / LOOKS_A_SECOND;
 
-/** Looks at the servers and at the load, and keeps the last rates. */
+/** Polls the servers and the workload, and keeps the recent write rates. */
 export class Watch {
   readonly #cluster: DemoCluster;
   readonly #load: DemoLoad;
@@ -23,7 +26,7 @@ export class Watch {
     this.#load = load;
   }
 
-  async look(): Promise<View> {
+  async poll(): Promise<View> {
     const servers = await Promise.all(
       this.#cluster.servers.map(async (server) => {
         const state = await server.state();

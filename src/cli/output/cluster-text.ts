@@ -4,7 +4,7 @@ import type { Condition } from '../../operations/observe/condition-table.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 
-/** The whole cluster as text: who leads, who lags, who does not reach whom, and what to do next. */
+/** Renders the cluster overview: the leader, lagging members, broken links and the next steps. */
 export function clusterText({
   advice,
   cluster,
@@ -14,7 +14,7 @@ export function clusterText({
   survives,
 }: ClusterOverview): string {
   const name = cluster === undefined ? 'cluster' : `cluster ${cluster}`;
-  const led = leader === undefined ? 'nobody leads' : `${escaped(leader.address)} leads`;
+  const led = leader === undefined ? 'no leader' : `${escaped(leader.address)} leads`;
   const rows = members.map((member) => [
     String(member.id),
     member.address,
@@ -36,17 +36,22 @@ function conditionText({ address, cause, name, severity }: Condition): string {
   return `${escaped(`${severity.toUpperCase()} ${name}${place}: ${cause}`)}\n`;
 }
 
-/** A witness counts for the majority, but cannot take the place of a server. */
+/**
+ * Returns a note that a witness counts toward the quorum but cannot serve clients in place of
+ * another server.
+ */
 function witnessText(members: readonly MemberOverview[]): string {
   if (!members.some(({ isWitness }) => isWitness)) return '';
   const others = members
     .filter(({ isWitness }) => !isWitness)
     .map(({ address }) => escaped(address));
+  if (others.length === 0) return 'a witness votes and keeps the data, but serves no clients\n';
   return `a witness votes and keeps the data, but serves no clients: they need a majority of the voters, and ${others.join(' or ')}\n`;
 }
 
-function stateText({ answers, isEmpty, state = 'answers' }: MemberOverview): string {
+function stateText({ answers, isEmpty, isForeign, state = 'answers' }: MemberOverview): string {
   if (answers) return state;
+  if (isForeign) return 'OTHER CLUSTER';
   return isEmpty ? 'HAS NO DATA' : 'NO ANSWER';
 }
 

@@ -1,13 +1,22 @@
 import { once } from 'node:events';
 import process from 'node:process';
+import { Writable } from 'node:stream';
 import { escapedLines } from '../../base/terminal-text.ts';
 import type { RowTarget } from '../../formats/row-printers.ts';
+import {
+  type StandardStream,
+  standardError,
+  standardOutput,
+} from '../../runtime/process/standard-streams.ts';
 
-/** Where a command reads and writes: data to `out`, talk to `err`. Tests pass their own. */
+/**
+ * A command's standard streams and environment. Data goes to `out` and messages to `err`. Tests
+ * substitute their own.
+ */
 export interface Terminal {
   readonly in: NodeJS.ReadableStream & {
     readonly isTTY?: boolean;
-    /** Raw: keys come one by one, and Ctrl-C is a key. */
+    /** In raw mode, keys arrive one at a time and Ctrl-C is an ordinary key. */
     setRawMode?(isRaw: boolean): unknown;
   };
   readonly out: NodeJS.WritableStream & { readonly isTTY?: boolean };
@@ -15,30 +24,58 @@ export interface Terminal {
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** The input and output of this process. When the reader of stdout has ended (`| head`), the process ends silently. */
+/**
+ * Returns this process's terminal. If stdout is closed early, as with `| head`, the process exits
+ * silently.
+ */
 export function processTerminal(): Terminal {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(0);
     process.stderr.write(`dqlited: the output cannot be written: ${error.message}\n`);
     process.exit(1);
   });
-  // Ignore errors when messages cannot be written.
+  // Ignore failures to write messages.
   process.stderr.on('error', () => {});
+  return terminalWith(process.stdout, process.stderr);
+}
+
+/**
+ * Returns the terminal of a server process. Writing to it never blocks or fails, so a stalled or
+ * closed log pipe cannot stop the server.
+ */
+export function serverTerminal(): Terminal {
+  const writable = (stream: StandardStream, original: NodeJS.WriteStream): Terminal['out'] => {
+    // Ignore errors on the original stream too, because other code, such as a user-defined function
+    // that prints, may still write to it.
+    original.on('error', () => {});
+    const write = (chunk: Buffer, _: string, done: () => void): void => {
+      stream.write(chunk.toString());
+      done();
+    };
+    return Object.assign(new Writable({ write }), { isTTY: original.isTTY });
+  };
+  return terminalWith(
+    writable(standardOutput, process.stdout),
+    writable(standardError, process.stderr),
+  );
+}
+
+function terminalWith(out: Terminal['out'], err: Terminal['err']): Terminal {
   return {
     in: process.stdin,
-    out: process.stdout,
-    err: process.stderr,
+    out,
+    err,
     // biome-ignore lint/style/noProcessEnv: the one place where the CLI reads the environment
     environment: process.env,
   };
 }
 
-/** Writes data to stdout. Waits when the reader is slow. */
+/** Writes data to stdout, and waits for it to drain if the reader is slow. */
 export async function print(terminal: Terminal, text: string | Uint8Array): Promise<void> {
   if (!terminal.out.write(text)) await once(terminal.out, 'drain');
 }
 
-/** Where the rows of a query are printed. */
+/** Returns a target that prints query rows to stdout. */
 export function rowsTo(terminal: Terminal): RowTarget {
   return {
     write: (text) => print(terminal, text),
@@ -47,18 +84,24 @@ export function rowsTo(terminal: Terminal): RowTarget {
   };
 }
 
-/** Writes a message for the user to stderr. Escapes control characters, which may come from names that others have chosen. */
+/**
+ * Writes a message for the user to stderr. Control characters are escaped, since they may come from
+ * untrusted names.
+ */
 export function say(terminal: Terminal, line: string, style: 'plain' | 'dim' = 'plain'): void {
   const text = escapedLines(line);
   terminal.err.write(`${style === 'dim' ? dim(terminal, text) : text}\n`);
 }
 
-/** Dim text for what is not data, where colours are wanted. */
+/** Dims text that is not data, if colors are enabled. */
 export function dim(terminal: Terminal, text: string): string {
   return hasStyle(terminal) ? `\u001b[2m${text}\u001b[22m` : text;
 }
 
-/** Whether colours are wanted (https://no-color.org) and the output is a terminal that shows them. */
+/**
+ * Returns true if stdout is a terminal that supports colors and they are not disabled
+ * (https://no-color.org).
+ */
 export function hasStyle({ out, environment }: Terminal): boolean {
   const { NO_COLOR, TERM } = environment;
   return out.isTTY === true && !NO_COLOR && TERM !== 'dumb';

@@ -7,16 +7,16 @@ import { sessionsTable } from '../commands/sessions.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 
-/** What `dqlited top` shows at one moment. */
+/** The data for one frame of `dqlited top`. */
 export interface TopView {
   readonly status: Status;
-  /** An earlier reading. */
+  /** The previous reading. */
   readonly before: Load;
   readonly load: Load;
   readonly sessions: readonly ClientStatus[];
 }
 
-/** The screen of `dqlited top`, without control characters. */
+/** Renders the screen of `dqlited top` as plain lines, without escape sequences. */
 export function topLines({ status, before, load, sessions }: TopView): string[] {
   const rates = ratesBetween(before, load);
   const { waiting, running, replicating, sending } = rates.phases;
@@ -26,9 +26,9 @@ export function topLines({ status, before, load, sessions }: TopView): string[] 
     '',
     requestLine('reads', rates.reads),
     requestLine('writes', rates.writes),
-    `${'failed'.padEnd(8)}${figure(rates.failuresPerSecond)}/s   under way ${load.requestsUnderWay}   connections ${status.connections}`,
+    `${'failed'.padEnd(8)}${figure(rates.failuresPerSecond)}/s   in flight ${load.requestsUnderWay}   connections ${status.connections}`,
     `${'time'.padEnd(8)}waiting ${percent(waiting)}   running ${percent(running)}   replicating ${percent(replicating)}   sending ${percent(sending)}`,
-    `${'process'.padEnd(8)}main thread ${percent(rates.busy)}   processors ${rates.processors.toFixed(2)}   memory ${Math.round(load.residentBytes / 1024 ** 2)} MB`,
+    `${'process'.padEnd(8)}main thread ${percent(rates.busy)}   CPUs ${rates.processors.toFixed(2)}   memory ${Math.round(load.residentBytes / 1024 ** 2)} MB`,
     '',
     ...tableLines(membersTable(status)),
   ];

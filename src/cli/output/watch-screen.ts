@@ -5,12 +5,15 @@ import { counted } from '../../base/trace.ts';
 import { TablePrinter } from '../../formats/table-printer.ts';
 import { dim, rowsTo, type Terminal } from './terminal.ts';
 
-/** A longer value in the feed is cut. */
+/** Longer values in the feed are truncated. */
 const VALUE_LENGTH = 60;
-/** The lines of a screen that are no rows: the head of the table, the footer, and the cursor's. */
+/** The screen lines not available for rows: the table header, the footer and the cursor line. */
 const OTHER_LINES = 5;
 
-/** A line of the feed for people: one line for each change. An update shows only the columns that differ. */
+/**
+ * Formats a feed entry for humans, with one line per change. An update shows only the columns that
+ * changed.
+ */
 export function changeLines({ changes, time }: FeedLine, terminal: Terminal): string {
   const at = dim(terminal, clockOf(new Date(time)));
   const lineOf = (change: JsonChange) =>
@@ -53,7 +56,10 @@ function clockOf(date: Date): string {
   return date.toTimeString().slice(0, 8);
 }
 
-/** Shows the newest result of a query in the place of the one before. The last one stays visible when the program ends. */
+/**
+ * Redraws a query's result in place whenever it changes. The last result stays visible after the
+ * program exits.
+ */
 export class ResultScreen {
   readonly #terminal: Terminal;
   #table: readonly string[] = [];
@@ -82,18 +88,18 @@ export class ResultScreen {
     this.#draw();
   }
 
-  /** Says why the result may be out of date. Undefined: it is current. */
+  /** Shows why the result may be stale. Pass undefined once it is current again. */
   note(problem: string | undefined): void {
     this.#problem = problem;
     if (this.#drawnLines > 0) this.#draw();
   }
 
   #draw(): void {
-    const footer = `${this.#summary}; ${escaped(this.#problem ?? 'Ctrl-C ends')}`;
+    const footer = `${this.#summary}; ${escaped(this.#problem ?? 'press Ctrl-C to stop')}`;
     const lines = [...this.#table, dim(this.#terminal, footer)];
     const up = this.#drawnLines === 0 ? '' : `\u001b[${this.#drawnLines}F`;
     this.#drawnLines = lines.length;
-    // Without wrapping, each line takes one line of the screen.
+    // Disable wrapping, so that each line takes exactly one screen row.
     const text = lines.map((line) => `\u001b[K${line}\n`).join('');
     this.#terminal.out.write(`${up}\u001b[?7l${text}\u001b[?7h\u001b[J`);
   }

@@ -2,25 +2,29 @@ import { UsageError } from '../../base/errors.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
 import { markedEncoding } from '../../base/text-file.ts';
 
-/** A script while it is being read. */
+/** A script as a stream of chunks. */
 export type Chunks = AsyncIterable<string | Buffer> | Iterable<string | Buffer>;
 
-/** Files that people take for scripts, by their first bytes. */
+/** The signatures of files that users mistake for scripts. */
 const otherFiles: readonly (readonly [signature: string, problem: string])[] = [
   ['SQLite format 3\0', 'is an SQLite file: load it with `dqlited import`'],
   ['\x1f\x8b', 'is compressed with gzip: pipe it through `gunzip -c`'],
   ['PK\x03\x04', 'is a ZIP file: unpack it first'],
 ];
 
-/** Enough to tell the encodings apart. A program that waits for the answer to its first statement has sent as much. */
+/**
+ * The number of bytes to read before detecting the encoding. It must be small, because a program on
+ * the other end of a pipe may send one short statement and then wait for the response.
+ */
 const MIN_START_BYTES = 4;
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
 /**
- * The bytes of a script for SQLite. UTF-16 becomes UTF-8, a byte order mark is removed, and lines that end with a carriage return
- * alone get a line feed. All other bytes stay as they are, as in `sqlite3`.
- * @throws UsageError when the input is no script
+ * Normalizes a script for SQLite. UTF-16 is converted to UTF-8, a byte order mark is stripped, and
+ * bare carriage returns that end lines become line feeds. As in `sqlite3`, all other bytes pass
+ * through unchanged.
+ * @throws UsageError if the input is not a script
  */
 export async function* scriptBytes(chunks: Chunks): AsyncGenerator<Buffer> {
   let convert: Converter | undefined;
@@ -68,13 +72,16 @@ function decoderFor(start: Buffer): Converter {
       return Buffer.from(decoder.decode(chunk, { stream: !isLast }));
     } catch {
       throw new UsageError(
-        'the script begins as UTF-16, but is damaged or goes on in another encoding',
+        'the script begins as UTF-16, but is damaged or continues in another encoding',
       );
     }
   };
 }
 
-/** SQLite ends a comment only at a line feed. In a script without any, the first comment would swallow all statements behind it. */
+/**
+ * Detects bare carriage returns used as line endings. SQLite ends a comment only at a line feed, so
+ * the first comment would swallow the rest of such a script.
+ */
 function endsLinesWithReturn(start: Buffer): boolean {
   const withoutLast = start.subarray(0, -1);
   if (withoutLast.includes(LINE_FEED) || !withoutLast.includes(CARRIAGE_RETURN)) return false;

@@ -6,21 +6,22 @@ import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
 import type { ShellSession } from './shell-session.ts';
 
-/** A request has a text of this length at most, or one statement. */
+/** The maximum size of a batch. A larger statement is sent on its own. */
 const MAX_REQUEST_BYTES = 256 * 1024;
 const SQLITE_CONSTRAINT_FOREIGNKEY = 787;
 
 /**
- * Runs a script: an argument, stdin, a file of `.read`, or a line of the shell. It stops at the first error, and a transaction that it has
- * begun is rolled back then. Statements that have arrived together, and return no rows, go to the server in one request: one request for
- * each would take far longer than SQLite needs for them.
+ * Runs a script from an argument, stdin, a `.read` file or a line of the shell. It stops at the
+ * first error, and rolls back any transaction that it began. Statements that arrive together and
+ * return no rows are batched into one request, because a round trip takes far longer than SQLite
+ * needs to run them.
  */
 export class Script {
   readonly #session: ShellSession;
   readonly #runCommand: (line: string) => Promise<void>;
-  /** The file for messages. Undefined: the script has no name. */
+  /** The file name to use in messages, if the script has one. */
   readonly #file: string | undefined;
-  /** The open transaction was begun before this script. */
+  /** Whether the open transaction began before this script. */
   #isInOuterTransaction: boolean;
   #hasToldOfEncoding = false;
 
@@ -31,7 +32,10 @@ export class Script {
     this.#isInOuterTransaction = session.runner.inTransaction;
   }
 
-  /** Runs the script while it is being read. @throws the first error, whose message names its line */
+  /**
+   * Runs the script as it is being read.
+   * @throws the first error, with its line number in the message
+   */
   async read(chunks: Chunks): Promise<void> {
     await this.#orRollBack(async () => {
       const reader = new ScriptReader();
@@ -43,7 +47,7 @@ export class Script {
     });
   }
 
-  /** The same for items that are read already. */
+  /** Like `read`, but for items that have already been parsed. */
   run(items: readonly ScriptItem[]): Promise<void> {
     return this.#orRollBack(() => this.#runAll(items));
   }
@@ -85,7 +89,8 @@ export class Script {
 
   #checkEncoding({ line, sql }: Statement): void {
     if (sql.includes(0)) {
-      const problem = 'the statement has a zero byte: the script is no text, or partly in UTF-16';
+      const problem =
+        'the statement has a zero byte: the script is not text, or is partly in UTF-16';
       throw this.#located(new UsageError(problem), line, line);
     }
     if (this.#hasToldOfEncoding || isUtf8(sql)) return;
@@ -105,13 +110,16 @@ export class Script {
     }
   }
 
-  /** Returns how many statements have run. Undefined: the server can only run one at a time. */
+  /**
+   * Returns the number of statements that ran, or undefined if they have to be sent one at a time.
+   */
   async #runSome(statements: readonly Statement[]): Promise<number | undefined> {
     const session = this.#session;
     const progress = await session.runner.runTogether(statements, session.limit());
     if (progress?.error === undefined) return progress?.count;
     const { count, error } = progress;
-    // The client cannot know how many of these statements are in the database.
+    // If the outcome is unknown, any number of these statements may have been committed, so report
+    // the whole range.
     const isInDoubt = error instanceof ClientError && error.code === 'leadershipLost';
     const [from, to] = isInDoubt ? [0, -1] : [count, count];
     throw this.#located(error, statements.at(from)?.line ?? 1, statements.at(to)?.line ?? 1);
@@ -128,7 +136,7 @@ export class Script {
     }
   }
 
-  /** Says which lines an error is about. */
+  /** Adds the affected line numbers to an error's message. */
   #located(error: unknown, from: number, to: number): unknown {
     if (!isExpected(error)) return error;
     if (error instanceof ClientError) error.message += hintOfForeignKeys(error, to > 1);
@@ -147,10 +155,15 @@ export class Script {
 const ORDER_OF_DUMPS =
   'a dump that fills a table before the one that it refers to needs "PRAGMA foreign_keys=OFF;" as its first line';
 
-/** Foreign keys are on in a server, and off in `sqlite3`. So a dump with its tables in alphabetical order loads only there. */
+/**
+ * Returns a hint to append to a foreign key error. dqlited enforces foreign keys by default and
+ * `sqlite3` does not, so an SQL dump that lists child tables before their parents may load in
+ * `sqlite3` but fail here.
+ */
 function hintOfForeignKeys({ message, wire }: ClientError, isScript: boolean): string {
   if (message.includes('foreign_keys')) return '';
-  // SQLite names the schema of a missing table when a foreign key or a trigger refers to it.
+  // SQLite prefixes a missing table's name with the schema ("main.") if a foreign key or a trigger
+  // refers to the table, so this error may be due to a foreign key.
   if (message.startsWith('no such table: main.')) return `; foreign keys are on: ${ORDER_OF_DUMPS}`;
   return isScript && wire === SQLITE_CONSTRAINT_FOREIGNKEY ? `; ${ORDER_OF_DUMPS}` : '';
 }

@@ -14,16 +14,16 @@ import type { Mode } from './shell-output.ts';
 import type { ShellSession } from './shell-session.ts';
 
 interface ShellCommand {
-  /** The arguments, for people. */
+  /** The argument synopsis shown in help texts. */
   readonly usage: string;
   readonly doc: string;
-  /** The least and the greatest number of arguments. */
+  /** The minimum and maximum number of arguments. */
   readonly counts: readonly [number, number];
   run(session: ShellSession, args: readonly string[]): Promise<void> | void;
 }
 
 const modes: readonly Mode[] = [...rowFormats, ...lineModes];
-/** Other names that `sqlite3` has for modes. */
+/** The other names that `sqlite3` uses for output modes. */
 const modeAliases: Readonly<Record<string, Mode>> = {
   box: 'table',
   column: 'table',
@@ -35,7 +35,7 @@ const modesWithHeaders: readonly Mode[] = ['table', 'markdown', 'spreadsheet'];
 const shellCommands: Readonly<Record<string, ShellCommand>> = {
   tables: {
     usage: '[NAME]',
-    doc: 'list the tables and views; % in a name stands for any text',
+    doc: 'list the tables and views; % in a name is a wildcard',
     counts: [0, 1],
     run: (session, names) =>
       list(
@@ -90,12 +90,12 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     usage: 'FILE TABLE',
     doc: 'load CSV, TSV, JSON or JSON Lines, with the options of `dqlited import`',
     counts: [2, Number.POSITIVE_INFINITY],
-    // Other scripts need not load the parsers.
+    // Imported lazily, so that scripts that don't use `.import` don't load the file parsers.
     run: async (session, args) => (await import('./import-command.ts')).runImport(session, args),
   },
   mode: {
     usage: '[MODE]',
-    doc: 'choose how rows are printed, or list the modes',
+    doc: 'set the output mode, or list the modes',
     counts: [0, 2],
     run: ({ output }, [name, table]) => {
       if (name === undefined)
@@ -111,7 +111,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
   },
   format: {
     usage: 'FORMAT',
-    doc: 'the same with the formats of --format, which have a header',
+    doc: 'like .mode, but with the formats of --format, which include a header',
     counts: [1, 1],
     run: ({ output }, [name = '']) => {
       output.mode = choiceOf('.format', name, rowFormats);
@@ -120,7 +120,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
   },
   headers: {
     usage: 'on|off',
-    doc: 'print the names of the columns, or not',
+    doc: 'turn column headers on or off',
     counts: [1, 1],
     run: ({ output }, [value = '']) => {
       output.hasHeaders = isOn('.headers', value);
@@ -128,7 +128,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
   },
   output: {
     usage: '[FILE]',
-    doc: 'write the output to a file, or to stdout again',
+    doc: 'redirect the output to a file, or back to stdout',
     counts: [0, 1],
     run: (session, [file = 'stdout']) =>
       session.output.sendTo(file === 'stdout' ? undefined : session.pathOf(file)),
@@ -174,13 +174,13 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
         ([name, { usage, doc }]) => `  ${`.${name} ${usage}`.padEnd(24)}${doc}\n`,
       );
       const text =
-        'End each statement with a semicolon. It may have several lines. Ctrl-C stops a running statement.\n';
+        'End each statement with a semicolon. It may span several lines. Ctrl-C stops a running statement.\n';
       return output.write(text + lines.join(''));
     },
   },
   quit: {
     usage: '',
-    doc: 'leave the shell (or press Ctrl-D)',
+    doc: 'exit the shell (or press Ctrl-D)',
     counts: [0, 0],
     run: (session) => {
       session.hasQuit = true;
@@ -191,8 +191,8 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
 const commandAliases: Readonly<Record<string, string>> = { exit: 'quit', indices: 'indexes' };
 
 /**
- * Runs a command of the shell: a line, or its words.
- * @throws UsageError when there is no such command, or it has other arguments
+ * Runs a dot command, given as a line or as a list of words.
+ * @throws UsageError if the command is unknown or its arguments are wrong
  */
 export async function runShellCommand(
   line: string | readonly string[],
@@ -213,17 +213,22 @@ export async function runShellCommand(
   }
 }
 
-/** A script that may have commands of the shell between its statements. @param file its name for messages */
+/**
+ * Creates a script that can mix dot commands with its statements.
+ * @param file the name to use in messages
+ */
 export function shellScript(session: ShellSession, file?: string): Script {
   return new Script(session, (line) => runShellCommand(line, session), file);
 }
 
-/** Whether a text begins with a command of the shell. */
+/** Returns true if `text` starts with a known dot command. */
 export function isShellCommand(text: string): boolean {
   return text.startsWith('.') && commandNamed(wordsOf(text)[0] ?? '') !== undefined;
 }
 
-/** A command may be written in any letter case, and shortened as long as no other one begins the same way. */
+/**
+ * Resolves a command name. Names are case-insensitive, and can be abbreviated to any unique prefix.
+ */
 function commandNamed(word: string): string | undefined {
   const start = word.slice(1).toLowerCase();
   if (Object.hasOwn(commandAliases, start)) return commandAliases[start];
@@ -231,7 +236,10 @@ function commandNamed(word: string): string | undefined {
   return names.length === 1 ? names[0] : undefined;
 }
 
-/** Words with blanks stand in quotes. Fingers end a command with a semicolon, too. */
+/**
+ * Splits a line into words, honoring quotes. A trailing semicolon is ignored, since users type one
+ * out of habit.
+ */
 function wordsOf(line: string): string[] {
   const words = (line.endsWith(';') ? line.slice(0, -1) : line).matchAll(
     /"([^"]*)"|'([^']*)'|\S+/g,
@@ -260,7 +268,7 @@ function clusterOf({ options }: ShellSession): Cluster {
   return new Cluster(options.servers, options.dial);
 }
 
-/** Prints the texts of a query with one column, each on its own line. */
+/** Prints the strings returned by a single-column query, one per line. */
 function list(session: ShellSession, sql: string): Promise<void> {
   return session.runner.query(
     sql,

@@ -7,19 +7,19 @@ import type { ServersOptions } from '../shared-options.ts';
 import type { SentStatement, SqlRunner } from '../sql-runner.ts';
 import type { ShellOutput } from './shell-output.ts';
 
-/** The state of one `dqlited sql`, which its statements and commands share. */
+/** The state shared by all statements and dot commands of one `dqlited sql` run. */
 export class ShellSession {
   readonly runner: SqlRunner;
   readonly output: ShellOutput;
   readonly options: ServersOptions;
   readonly terminal: Terminal;
-  /** The files of `.read` that are being read, the outermost first. */
+  /** The stack of files that `.read` is reading, outermost first. */
   readonly openFiles: string[] = [];
-  /** A person types the statements, and is told how many rows they have returned. */
+  /** Whether a user is typing the statements, in which case row counts are printed. */
   isInteractive = false;
   hasTimer = false;
   hasQuit = false;
-  /** Ctrl-C in the interactive shell. */
+  /** Aborted by Ctrl-C in the interactive shell. */
   interruption: AbortSignal | undefined;
 
   constructor(runner: SqlRunner, output: ShellOutput, options: ServersOptions, terminal: Terminal) {
@@ -29,14 +29,17 @@ export class ShellSession {
     this.terminal = terminal;
   }
 
-  /** The limit of a request that begins now. */
+  /** Returns the abort signal for a request that starts now, which fires on timeout or Ctrl-C. */
   limit(timeoutMs = this.options.timeout): AbortSignal | undefined {
     return signalOf({ timeoutMs, signal: this.interruption });
   }
 
-  /** The path of a file that a command names. @throws UsageError */
+  /**
+   * Resolves a file argument of a dot command, expanding `~/`.
+   * @throws UsageError
+   */
   pathOf(file: string): string {
-    if (file.startsWith('|')) throw new UsageError('the shell starts no programs: name a file');
+    if (file.startsWith('|')) throw new UsageError('the shell does not run programs: name a file');
     const home = this.terminal.environment.HOME ?? homedir();
     return file.startsWith('~/') ? join(home, file.slice(2)) : file;
   }

@@ -16,7 +16,7 @@ import {
 } from './numbers.ts';
 import {
   type DecimalMark,
-  SampleMisleads,
+  MisleadingSample,
   sampleRows,
   shown,
   type TableOptions,
@@ -27,7 +27,7 @@ import { TrailingZeros } from './trailing-zeros.ts';
 
 const marks = ['.', ','] as const;
 const nullValue: Value = { type: 'null' };
-/** The CSV output writes infinity as SQLite does. */
+/** The spellings of infinity in our CSV output, which match SQLite's. */
 const infinities: ReadonlyMap<string, NumberValue> = new Map([
   ['Inf', { type: 'float', value: Number.POSITIVE_INFINITY }],
   ['-Inf', { type: 'float', value: Number.NEGATIVE_INFINITY }],
@@ -35,33 +35,36 @@ const infinities: ReadonlyMap<string, NumberValue> = new Map([
 const ipAddress = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$/;
 const currency = /^\s*(?:\p{Sc}|[A-Z]{3})|(?:\p{Sc}|%|[A-Z]{3})\s*$/gu;
 
-/** How the numbers of a file are written. */
+/** How a file writes its numbers. */
 export interface NumberStyle {
   readonly mark: DecimalMark;
-  /** No number of the sample had a decimal mark, and later ones may have another. */
+  /** Whether `mark` is only a guess, because no number in the sample had a decimal mark. */
   readonly isGuess: boolean;
-  /** Only the beginning of the file was examined. */
+  /** Whether only the start of the file was examined. */
   readonly isSample: boolean;
 }
 
 /**
- * Makes the value of a cell. Returns undefined if the column is declared for numbers and the cell
- * has none.
- * @throws SampleMisleads
+ * Converts a cell to a value. Returns undefined if the column is declared numeric and the cell is
+ * not a number.
+ * @throws MisleadingSample
  */
 export type CellReader = (cell: string, isQuoted: boolean, line: number) => Value | undefined;
 
-/** What the cells of a column are when they are read with one decimal mark. */
+/** The result of parsing a column's cells with one particular decimal mark (point or comma). */
 class Reading {
   readonly notation: Notation;
   readonly kinds = new ValueKinds();
-  /** A number that contains the decimal mark. */
+  /** An example of a number that contains the decimal mark. */
   fraction: string | undefined;
-  /** A number with thousands that is no number with the other mark, like 1.250.000. */
+  /**
+   * An example of a number with thousands separators that is valid only with this decimal mark. For
+   * the decimal comma, 1.250.000 is such a number.
+   */
   grouped: string | undefined;
-  /** A number or an amount of money that makes sense only with this mark. */
+  /** An example of a number or currency amount that parses only with this mark. */
   hint: string | undefined;
-  /** The count of numbers and amounts. */
+  /** The number of cells that parse as numbers or currency amounts. */
   amounts = 0;
 
   constructor(notation: Notation) {
@@ -69,36 +72,47 @@ class Reading {
   }
 }
 
-/** A column of a CSV file: learns from its cells which type it has with either decimal mark. */
+/**
+ * A column of a CSV file. Its type is inferred from its cells, once assuming a decimal point and
+ * once assuming a decimal comma.
+ */
 export class CsvColumn {
   /** Undefined for a column of a new table. */
   readonly declared: DeclaredColumn | undefined;
-  /** The first cell that is another number with each mark. */
+  /** The first cell whose value depends on whether the decimal mark is a point or a comma. */
   ambiguous: string | undefined;
   #paddedAmbiguous: string | undefined;
-  /** The first cell that is neither a number nor a code like 007. */
+  /** The first cell that is neither a number nor an identifier made of digits, such as 007. */
   #firstText: string | undefined;
-  /** Of the cells that are not empty. */
+  /** Counts of the non-empty cells, in total and by kind. */
   readonly #counts = { all: 0, numbers: 0, blobs: 0, bareNegatives: 0 };
   readonly #rounded = new Tally();
-  /** Whole numbers like (125), which were read as negative in a column that has no declared type. */
+  /** Integers such as (125) that were read as negative, in a column without a declared type. */
   readonly #negated = new Tally();
   readonly #addresses = new Tally();
   #zeros = new TrailingZeros();
   readonly #expectation: Expectation;
-  /** How many groups of digits the numbers have. Codes like 123.456.789 all have the same count. */
+  /**
+   * How many groups of digits the cells have had so far (1.250.000 has three). Identifiers such as
+   * 123.456.789 all have the same number of groups, whereas amounts vary, so several distinct
+   * counts indicate real numbers.
+   */
   readonly #groupCounts = new Set<number>();
   readonly #isNumeric: boolean;
   readonly #isTextual: boolean;
   readonly #nullText: string | undefined;
-  /** With `--null ''`, cells are read as the CSV output writes them. */
+  /**
+   * Whether `--null ''` was given. Cells are then read exactly as dqlited's own CSV output writes
+   * them, so that an export round-trips.
+   */
   readonly #isExact: boolean;
   readonly #readings: Readonly<Record<DecimalMark, Reading>>;
 
   constructor(declared: DeclaredColumn | undefined, options: TableOptions) {
     const kind = declared?.kind ?? 'any';
     this.declared = declared;
-    // In a column like DATE or JSON, only SQLite's affinity decides what is a number.
+    // For declared types such as DATE or JSON, pass the cells as text and let SQLite's affinity
+    // decide what is a number.
     this.#isTextual = kind === 'text' || kind === 'other';
     this.#isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
     this.#expectation = declared?.expectation ?? 'nothing';
@@ -127,7 +141,8 @@ export class CsvColumn {
     } else if (this.#isExact && blobLiteralIn(cell)) counts.blobs++;
     else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
     this.#learnAmount(cell, withPoint, withComma);
-    // A wrong cell must not hide how the others are written.
+    // Ignore a non-numeric cell in a numeric column, so that it doesn't rule out the notation that
+    // the other cells use.
     if (this.#isNumeric && withPoint === undefined && withComma === undefined) return;
     for (const [reading, number, other] of [
       [point, withPoint, withComma],
@@ -145,31 +160,38 @@ export class CsvColumn {
   }
 
   /**
-   * A cell like 2.500 beside one like 10. A program that pads decimals with zeros would have written
-   * 10.000, so the point may separate thousands.
+   * A cell such as 2.500 whose point is probably a thousands separator, because the column also has
+   * a cell such as 10. If the zeros were decimal padding, that cell would have been written as
+   * 10.000.
    */
   get likelyThousands(): string | undefined {
     const isOpen = this.hasNumbersWith('.') && this.hasNumbersWith(',');
     return isOpen && this.#groupCounts.has(1) ? this.#paddedAmbiguous : undefined;
   }
 
-  /** Whether a cell is a number if one is expected, even if it looks like a code. */
+  /**
+   * Returns true if the cell can be parsed as a number, even if it looks like an identifier such as
+   * 007.
+   */
   isNumber(cell: string, mark: DecimalMark): boolean {
     return numberIn(cell, this.#readings[mark].notation, 'float') !== undefined;
   }
 
-  /** The first text in a column that has numbers for the most part. */
+  /** The first non-numeric cell in a mostly numeric column. */
   get stray(): string | undefined {
     return 2 * this.#counts.numbers > this.#counts.all ? this.#firstText : undefined;
   }
 
-  /** Without any other number beside them, cells like (1) and (2) are more likely text. */
+  /**
+   * Whether the column's only numbers are cells such as (1) and (2), which are then more likely to
+   * be text than negative amounts.
+   */
   get hasOnlyBareNegatives(): boolean {
     const { all, bareNegatives } = this.#counts;
     return !(this.#isNumeric || this.#isTextual) && all > 0 && bareNegatives === all;
   }
 
-  /** What the user should know about the cells that were read since `reset`. */
+  /** Returns the warnings about the cells that have been read since the last call to `reset`. */
   warnings(name: string): string[] {
     const { declared, stray } = this;
     const warnings = [
@@ -199,7 +221,7 @@ export class CsvColumn {
     return warnings;
   }
 
-  /** Forgets the warnings, before the file is read again. */
+  /** Clears the warnings before the file is read again. */
   reset(): void {
     this.declared?.reset();
     this.#rounded.reset();
@@ -223,7 +245,10 @@ export class CsvColumn {
     return this.#isNumeric ? !hasText && type !== 'empty' : type === 'INTEGER' || type === 'REAL';
   }
 
-  /** A cell that shows this decimal mark, if the column has numbers only with this mark. */
+  /**
+   * Returns a cell that proves that the file uses this decimal mark. There is such a cell only if
+   * the column parses as numbers with this mark but not with the other (point or comma).
+   */
   proofOf(mark: DecimalMark): string | undefined {
     if (!this.hasNumbersWith(mark) || this.hasNumbersWith(mark === '.' ? ',' : '.'))
       return undefined;
@@ -231,13 +256,19 @@ export class CsvColumn {
     return fraction ?? (this.#isNumeric || this.#groupCounts.size > 1 ? grouped : undefined);
   }
 
-  /** A cell that suggests this decimal mark, if the column has mostly numbers or amounts with it. */
+  /**
+   * Returns a cell that suggests this decimal mark, if most of the column parses as numbers or
+   * amounts with it.
+   */
   hintOf(mark: DecimalMark): string | undefined {
     const { amounts, hint } = this.#readings[mark];
     return 2 * amounts >= this.#counts.all ? hint : undefined;
   }
 
-  /** An empty cell is an empty text in a column of texts, and NULL in others. */
+  /**
+   * Returns the converter for this column's cells. An empty cell becomes an empty string in a text
+   * column, and NULL elsewhere.
+   */
   reader(style: NumberStyle): CellReader {
     const [nullText, isExact] = [this.#nullText, this.#isExact];
     const kind = this.declared?.kind;
@@ -255,13 +286,14 @@ export class CsvColumn {
         if (isNull(cell, isQuoted)) return nullValue;
         const blob = takesBlobs ? blobLiteralIn(cell) : undefined;
         if (blob === undefined && type === 'BLOB' && style.isSample && cell.trim() !== '') {
-          throw new SampleMisleads();
+          throw new MisleadingSample();
         }
         return blob ?? textValue(cell);
       };
     }
     const readNumber = this.#numberReader(style, type);
-    // A new column without any other value is created as TEXT.
+    // Decide whether blank cells are kept as text instead of becoming NULL. They are kept in a new
+    // column that has only blank cells, because that column is created as TEXT.
     const keepsBlanks = kind === undefined ? type === 'empty' : isExact && kind === 'any';
     return (cell, isQuoted, line) => {
       if (keepsBlanks && cell.trim() === '')
@@ -287,7 +319,7 @@ export class CsvColumn {
       if (plain && !isNumeric && plain.type === 'float') this.#zeros.add(cell, line);
       if (plain) return plain;
       if (cell.trim() === '') return nullValue;
-      if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new SampleMisleads();
+      if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new MisleadingSample();
       const number = this.#numberIn(cell, reading);
       if (number !== undefined && (isNumeric || fits(type, number))) {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
@@ -297,7 +329,7 @@ export class CsvColumn {
         }
         return number;
       }
-      if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new SampleMisleads();
+      if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new MisleadingSample();
       return takesOnlyNumbers ? undefined : textValue(cell);
     };
   }
@@ -308,7 +340,11 @@ export class CsvColumn {
     return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;
   }
 
-  /** A column that stays TEXT because of a currency or a stray word still shows the notation. */
+  /**
+   * Records which decimal mark the cell suggests, ignoring any currency symbol. Even a column that
+   * will be stored as TEXT, because of a currency symbol or a stray word, can reveal how the file
+   * writes numbers.
+   */
   #learnAmount(cell: string, withPoint: unknown, withComma: unknown): void {
     const { '.': point, ',': comma } = this.#readings;
     let [hasPoint, hasComma] = [withPoint !== undefined, withComma !== undefined];

@@ -1,42 +1,49 @@
 import {
   type CsvDialect,
   type CsvRecord,
+  filledWidthOf,
   isFigure,
   isLabelled,
   isProse,
   linesOf,
-  reachOf,
   widthOf,
 } from './csv-records.ts';
 
-/** A record is compared with this many of the records below it. */
+/** How many of the following records a candidate header is compared with. */
 const comparedRows = 50;
-/** A title rarely has more lines of a key and a value than this. */
+/** The title block above a table rarely has more key-value lines than this. */
 const usualPairs = 10;
-/** The keys in the summary above a bank statement or a report. */
+/** Matches the keys in the summary at the top of a bank statement or report. */
 const summaryKey =
   /\b(account|bank|iban|bic|sort code|holder|owner|customer|client|name|statement|report|period|date|from|to|balance|currency|created|generated|exported|von|bis|compte|titulaire|solde|devise)\b|konto|kunde|inhaber|zeitraum|datum|saldo|währung|erstellt|sortierung/i;
 
-/** A cell that stands for a missing value, and so belongs to a row rather than a header. */
+/** Matches a placeholder for a missing value, which belongs in a row rather than a header. */
 const missingValue = /^\s*(#?n\/a|null|none|nan|-+|\?+)\s*$/i;
 
-/** Where the table begins. Positions refer to the records that were searched. */
+/** Where the table starts, as indexes into the records that were searched. */
 export interface HeaderChoice {
   readonly header: number;
-  /** A later record that could be the header just as well. The user has to decide. */
+  /**
+   * The index of a later record that is just as likely to be the header, if there is one. The user
+   * then has to choose between the two.
+   */
   readonly rival: number | undefined;
 }
 
-/** What the cells of a record say about it, compared with the columns of figures below it. */
+/** What a record appears to be, judging by the numeric columns below it. */
 export type Role = 'header' | 'row' | 'unknown';
 
-/** A record that may be the header, with what stands above and below it. */
+/** A record that might be the header, with the evidence from the records below it. */
 class Candidate {
   readonly record: CsvRecord;
   readonly width: number;
-  /** The records below that have the width of the table. */
+  /** The following records that have the table's width. */
   readonly rows: readonly CsvRecord[];
-  /** How many columns of figures have a text in this record, and how many have a figure. */
+  /**
+   * These two counts consider only the columns that are mostly numeric below this record. `names`
+   * is the number of them in which this record has text, which suggests a header. `figures` is the
+   * number in which it has a number, amount or date, which suggests a data row.
+   */
   readonly names: number;
   readonly figures: number;
 
@@ -60,15 +67,15 @@ class Candidate {
   }
 }
 
-/** Says whether a record looks like the header of the records below it. */
+/** Classifies a record as the header of the records below it, a row, or unknown. */
 export function roleOf(records: readonly CsvRecord[], at: number): Role {
   return new Candidate(records, at).role;
 }
 
 /**
- * Finds the header among the first records of a file, none of which is blank. The first record is
- * the header unless the records below show that it is a title.
- * @param namesColumns whether a record lists columns of the table that is being loaded
+ * Finds the header among the first non-blank records of a file. The first record is the header
+ * unless the records below it show that it is a title.
+ * @param namesColumns returns true if a record lists columns of the target table
  */
 export function findHeader(
   records: readonly CsvRecord[],
@@ -77,14 +84,16 @@ export function findHeader(
 ): HeaderChoice {
   let choice: HeaderChoice = { header: 0, rival: undefined };
   let reach = 0;
-  // Once two records have had the same length, only a wider table can displace the one they form.
+  // Set once two consecutive records have had the same number of cells, which suggests that the
+  // table has begun. After that, it takes stronger evidence for a later record to become the
+  // header.
   let hasTable = false;
   for (const [at, record] of records.entries()) {
     const previous = records[at - 1];
-    const isWider = reachOf(record) > reach;
-    if (record.problem === undefined) reach = Math.max(reach, reachOf(record));
+    const isWider = filledWidthOf(record) > reach;
+    if (record.problem === undefined) reach = Math.max(reach, filledWidthOf(record));
     if (previous === undefined) {
-      if (namesColumns(record) && reach >= reachOf(records[1] ?? record)) break;
+      if (namesColumns(record) && reach >= filledWidthOf(records[1] ?? record)) break;
       continue;
     }
     const isSetApart = record.line > previous.lastLine + 1;
@@ -92,7 +101,7 @@ export function findHeader(
     const mayFollowTitle = hasSameLength
       ? isSetApart && at - choice.header <= comparedRows
       : !hasTable || (isSetApart && at <= comparedRows);
-    if (record.problem === undefined && reachOf(record) > 1 && (isWider || mayFollowTitle)) {
+    if (record.problem === undefined && filledWidthOf(record) > 1 && (isWider || mayFollowTitle)) {
       const above = records.slice(0, at);
       const candidate = new Candidate(records, at);
       let verdict = isWider
@@ -100,7 +109,8 @@ export function findHeader(
         : judgeOther(candidate, above, choice.header, hasTable);
       if (namesColumns(record) && verdict !== 'row') return { header: at, rival: undefined };
       if (verdict === 'header') {
-        // A stray quote must not hide rows, so the lines are also judged one by one.
+        // A stray quote can merge several rows into one record, so also examine the lines
+        // individually.
         const lines = above.flatMap((one) => linesOf(one, dialect));
         if (mayBeTable(above, candidate) || mayBeTable(lines, candidate)) verdict = 'unknown';
         if (at === 1 && !isSetApart && mayBeFirstRow(record, previous)) verdict = 'unknown';
@@ -113,44 +123,57 @@ export function findHeader(
   return choice;
 }
 
-/** Whether `record` may be the first row below a header, `first`, that leaves some columns unnamed. */
+/**
+ * Returns true if `first` could be a header that leaves some columns unnamed, with `record` as its
+ * first row.
+ */
 function mayBeFirstRow(record: CsvRecord, first: CsvRecord): boolean {
   if (record.cells.some((cell) => missingValue.test(cell))) return true;
   const [key = ''] = first.cells;
-  if (reachOf(first) < 2 || summaryKey.test(key) || isProse(first)) return false;
+  if (filledWidthOf(first) < 2 || isProse(first)) return false;
+  // A line of lowercase identifiers such as `name,city` may be a header. Check this first, because
+  // "name" is also a typical key in the key-value summary above a report, which is not written in
+  // that style.
+  if (first.cells.every((cell) => /^\s*([a-z_]+\s*)?$/.test(cell))) return true;
+  if (summaryKey.test(key)) return false;
   return !first.cells.some((cell) => /[\d:]/.test(cell));
 }
 
 /**
- * Whether the lines above a header may be a table of their own, with a footer or a second table
- * below it. Every choice of a header passes this check before the lines above it are skipped.
+ * Returns true if the lines above a candidate header could be a table in their own right, in which
+ * case the candidate would start a footer or a second table. Lines above a header are never skipped
+ * without this check.
  */
 function mayBeTable(above: readonly CsvRecord[], candidate: Candidate): boolean {
   const { names, record, role, rows, width } = candidate;
   const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;
   const lines = above.filter((one) => !isLabelled(one));
-  // Several rows with several columns of figures, as in a bank statement, are not a footer.
+  // The candidate is unlikely to start a footer if it has text above several numeric columns and
+  // several rows follow it, as in a bank statement.
   const isSubstantial = rows.length > 1 && names > 1;
-  const single = lines.filter((one) => reachOf(one) === 1);
+  const single = lines.filter((one) => filledWidthOf(one) === 1);
   if (!isSubstantial && single.length > 2 * (rows.length + 1)) return true;
-  const several = lines.filter((one) => reachOf(one) > 1);
+  const several = lines.filter((one) => filledWidthOf(one) > 1);
   return [...new Set(several.map(({ cells }) => cells.length))].some((length) => {
     const block = several.filter(({ cells }) => cells.length === length);
-    // A title may have pairs of a key and a value, but hardly more columns.
+    // A title block may contain key-value pairs, but rarely has more than two columns.
     const wide = block.filter(({ cells }) => cells.filter((cell) => cell.trim()).length > 2);
     if (wide.length > 1 || mayBePairedTable(block)) return true;
     if (block.length < 3) return false;
     if (role !== 'header') return true;
     const beginsWithNames = !block[0]?.cells.some((cell) => /\d/.test(cell));
     if (block.length > usualPairs && beginsWithNames) return true;
-    // Padded lines that run straight into the table may be its own header and its first rows.
+    // Lines of the same width directly above the candidate may be the table's real header and first
+    // rows.
     const hasFigures = block.slice(1).every(({ cells }) => cells.some(isFigure));
     if (length === width && !followsGap && beginsWithNames && hasFigures) return true;
     return !isSubstantial && block.length > rows.length + 1;
   });
 }
 
-/** Whether lines with two values each may be a small table, rather than keys and their values. */
+/**
+ * Returns true if lines with two values each could be a small table rather than key-value pairs.
+ */
 function mayBePairedTable(block: readonly CsvRecord[]): boolean {
   const [first, ...rest] = block.filter((one) => !isProse(one));
   if (first === undefined || rest.length === 0) return false;
@@ -161,12 +184,12 @@ function mayBePairedTable(block: readonly CsvRecord[]): boolean {
   return mayBeHeader || 2 * rest.filter(({ cells }) => cells.some(isFigure)).length > rest.length;
 }
 
-/** Judges a record that fills more cells than any record above it. */
+/** Classifies a record that fills more cells than any record above it. */
 function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced: boolean): Role {
   const { names, record, role, rows, width } = candidate;
-  const several = above.filter((one) => reachOf(one) > 1 && one.problem === undefined);
+  const several = above.filter((one) => filledWidthOf(one) > 1 && one.problem === undefined);
   const areLabels = several.every(({ cells }) => /:\s*$/.test(cells[0] ?? ''));
-  // A title's first cell is a label. Figures there belong to the rows of a table.
+  // Title lines start with a label, so a number in the first cell indicates a table row.
   const hasRows = several.some(({ cells }) => isFigure(cells[0]));
   const lastOfSeveral = several.at(-1) ?? above[0] ?? record;
   const isSetApart = [...above, record].some(
@@ -184,7 +207,8 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced:
     if (role === 'header') return hasRows ? 'unknown' : 'header';
     if (several.length === 0) {
       if (isSetApart) return 'header';
-      // The lines may be one column whose cells contain the delimiter, like "Doe, Jane" or "1,50".
+      // The file may have a single column in which some cells happen to contain the delimiter, such
+      // as "Doe, Jane" or "1,50". This record would then be a row rather than a header.
       const hasSpace = isSpaced || record.cells[1]?.startsWith(' ');
       const isName = above.length === 1 && /^\s*\S+( \S+)?\s*$/.test(above[0]?.cells[0] ?? '');
       const mayBeColumn = role === 'row' || hasSpace || isName || above.length > rows.length + 1;
@@ -194,15 +218,19 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced:
     return hasRows || (!areLabels && several.length > rows.length + 1) ? 'unknown' : 'header';
   }
 
-  // Spreadsheets pad a title to the width of the table, so only the content tells it from rows.
+  // Spreadsheets pad title lines with empty cells to the width of the table, so tell titles from
+  // rows by their content rather than their width.
   if (role === 'row' && several.length > 0) return 'row';
-  const reachAbove = above.reduce((most, one) => Math.max(most, reachOf(one)), 0);
-  const areRowsWider = 2 * rows.filter((row) => reachOf(row) > reachAbove).length > rows.length;
+  const reachAbove = above.reduce((most, one) => Math.max(most, filledWidthOf(one)), 0);
+  const areRowsWider =
+    2 * rows.filter((row) => filledWidthOf(row) > reachAbove).length > rows.length;
   const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;
   if (several.length === 0) {
     if (role === 'row' && !areRowsWider) return 'row';
-    // Without a gap or names above figures, the first line may be a header that names one column.
-    const isLone = above.length === 1 && (followsGap || reachOf(record) > 2);
+    // The first line may be a real header that names only one column. Treat it as a title, and this
+    // record as the header, only if this record follows a blank line or has text above numeric
+    // columns.
+    const isLone = above.length === 1 && (followsGap || filledWidthOf(record) > 2);
     return (isLone || areRowsWider) && (role === 'header' || followsGap) ? 'header' : 'unknown';
   }
   if (!hasRows) {
@@ -210,11 +238,14 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced:
     if (areLabels || (followsGap && beginsWithTitle && several.length === 1)) return 'header';
     if (areRowsWider && names > (isSetApart ? 0 : 1)) return 'header';
   }
-  // A remark beside one row makes that row wider, too.
+  // The record may also be an ordinary row that is wider only because it has a remark at the end.
   return followsGap || (areRowsWider && role === 'header') ? 'unknown' : 'row';
 }
 
-/** Judges a record that is no wider than the title that may stand above it. */
+/**
+ * Decides whether a record is the header or a row, when it fills no more cells than the lines above
+ * it, which may be a title.
+ */
 function judgeOther(
   { figures, record, role, rows, width }: Candidate,
   above: readonly CsvRecord[],
@@ -225,8 +256,9 @@ function judgeOther(
   const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;
   const mayBeRows = above.some((one) => one.problem === undefined && one.cells.length === width);
   if (!mayBeRows && !hasTable && (role === 'header' || followsGap)) return 'header';
-  if (role !== 'header' || figures > 0 || !followsGap || reachOf(record) < width) return 'row';
-  // Below a header and rows that agree with each other, this is one more row, or a footer.
+  if (role !== 'header' || figures > 0 || !followsGap || filledWidthOf(record) < width)
+    return 'row';
+  // If an earlier header already has matching rows, this record is just another row or a footer.
   const hasRowsAbove = roleOf(above, header) === 'header';
   return hasRowsAbove ? 'row' : 'unknown';
 }

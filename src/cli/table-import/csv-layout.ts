@@ -5,40 +5,51 @@ import {
   CsvParser,
   type CsvRecord,
   countLines,
+  filledWidthOf,
   isBlank,
   type LineRange,
   linesIn,
-  reachOf,
   widthOf,
 } from './csv-records.ts';
 import type { ExistingTable } from './existing-table.ts';
 import type { SourceText } from './source-text.ts';
-import { countOf, type Extent, SampleMisleads, type TableOptions } from './table.ts';
+import { countOf, type Extent, MisleadingSample, type TableOptions } from './table.ts';
 import { usesQuotes } from './tsv-quotes.ts';
 
-/** Where the table is in a file, and how its cells are written. */
+/** The location of the table within a file, and its CSV dialect. */
 export interface CsvLayout extends CsvDialect {
-  /** The lines from the header to the end of the file, or to the footer of `--skip-footer`. */
+  /**
+   * The lines from the header to the end of the file, or to the footer given by `--skip-footer`.
+   */
   readonly lines: LineRange;
   /** The number of lines in the file. They are counted in advance only for `--skip-footer`. */
   readonly lineCount: number | undefined;
-  /** A later line may still show that the quotes in this file are ordinary characters. */
+  /**
+   * Whether quoting is assumed rather than proven. A later line may still show that quotes are
+   * ordinary characters in this file.
+   */
   readonly isQuoteAssumed: boolean;
 }
 
-/** The beginning of a file, read with one delimiter. */
+/** The start of a file, parsed with one candidate delimiter. */
 interface Reading {
   readonly dialect: CsvDialect;
-  /** The records that are not blank, from the header on. */
+  /** The non-blank records, starting with the header. */
   readonly table: readonly CsvRecord[];
   readonly rival: CsvRecord | undefined;
-  /** The rival has names above columns of figures. */
+  /**
+   * Whether `rival`, the other record that could be the header, has text above numeric columns.
+   * That is strong evidence that it is a header.
+   */
   readonly isRivalStrong: boolean;
   readonly role: Role;
   readonly width: number;
-  /** The header lists columns of the existing table. */
+  /** Whether the header lists columns of the existing table. */
   readonly namesColumns: boolean;
-  /** The numbers of records above the header, with the table's width, and with another width. */
+  /**
+   * The record counts: `title` for those above the header, `fit` for those with the table's width,
+   * and `misfit` for the rest.
+   */
   readonly counts: { readonly title: number; readonly fit: number; readonly misfit: number };
 }
 
@@ -49,21 +60,27 @@ const delimiterNames: Readonly<Record<string, string>> = {
   '|': 'bars',
 };
 
-/** The header must be within this many characters. Every later row is checked against it. */
+/**
+ * The number of characters at the start of the file that are searched for the header and the
+ * layout. Rows beyond this sample are checked against that layout as they are read.
+ */
 const sampleLength = 64 * 1024;
 
-/** For the user: "semicolons". */
+/** Returns a delimiter's name for messages, such as "semicolons". */
 export function nameOfDelimiter(delimiter: string): string {
   return delimiterNames[delimiter] ?? JSON.stringify(delimiter);
 }
 
-/** For the user: "cells separated by commas and a space". */
+/** Describes a dialect for messages, such as "cells separated by commas and a space". */
 export function describeDelimiter({ delimiter, isSpaced, newline }: CsvDialect): string {
   if (delimiter === newline) return 'one cell in each line';
   return `cells separated by ${nameOfDelimiter(delimiter)}${isSpaced ? ' and a space' : ''}`;
 }
 
-/** Detects what the options leave open. @throws UsageError when two readings fit equally well */
+/**
+ * Detects the parts of the layout that the options don't specify.
+ * @throws UsageError if two interpretations fit equally well
+ */
 export async function detectLayout(
   source: SourceText,
   options: TableOptions,
@@ -104,27 +121,33 @@ export async function detectLayout(
   if (reading.rival !== undefined) {
     const { line } = reading.rival;
     const above = reading.table[reading.table.indexOf(reading.rival) - 1];
-    // Below a header with one cell, wider lines are rows only if their delimiters are text.
+    // If the first candidate for the header has a single cell, the wider lines below it can be its
+    // rows only if their delimiters are ordinary text. In that case the suggested flags must also
+    // include `--delimiter none`.
     const isOneColumn = header.cells.length === 1 && above?.lastLine === line - 1;
     const first = `--skip ${header.line - 1}${isOneColumn ? ' --delimiter none' : ''}`;
     throw new UsageError(
       `${source.name}: the header may be line ${header.line} or line ${line}: say which with ${first} or --skip ${line - 1}`,
     );
   }
-  // Without a header, blank lines at the top may be rows.
+  // Start at the header. If the file has none, start at the first line instead, because blank lines
+  // at the top may then be rows.
   const lines = { ...range, first: options.header === false ? range.first : header.line };
   const layout = { ...reading.dialect, lines, lineCount, isQuoteAssumed: false };
   const isQuoteOpen = delimiter === '\t' && options.quote === undefined && layout.quote === '"';
   if (!isQuoteOpen) return layout;
   if (extent === 'sample' && !isWhole) {
-    if (header.problem !== undefined) throw new SampleMisleads();
+    if (header.problem !== undefined) throw new MisleadingSample();
     return { ...layout, isQuoteAssumed: true };
   }
   const isQuoted = await usesQuotes(source, layout, lines, reading.width);
   return isQuoted ? layout : { ...layout, quote: undefined };
 }
 
-/** The delimiter in a first line like `sep=;`, which Excel reads. Undefined if that line is the header. */
+/**
+ * Returns the delimiter declared by an Excel-style first line such as `sep=;`. Returns undefined if
+ * there is none, or if that line is really the header.
+ */
 function declaredDelimiter(
   text: string,
   options: TableOptions,
@@ -133,13 +156,14 @@ function declaredDelimiter(
   const [line, quote, name = '', delimiter = ''] =
     /^("?)(sep=(.))"?[,;\t]*[\r\n]/i.exec(text) ?? [];
   if (line === undefined || options.skip === 0 || existing?.find(name)) return undefined;
-  // The CSV output quotes a column of this name.
+  // A quoted `"sep=;"` may be the name of a column rather than a delimiter declaration, since that
+  // is how dqlited's own CSV output would write such a name.
   const isExported =
     quote !== '' && (options.null === '' || !text.includes(delimiter, line.length));
   return isExported ? undefined : delimiter;
 }
 
-/** The beginning of a file. */
+/** The start of a file, which can be parsed in different dialects. */
 class Sample {
   readonly #text: string;
   readonly #line: number;
@@ -153,7 +177,7 @@ class Sample {
     this.#existing = existing;
   }
 
-  /** Reads the sample with or without a space after each delimiter, whichever fits. */
+  /** Parses the sample with or without a space after each delimiter, whichever fits better. */
   read(dialect: CsvDialect, isWhole: boolean): Reading {
     const { header, spaced } = this.#options;
     const { delimiter } = dialect;
@@ -166,7 +190,7 @@ class Sample {
       cells.every((cell, i) => i === 0 || (!quoted.includes(i) && /^( |$)/.test(cell)));
     const line = other.table[0]?.line;
     const first = plain.table.find((record) => record.line === line) ?? plain.table[0];
-    const hasSpaces = first !== undefined && reachOf(first) > 1 && isSpaced(first);
+    const hasSpaces = first !== undefined && filledWidthOf(first) > 1 && isSpaced(first);
     const hasExactName = this.#existing?.allColumns.some(
       ({ name }) => name.startsWith(' ') && first?.cells.includes(name),
     );
@@ -179,7 +203,8 @@ class Sample {
     const { header: hasHeader, skip } = this.#options;
     const parser = new CsvParser(dialect, this.#line);
     const parsed = parser.parse(this.#text, isWhole);
-    // The first record may be longer than the sample.
+    // If the sample yielded no record with content, the first one may be longer than the sample, so
+    // parse the part of it that is available.
     if (parsed.every(isBlank)) parsed.push(...parser.parse('', true));
     const records = parsed.filter((record) => !isBlank(record));
     const namesColumns = ({ cells }: CsvRecord): boolean =>
@@ -206,14 +231,16 @@ class Sample {
   }
 }
 
-/** Chooses the delimiter that explains the sample best. */
+/** Chooses the delimiter that fits the sample best. */
 function bestReading(file: string, read: (delimiter: string) => Reading): Reading {
   const readings = Object.keys(delimiterNames).map((delimiter) => read(delimiter));
   const tabs = readings[2] as Reading;
   const fallback = /\.tsv(\.gz)?$/i.test(file) ? tabs : (readings[0] as Reading);
   let best = readings.filter(isTable);
   if (fallback.namesColumns && !best.some(({ namesColumns }) => namesColumns)) return fallback;
-  // A single column whose cells all end with a semicolon also fits as a table with an unused column.
+  // Prefer the default delimiter if it yields the existing table's columns and every line fits.
+  // Otherwise a single column whose cells all end with a semicolon would be mistaken for a
+  // semicolon-separated table with an empty second column.
   if (fallback.namesColumns && fallback.counts.title + fallback.counts.misfit === 0)
     return fallback;
   const merits: readonly ((reading: Reading) => number | boolean)[] = [
@@ -230,7 +257,9 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
     const most = Math.max(...best.map((reading) => Number(merit(reading))));
     best = best.filter((reading) => Number(merit(reading)) === most);
   }
-  // Stray quotes can hide a TSV table, so that one of its rows passes for a header below a title.
+  // If the winning delimiter leaves tabs in the header and skips title lines, the file may really
+  // be a TSV file whose stray quotes made it parse badly. Keep tabs as a candidate, so that the
+  // file is reported as ambiguous.
   const [winner] = best;
   const isTabbed = winner?.table[0]?.cells.some((cell) => cell.includes('\t'));
   if (best.length === 1 && isTabbed && winner !== tabs && winner?.counts.title) best.push(tabs);
@@ -241,7 +270,10 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
   );
 }
 
-/** In a file with one column, a few cells may contain any delimiter by chance. */
+/**
+ * Returns true if the sample looks like a real table when parsed this way. Even in a single-column
+ * file, a few cells may contain any given delimiter by chance.
+ */
 function isTable({
   counts,
   isRivalStrong,

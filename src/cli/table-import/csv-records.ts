@@ -1,15 +1,18 @@
 import type { SourceText } from './source-text.ts';
 import { countOf, maxRowLength } from './table.ts';
 
-/** How a text is split into records and cells. */
+/** Describes how a file is split into records and cells. */
 export interface CsvDialect {
-  /** Equals `newline` if each line is one cell. */
+  /**
+   * The character that separates cells. If each line is a single cell, it is set to the same value
+   * as `newline`.
+   */
   readonly delimiter: string;
-  /** With '\n', a line may also end with CRLF. */
+  /** The line terminator. With '\n', a line may also end with CRLF. */
   readonly newline: '\n' | '\r';
   /** Undefined if quotes are ordinary characters. */
   readonly quote: string | undefined;
-  /** Each delimiter is followed by a space that is not part of the next cell. */
+  /** Whether each delimiter is followed by a space that is not part of the next cell. */
   readonly isSpaced: boolean;
 }
 
@@ -18,13 +21,16 @@ export interface CsvRecord {
   readonly cells: readonly string[];
   readonly line: number;
   readonly lastLine: number;
-  /** The positions of the cells that were quoted. This is what tells `""` from an empty cell. */
+  /** The indexes of the quoted cells, which distinguish `""` from an empty cell. */
   readonly quoted: readonly number[];
-  /** What is wrong with the quotes. Such a record is one line, split as if it had no quotes. */
+  /**
+   * A description of the record's quoting error, if it has one. Such a record is always a single
+   * line, and its cells are split as if quotes were ordinary characters.
+   */
   readonly problem: string | undefined;
 }
 
-/** The lines of a file to read, both ends included. */
+/** An inclusive range of line numbers. */
 export interface LineRange {
   readonly first: number;
   readonly last: number;
@@ -36,13 +42,14 @@ const lineFeed = 10;
 
 const problems = {
   unclosed: 'a quote is never closed',
-  continued: 'a cell goes on behind its closing quote: a quote inside of a cell is written twice',
+  continued: 'a cell continues after its closing quote: a quote inside a cell must be doubled',
   tooLong: `a row of more than ${maxRowLength} characters, or a quote that is never closed`,
 };
 
 /**
- * Splits text into records. CSV libraries do not report which cells were quoted, and cannot resume
- * after a line with broken quotes; telling NULL from '' and titles from rows needs both.
+ * Splits CSV text into records. We don't use a CSV library because we need two things that they
+ * lack: knowing which cells were quoted, to tell NULL from an empty string, and resuming after a
+ * line with broken quotes, which may be just a title.
  */
 export class CsvParser {
   /** The number of the next line. */
@@ -58,12 +65,12 @@ export class CsvParser {
     this.line = line;
   }
 
-  /** The length of the incomplete record that is waiting for more text. */
+  /** The length of the incomplete record that is waiting for more input. */
   get pendingLength(): number {
     return this.#text.length - this.#at;
   }
 
-  /** Returns the records that `more` completes. With `isLast`, the text ends here. */
+  /** Returns the records completed by `more`. Set `isLast` at the end of the input. */
   parse(more: string, isLast: boolean): CsvRecord[] {
     const { newline, quote } = this.#dialect;
     const text = this.#text.slice(this.#at) + more;
@@ -87,13 +94,16 @@ export class CsvParser {
     return records;
   }
 
-  /** Returns -1 if the line continues in the next chunk. */
+  /** Returns the position of the end of the line, or -1 if the line continues in the next chunk. */
   #endOfLine(from: number): number {
     const end = this.#text.indexOf(this.#dialect.newline, from);
     return end < 0 && this.#isWhole ? this.#text.length : end;
   }
 
-  /** A program that writes CRLF to a text stream on Windows ends its lines with CR CR LF. */
+  /**
+   * Returns the last cell of a line. Up to two carriage returns are stripped, because writing CRLF
+   * to a text stream on Windows produces CR CR LF.
+   */
   #lastCell(start: number, lineEnd: number): string {
     let end = lineEnd;
     while (end > start && end > lineEnd - 2 && this.#text.charCodeAt(end - 1) === carriageReturn) {
@@ -107,7 +117,7 @@ export class CsvParser {
     const text = this.#text;
     const cells: string[] = [];
     let at = this.#at;
-    // This loop is faster than `split`. Remembering the next delimiter keeps it linear.
+    // This loop is faster than `split`. Caching the position of the next delimiter keeps it linear.
     for (;;) {
       if (this.#nextDelimiter < at) {
         const found = text.indexOf(delimiter, at);
@@ -124,7 +134,7 @@ export class CsvParser {
     return { cells, line, lastLine: line, quoted: noneQuoted, problem };
   }
 
-  /** Returns undefined if the record continues in the next chunk. */
+  /** Parses a record that contains quotes. Returns undefined if it continues in the next chunk. */
   #withQuotes(firstEnd: number): CsvRecord | undefined {
     const { delimiter, isSpaced, newline, quote = '' } = this.#dialect;
     const text = this.#text;
@@ -170,7 +180,7 @@ export class CsvParser {
   }
 }
 
-/** The part of `text`, which begins in line `line`, that lies within `range`. */
+/** Returns the part of `text` that lies within `range`, given that `text` starts on line `line`. */
 export function linesIn(text: string, line: number, range: LineRange, newline: string): string {
   const after = (count: number): number => {
     let at = 0;
@@ -184,7 +194,7 @@ export function linesIn(text: string, line: number, range: LineRange, newline: s
   return text.slice(after(range.first - line), end);
 }
 
-/** Counts the lines of a file. A line break at its end does not begin another line. */
+/** Counts the lines in a file. A trailing line break doesn't start another line. */
 export async function countLines(source: SourceText, newline: string): Promise<number> {
   let count = 0;
   let isOpen = false;
@@ -208,7 +218,8 @@ export async function* csvRecords(
     const isCut = line < range.first || Number.isFinite(range.last);
     waiting += isCut ? linesIn(text, line, range, dialect.newline) : text;
     if (isCut) line += countOf(text, dialect.newline);
-    // A long record is parsed again only when its text has doubled, which keeps the time linear.
+    // An incomplete record is parsed again from its start whenever more text is added. To keep the
+    // total time linear, wait until enough text has accumulated to double its length.
     const { pendingLength } = parser;
     if (waiting.length < Math.min(pendingLength, maxRowLength - pendingLength)) continue;
     yield parser.parse(waiting, false);
@@ -217,7 +228,7 @@ export async function* csvRecords(
   yield parser.parse(waiting, true);
 }
 
-/** Reads the lines in a range as they are written. */
+/** Reads the lines in a range verbatim. */
 export async function readLines(
   source: SourceText,
   newline: CsvDialect['newline'],
@@ -232,7 +243,7 @@ export async function readLines(
   return lines;
 }
 
-/** Splits a record that quotes hold together into one record for each of its lines. */
+/** Splits a multi-line quoted record into one record per line. */
 export function linesOf(record: CsvRecord, { delimiter, newline }: CsvDialect): CsvRecord[] {
   if (record.lastLine === record.line) return [record];
   const texts = record.cells.join(delimiter).split(newline);
@@ -245,36 +256,46 @@ export function linesOf(record: CsvRecord, { delimiter, newline }: CsvDialect): 
   }));
 }
 
-/** The number of cells up to the last one that is not empty. */
-export function reachOf({ cells }: CsvRecord): number {
+/** Returns the number of cells up to and including the last non-blank one. */
+export function filledWidthOf({ cells }: CsvRecord): number {
   return cells.findLastIndex((cell) => cell.trim() !== '') + 1;
 }
 
-/** Whether a record has nothing but delimiters, which is how spreadsheets save an empty row. */
+/**
+ * Returns true if a record consists only of delimiters, which is how spreadsheets save an empty
+ * row.
+ */
 export function isEmpty({ cells, quoted }: CsvRecord): boolean {
   return quoted.length === 0 && cells.every((cell) => cell === '');
 }
 
-/** Whether all cells are empty or white space. Such a record says nothing about the layout, but may be a row. */
+/**
+ * Returns true if all cells are empty or whitespace. Such a record says nothing about the layout,
+ * but may be a row.
+ */
 export function isBlank({ cells }: CsvRecord): boolean {
   return cells.every((cell) => cell.trim() === '');
 }
 
 /**
- * The number of cells in each row of a table. The header or the rows may end with delimiters that
- * the others lack.
+ * Returns the number of cells per row. Either the header or the rows may have trailing delimiters
+ * that the other lacks.
  */
 export function widthOf(header: CsvRecord, next: CsvRecord = header): number {
-  const agree = next.cells.length >= reachOf(header) && reachOf(next) <= header.cells.length;
+  const agree =
+    next.cells.length >= filledWidthOf(header) && filledWidthOf(next) <= header.cells.length;
   return (agree ? next : header).cells.length;
 }
 
-/** Whether a record begins with a label like "Account:", or is a comment. "#1" is an id. */
+/**
+ * Returns true if a record starts with a label such as "Account:", or is a comment that starts with
+ * "#". A "#" followed by a digit, as in "#1", is taken to be an id rather than a comment.
+ */
 export function isLabelled({ cells }: CsvRecord): boolean {
   return /^\s*#(?!\d)|:\s*$/.test(cells[0] ?? '');
 }
 
-/** Whether a record is one cell, or a sentence that was split at its punctuation. */
+/** Returns true if a record is a single cell, or a sentence that was split at its punctuation. */
 export function isProse({ cells }: CsvRecord): boolean {
   return cells.every((cell, i) => i === 0 || cell === '' || cell.startsWith(' '));
 }
@@ -283,7 +304,9 @@ const amountOrTime =
   /^\s*[-+−(]?\s?(?:[A-Z]{3} |\p{Sc} ?)?[-+]?\.?\d[\d\s.,:/'’TZeE+-]*(?:\p{Sc}|%|[A-Z]{3}|[AP]M)?\)?\s*$/u;
 const dateInWords = /^\s*(?:\d\d?\.?[ -]\p{L}{3,9}\.?[ -]|\p{L}{3,9}\.? \d\d?,? )\d{2,4}\s*$/u;
 
-/** Whether a cell looks like a number, an amount or a date, and so not like a name or a label. */
+/**
+ * Returns true if a cell looks like a number, an amount or a date, as opposed to a name or a label.
+ */
 export function isFigure(cell: string | undefined): boolean {
   if (cell === undefined || cell.length > 40) return false;
   return amountOrTime.test(cell) || dateInWords.test(cell);

@@ -5,28 +5,31 @@ import { type CsvLayout, nameOfDelimiter } from './csv-layout.ts';
 import {
   type CsvRecord,
   csvRecords,
+  filledWidthOf,
   isBlank,
   isEmpty,
   isLabelled,
-  reachOf,
   widthOf,
 } from './csv-records.ts';
 import { LineAccount } from './line-account.ts';
 import { OddRows } from './odd-rows.ts';
 import type { SourceText } from './source-text.ts';
-import { badLine, SampleMisleads, shown, type TableOptions } from './table.ts';
+import { badLine, MisleadingSample, shown, type TableOptions } from './table.ts';
 import { swallowedRows } from './tsv-quotes.ts';
 
-/** A footer has at most this many records. They are held back until the file ends. */
+/**
+ * The maximum number of records in a footer. The limit bounds memory, because records that may be a
+ * footer are buffered until the end of the file.
+ */
 const maxFooterRecords = 1000;
-/** A footer with more lines of several cells than this may be a second table. */
+/** A footer with more multi-cell lines than this may really be a second table. */
 const usualFooterRecords = 10;
 
-/** The records of a file without its title, header, footer and empty rows. */
+/** The data rows of a file, without its title, header, footer and empty rows. */
 export class CsvRows {
   /** Undefined if the file has no header. */
   readonly header: CsvRecord | undefined;
-  /** The header, or the first row. */
+  /** The header, or the first row if there is none. */
   readonly first: CsvRecord;
   readonly second: CsvRecord | undefined;
   /** The number of cells in every row. */
@@ -35,7 +38,7 @@ export class CsvRows {
   readonly layout: CsvLayout;
   readonly options: TableOptions;
 
-  /** @throws UsageError when the file is empty */
+  /** @throws UsageError if the file is empty */
   static async open(
     source: SourceText,
     layout: CsvLayout,
@@ -69,17 +72,20 @@ export class CsvRows {
     if (first.cells.some((cell) => cell.includes('\0'))) this.checkNul(first.line);
   }
 
-  /** For messages about the header. */
+  /** The file name and line of the header, for messages. */
   get place(): string {
     return `${this.source.name}, line ${this.first.line}`;
   }
 
-  /** Reads the rows from the beginning of the file. */
+  /** Starts a pass over the rows from the beginning of the file. */
   pass(): RowPass {
     return new RowPass(this);
   }
 
-  /** A NUL character usually means UTF-16 or a binary file, unless the user vouches for the text. */
+  /**
+   * Rejects a NUL character, which usually indicates UTF-16 or a binary file. It is allowed with
+   * --encoding or `--null ''`, which show that the user knows the file's format.
+   */
   checkNul(line: number): void {
     if (this.options.encoding !== undefined || this.options.null === '') return;
     const cause =
@@ -87,10 +93,10 @@ export class CsvRows {
     throw badLine(this.source.name, line, cause);
   }
 
-  /** The error for a record that is not a row of the table. */
+  /** Returns the error for a record that doesn't fit the table. */
   misfit({ cells, line, problem }: CsvRecord, footerAdvice = ''): Error {
     const { delimiter, isQuoteAssumed } = this.layout;
-    if (isQuoteAssumed) return new SampleMisleads();
+    if (isQuoteAssumed) return new MisleadingSample();
     const count = `${counted(cells.length, 'cell')} instead of ${this.width}, separated by ${nameOfDelimiter(delimiter)}`;
     const flags = 'see --delimiter, --quote and --skip';
     const oneColumn = this.width === 1 ? 'if each line is one cell, add --delimiter none; or ' : '';
@@ -102,25 +108,33 @@ export class CsvRows {
   }
 }
 
-/** One reading of the rows, which accounts for every line of the file. */
+/** One pass over the rows. It also records what became of every line of the file. */
 class RowPass {
   readonly account = new LineAccount();
-  /** Complete after the last chunk. */
+  /** The warnings about the file. The list is complete only after the last chunk. */
   readonly warnings: string[] = [];
   readonly #file: CsvRows;
   #rows: CsvRecord[] = [];
-  /** Records that are a footer if no ordinary row follows them. */
+  /**
+   * Records held back because they may be a footer. They are released as rows if an ordinary row
+   * follows them.
+   */
   #held: CsvRecord[] = [];
   #last: CsvRecord | undefined;
   #lastLine = 0;
-  /** Empty lines between rows mean that an empty line does not set a footer apart. */
+  /**
+   * The number of gaps between rows. If gaps are common, an empty line doesn't indicate a footer.
+   */
   #gaps = 0;
   readonly #judge: FooterJudge;
   readonly #oddRows: OddRows | undefined;
-  /** The first skipped line that `--null ''` would load. */
+  /**
+   * The number of the first blank line that was skipped, but that `--null ''` would load as a row
+   * of NULLs.
+   */
   #firstNullLine: number | undefined;
   #firstBlankRow: number | undefined;
-  /** The line of the first blank row below `#last`. */
+  /** The line number of the first blank row since the last ordinary row (`#last`), if any. */
   #blankSince: number | undefined;
 
   constructor(file: CsvRows) {
@@ -162,7 +176,10 @@ class RowPass {
     } else this.#hold(record);
   }
 
-  /** Quotes or spaces make a row of a blank line, and so does `--null ''`, which is how NULLs are exported. */
+  /**
+   * A blank line counts as a row if it contains quotes or spaces, or with `--null ''`, because that
+   * is how a row of NULLs is exported.
+   */
   #takeBlank(record: CsvRecord): void {
     const { options, width } = this.#file;
     const fits = this.#fits(record);
@@ -186,14 +203,14 @@ class RowPass {
     return last !== undefined && line > last.lastLine + 1 && 2 * this.#gaps <= this.account.rows;
   }
 
-  /** Whether a record that has the width of a row looks like a footer all the same. */
+  /** Returns true if a record looks like a footer even though it has the width of a row. */
   #mayBeFooter(record: CsvRecord): boolean {
     if (this.#held.length === 0 && !this.#isSetApart(record)) return false;
     if (this.#last === undefined || this.#file.options.skipFooter !== undefined) return false;
     return this.#judge.mayBeFooter(record);
   }
 
-  /** The held records turn out to lie inside the table. */
+  /** Emits the held records as rows, since they have turned out to be inside the table. */
   #release(): void {
     for (const record of this.#held.splice(0)) {
       if (!this.#fits(record))
@@ -210,7 +227,8 @@ class RowPass {
     account.rows++;
     account.rowLines += record.lastLine - record.line + 1;
     this.#rows.push(record);
-    // Programs that quote every cell write an empty line like this, so it still sets a footer apart.
+    // A row of empty quoted cells can still be the blank line before a footer, because that is how
+    // programs that quote every cell write an empty line.
     if (isBlank(record) && this.#file.options.null !== '') {
       this.#firstBlankRow ??= record.line;
       this.#blankSince ??= record.line;
@@ -228,7 +246,7 @@ class RowPass {
     const { layout, options } = this.#file;
     if (options.quote !== undefined || this.warnings.length > 0) return;
     if (swallowedRows(record, layout) === undefined) return;
-    if (layout.isQuoteAssumed) throw new SampleMisleads();
+    if (layout.isQuoteAssumed) throw new MisleadingSample();
     this.warnings.push(
       `lines ${record.line}-${record.lastLine} are one row because of quotes, although each could be a row (see --quote none)`,
     );
@@ -247,7 +265,7 @@ class RowPass {
     }
   }
 
-  /** The flag that makes the table end before `line`. */
+  /** Returns the flag that would make the table end before `line`. */
   #flagFor(line: number): string {
     return `--skip-footer ${this.#lastLine - line + 1 + (this.#file.options.skipFooter ?? 0)}`;
   }
@@ -261,7 +279,10 @@ class RowPass {
     );
   }
 
-  /** Decides about the records that are still held at the end of the file. */
+  /**
+   * Skips the records still held at the end of the file, or throws if they are not clearly a
+   * footer.
+   */
   #skipFooter(first: CsvRecord): void {
     const { options, source } = this.#file;
     const held = this.#held;
@@ -275,11 +296,14 @@ class RowPass {
     const isFooter = held.every(
       (record) => !this.#fits(record) && this.#judge.isRemark(record, isSetApart),
     );
-    const tabular = held.filter((record) => reachOf(record) > 1 && !isLabelled(record)).length;
+    const tabular = held.filter(
+      (record) => filledWidthOf(record) > 1 && !isLabelled(record),
+    ).length;
     const mayBeTable = tabular > 2 && tabular > Math.min(this.account.rows, usualFooterRecords);
     if (!isFooter || mayBeTable || options.skipFooter !== undefined) {
       const misfit = held.find((record) => !this.#fits(record)) ?? first;
-      // Without a row above it, a footer would leave nothing to load.
+      // Suggest --skip-footer only if there is a row above, since otherwise nothing would be left
+      // to load.
       const advice =
         this.#last && `if the table ends before line ${start}, add ${this.#flagFor(start)}; or `;
       throw this.#file.misfit(misfit, advice);

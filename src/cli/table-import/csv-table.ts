@@ -19,8 +19,8 @@ import {
   type DecimalMark,
   type Extent,
   type FileTable,
+  MisleadingSample,
   type Row,
-  SampleMisleads,
   sampleRows,
   shown,
   type TableOptions,
@@ -30,8 +30,9 @@ interface DescribedColumn {
   readonly name: string;
   readonly type: string;
   /**
-   * The column is generated, or has neither a name nor a value. Spreadsheets save columns that were
-   * once in use.
+   * Whether the column is ignored, either because it is a generated column or because it has
+   * neither a name nor any value. Spreadsheets export such empty columns if their cells were once
+   * in use.
    */
   readonly isUnused: boolean;
   readonly read: CellReader;
@@ -40,7 +41,7 @@ interface DescribedColumn {
 
 /**
  * Reads a CSV or TSV file as a table.
- * @throws UsageError when it is ambiguous, or does not fit the existing table
+ * @throws UsageError if the file is ambiguous or doesn't match the existing table
  */
 export async function csvTable(
   source: SourceText,
@@ -57,7 +58,8 @@ export async function csvTable(
     return new CsvColumn(target && new DeclaredColumn(target, options.blobs), options);
   });
   const isSample = !(await scan(file, columns, extent));
-  if (isSample && columns.some((column) => column.hasOnlyBareNegatives)) throw new SampleMisleads();
+  if (isSample && columns.some((column) => column.hasOnlyBareNegatives))
+    throw new MisleadingSample();
   const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
   let mark: DecimalMark | undefined;
   try {
@@ -65,7 +67,7 @@ export async function csvTable(
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
   } catch (error) {
-    throw isSample ? new SampleMisleads() : error;
+    throw isSample ? new MisleadingSample() : error;
   }
   const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined, isSample };
   const declaredColumns = columns.flatMap(({ declared }) => declared ?? []);
@@ -107,7 +109,9 @@ export async function csvTable(
   };
 }
 
-/** The column of the table for each cell of a row. Undefined: the header has no name there. */
+/**
+ * Maps each cell of a row to a column of the table, or to undefined where the header has no name.
+ */
 function targetsOf(
   { header: record, place, width }: CsvRows,
   table: ExistingTable,
@@ -129,7 +133,7 @@ function targetsOf(
         name,
         targets.some(Boolean)
           ? ''
-          : '; if this line is no header, add --no-header or --skip, or see --delimiter',
+          : '; if this line is not a header, add --no-header or --skip, or see --delimiter',
       );
     }
     if (target !== undefined && targets.indexOf(target) < i) {
@@ -139,7 +143,9 @@ function targetsOf(
   return targets;
 }
 
-/** Shows the columns their cells. Returns whether they have seen all. */
+/**
+ * Feeds the cells to their columns for type inference. Returns true if the whole file was scanned.
+ */
 async function scan(
   file: CsvRows,
   columns: readonly CsvColumn[],
@@ -157,8 +163,9 @@ async function scan(
 }
 
 /**
- * A first line with a number above each column of numbers may be a row, which must not get lost as
- * a header. In a file without numbers, dates and amounts tell the same.
+ * Rejects the file as ambiguous if its first line has a number above every numeric column. That
+ * line may be a data row, which would be lost if it were taken as the header. In a file without
+ * numbers, dates and amounts are checked instead.
  */
 function refuseRowAsHeader(
   { first: { cells }, place, second }: CsvRows,
@@ -176,7 +183,11 @@ function refuseRowAsHeader(
   );
 }
 
-/** A header with gaps may only name groups of columns, when a text follows above each column of numbers. */
+/**
+ * Rejects the file as ambiguous if the header has empty cells and the next line has text above
+ * every numeric column. In that case the first line may merely label groups of columns, and the
+ * second line may be the real header.
+ */
 function refuseSecondHeader(
   { header, place, second }: CsvRows,
   columns: readonly CsvColumn[],
@@ -207,7 +218,7 @@ function valuesOf(
       const value = read(cell, cell === '' && quoted.includes(i), line);
       i++;
       if (value === undefined) {
-        const cause = `${shown(cell)} is no number that the column ${name} can hold (see --decimal, --thousands, --null and --skip-footer)`;
+        const cause = `${shown(cell)} is not a number that the column ${name} can hold (see --decimal, --thousands, --null and --skip-footer)`;
         throw badLine(file.source.name, line, cause);
       }
       if (value.type === 'textWithNul') file.checkNul(line);
@@ -215,7 +226,8 @@ function valuesOf(
     }
     return values;
   };
-  // The inserter keeps `lineOf` until its statement has run, and need not keep the cells with it.
+  // Copy the line numbers, so that the inserter doesn't keep the cells alive while it holds on to
+  // `lineOf`.
   const lines = records.map(({ line }) => line);
   return { rows: records.map(valuesIn), lineOf: (row) => lines[row] ?? 0 };
 }

@@ -2,16 +2,22 @@ import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import type { ExistingColumn } from './existing-table.ts';
 import { decimalValue, type Expectation } from './numbers.ts';
-import { type BlobEncoding, SampleMisleads, shownValue } from './table.ts';
+import { type BlobEncoding, MisleadingSample, shownValue } from './table.ts';
 import { Tally } from './tally.ts';
 
-/** Spreadsheets write booleans in the language of their user. */
+/** Spreadsheets write booleans in the user's language. */
 const trueWords = /^\s*(true|t|yes|y|on|wahr|ja|vrai|oui|verdadero|s[iíì]|vero|waar)\s*$/i;
 const falseWords = /^\s*(false|f|no|n|off|falsch|nein|faux|non|falso|onwaar|nee)\s*$/i;
-/** Numeric affinity strips the zeros from a code such as 007, and rounds a long number. */
+/**
+ * Matches the values that numeric affinity would alter: it strips the leading zeros from an
+ * identifier such as 007, and rounds a long number.
+ */
 const changedByAffinity = /^0\d+$|^-?(?=[\d.]{20})\d+(?:\.\d+)?$/;
 
-/** In a column like DATE or UUID, what looks like a code is left to SQLite. */
+/**
+ * How to parse numbers for each kind of column. Types such as DATE or UUID are not listed, so cells
+ * that look like identifiers are passed to SQLite as text.
+ */
 const expectations: Readonly<Partial<Record<ExistingColumn['kind'], Expectation>>> = {
   integer: 'exact',
   decimal: 'exact',
@@ -19,15 +25,15 @@ const expectations: Readonly<Partial<Record<ExistingColumn['kind'], Expectation>
   real: 'float',
 };
 
-/** Decodes a blob as the CSV output writes it, x'00ff', or as PostgreSQL does, \x00ff. */
+/** Decodes a blob written as x'00ff', like our CSV output, or as \x00ff, like PostgreSQL. */
 export function blobLiteralIn(text: string): Value | undefined {
   if (/^x'/i.test(text) && text.length > 2 && text.endsWith("'")) return hexIn(text.slice(2, -1));
   return text.startsWith('\\x') ? hexIn(text.slice(2)) : undefined;
 }
 
 /**
- * Also decodes 0x00ff, as MySQL and SQL Server write it, and \\x00ff from PostgreSQL's COPY. Only a
- * BLOB column takes these: elsewhere 0x00ff is as likely an address or a hash.
+ * Also decodes 0x00ff, as written by MySQL and SQL Server, and \\x00ff from PostgreSQL's COPY. Only
+ * BLOB columns accept these, because elsewhere 0x00ff is just as likely to be an address or a hash.
  */
 function prefixedHexIn(text: string): Value | undefined {
   const digits = /^(?:0x|\\\\x)(.*)$/i.exec(text)?.[1];
@@ -39,20 +45,25 @@ function hexIn(text: string): Value | undefined {
   return { type: 'blob', value: Buffer.from(text, 'hex') };
 }
 
-/** Node.js decodes any text, so only a text that encodes back to itself counts as base64. */
+/**
+ * Node.js decodes any string as base64 without complaint, so accept only strings that round-trip.
+ */
 function base64In(text: string): Value | undefined {
   const value = Buffer.from(text, 'base64');
   const isExact = value.toString('base64') === text.replace(/\r?\n/g, '');
   return isExact ? { type: 'blob', value } : undefined;
 }
 
-/** Converts values to the declared type of an existing column, and counts those that do not fit. */
+/**
+ * Converts values to the declared type of an existing column, and counts the values that cannot be
+ * converted.
+ */
 export class DeclaredColumn {
   readonly kind: ExistingColumn['kind'];
   readonly expectation: Expectation;
   readonly #column: ExistingColumn;
   readonly #named: BlobEncoding | undefined;
-  /** What the texts for a BLOB column have been so far. */
+  /** The evidence gathered so far about how a BLOB column is encoded. */
   readonly #seen = { any: false, notBase64: false, notHex: false, notPrefixed: false, long: false };
   #encoding: BlobEncoding = 'text';
   #isSample = false;
@@ -66,7 +77,7 @@ export class DeclaredColumn {
     this.#named = blobs;
   }
 
-  /** Takes a text as evidence of how the blobs of this column are written. */
+  /** Records a string as evidence of how this column's blobs are encoded. */
   learn(text: string): void {
     if (this.kind !== 'blob' || this.#named !== undefined) return;
     const seen = this.#seen;
@@ -75,20 +86,23 @@ export class DeclaredColumn {
     seen.notBase64 ||= base64In(text) === undefined;
     seen.notHex ||= !isPrefixed && hexIn(text) === undefined;
     seen.notPrefixed ||= !isPrefixed && text !== '';
-    // Base64 this long has only hexadecimal digits if it encodes runs of zeros, as AAA.
+    // A long string of hex digits is strong evidence that the column is hex rather than base64. The
+    // exception is a string that contains AAA, which is how base64 encodes a run of zero bytes.
     seen.long ||= (text.length >= 16 && !text.includes('AAA')) || isPrefixed;
   }
 
   /**
-   * Ends the learning. With `isSample`, a later value may still contradict what was learned.
-   * @throws UsageError when the values may be hexadecimal digits, which are often valid base64 too
+   * Chooses the encoding of the column's blobs from the values seen so far. If `isSample` is set,
+   * only the start of the file has been seen, and a later value may still contradict the choice.
+   * @throws UsageError if the values might be hex, which is often valid base64 too
    */
   decide(file: string, format: 'csv' | 'json', isSample: boolean): void {
     const { any, long, notBase64, notHex, notPrefixed } = this.#seen;
-    // The JSON output writes base64, so there only strong evidence casts doubt on it.
+    // Our JSON output encodes blobs as base64, so in JSON assume base64 unless there is strong
+    // evidence of hex.
     const isOpen = format === 'csv' ? notPrefixed : long && (notPrefixed || !notBase64);
     if (!notHex && isOpen) {
-      if (isSample) throw new SampleMisleads();
+      if (isSample) throw new MisleadingSample();
       throw new UsageError(
         `${file}: the blobs in ${this.#column.name} may be hexadecimal: say so with --blobs hex, or add --blobs base64 or --blobs text`,
       );
@@ -99,7 +113,7 @@ export class DeclaredColumn {
     this.#isCsv = format === 'csv';
   }
 
-  /** Forgets the misfits, before the file is read again. */
+  /** Clears the count of mismatches before the file is read again. */
   reset(): void {
     this.#misfits.reset();
   }
@@ -117,7 +131,11 @@ export class DeclaredColumn {
     );
   }
 
-  /** Returns the value to insert. @throws SampleMisleads */
+  /**
+   * Converts a value to the column's declared type. A value that cannot be converted is counted for
+   * a warning and returned unchanged.
+   * @throws MisleadingSample if the value contradicts what was inferred from the start of the file
+   */
   fit(value: Value, line: number): Value {
     const fitted = value.type === 'null' ? value : this.#fitted(value);
     if (fitted !== undefined) return fitted;
@@ -144,7 +162,9 @@ export class DeclaredColumn {
     if (this.kind === 'other') return changedByAffinity.test(text) ? undefined : value;
     if (this.kind === 'boolean' && trueWords.test(text)) return { type: 'integer', value: 1n };
     if (this.kind === 'boolean' && falseWords.test(text)) return { type: 'integer', value: 0n };
-    // The CSV reader has tried the notation of the file, and 1.250 may mean something else there.
+    // Don't try to parse a CSV cell as a number here. The CSV reader has already tried it with the
+    // file's own decimal mark, and parsing it in SQL syntax could give a wrong value: with a
+    // decimal comma, 1.250 means 1250.
     if (this.#isCsv) return undefined;
     const number = decimalValue(text.trim(), this.expectation);
     return number === undefined || number.isRounded ? undefined : this.#fitted(number);
@@ -154,7 +174,7 @@ export class DeclaredColumn {
     if (this.#encoding === 'hex') return prefixedHexIn(text) ?? hexIn(text);
     if (this.#encoding === 'text') return prefixedHexIn(text);
     const decoded = base64In(text);
-    if (this.#isSample && (decoded === undefined || !this.#seen.any)) throw new SampleMisleads();
+    if (this.#isSample && (decoded === undefined || !this.#seen.any)) throw new MisleadingSample();
     return blobLiteralIn(text) ?? decoded;
   }
 }

@@ -21,11 +21,14 @@ import {
   badLine,
   type Extent,
   type FileTable,
-  SampleMisleads,
+  MisleadingSample,
   type TableOptions,
 } from './table.ts';
 
-/** How a load begins, ends and is undone: as a transaction, or inside of one that is open. */
+/**
+ * The statements that begin, commit and undo a load, either as its own transaction or inside an
+ * open one.
+ */
 const ownTransaction = { begin: 'BEGIN EXCLUSIVE', commit: 'COMMIT', undo: 'ROLLBACK' };
 const savepoint = {
   begin: 'SAVEPOINT dqlited_import',
@@ -34,10 +37,11 @@ const savepoint = {
 };
 
 /**
- * Loads the rows of a CSV, TSV, JSON or JSON Lines file into a table, which it creates if there is none: all rows or none. Says what it has
- * detected. An open transaction of the connection stays open.
+ * Atomically loads a CSV, TSV, JSON or JSON Lines file into a table, creating the table if
+ * necessary, and reports what it detected. If the connection has an open transaction, it stays
+ * open.
  * @param path "-" for stdin
- * @throws UsageError when the file is ambiguous, Failure with the line of a bad row
+ * @throws UsageError if the file is ambiguous, or Failure with the line of a bad row
  */
 export async function importTable(
   terminal: Terminal,
@@ -51,7 +55,7 @@ export async function importTable(
   );
 }
 
-/** Opens a file for `loadTable`, which may be called several times. */
+/** Opens a file so that `work` can call `loadTable` on it repeatedly. */
 export async function withSourceFile(
   terminal: Terminal,
   path: string,
@@ -68,7 +72,10 @@ export async function withSourceFile(
   }
 }
 
-/** See `importTable`. A ClientError means that nothing was loaded. */
+/**
+ * Like `importTable`, for a file that is already open. If it throws a ClientError, nothing was
+ * loaded.
+ */
 export async function loadTable(
   terminal: Terminal,
   file: SourceFile,
@@ -126,12 +133,12 @@ function refuseContradictions({ decimal, delimiter, quote, thousands }: TableOpt
   }
 }
 
-/** `replaced` counts the rows, old or new, that gave way to a later row with the same key. */
+/** `replaced` counts the rows, old or new, that were replaced by a later row with the same key. */
 type LoadCounts = RowInserter['counts'] & { readonly replaced: number };
 
-/** The attempts to load one file. */
+/** Loads one file, making several attempts if necessary. */
 class TableLoad {
-  /** Undefined until the columns of the file are known. */
+  /** Undefined until the file's columns are known. */
   table: FileTable | undefined;
   readonly #source: SourceText;
   readonly #options: TableOptions;
@@ -153,7 +160,11 @@ class TableLoad {
     this.#signal = signal;
   }
 
-  /** Most files are read once, because their first rows tell the types. The result is always that of a look at all rows. */
+  /**
+   * Loads the file. Column types are inferred from a sample, so most files are read only once. If
+   * the sample turns out to be misleading, the load starts over with a full scan, so sampling never
+   * changes the result.
+   */
   async run(): Promise<LoadCounts> {
     for (const extent of ['sample', 'all'] as const) {
       try {
@@ -161,7 +172,7 @@ class TableLoad {
         this.table = await this.read(extent);
         return await this.#load(this.table, undefined);
       } catch (error) {
-        if (!(error instanceof SampleMisleads)) throw error;
+        if (!(error instanceof MisleadingSample)) throw error;
       }
     }
     throw new Failure(`${this.#source.name} was changed meanwhile; nothing was loaded`);
@@ -180,7 +191,11 @@ class TableLoad {
     return jsonTable(this.#source, mayBeWrapped, this.#options, this.#existing, extent);
   }
 
-  /** @param suspects the attempt before has failed at one of these rows. This attempt only looks which, and commits nothing */
+  /**
+   * Makes one attempt to load the file's rows.
+   * @param suspects the batch of rows that the server rejected in the previous attempt. If it is
+   * given, this attempt only locates the offending row and commits nothing
+   */
   async #load(table: FileTable, suspects: RefusedRows | undefined): Promise<LoadCounts> {
     const columns = table.columns.map(({ name }) => ({
       name,
@@ -197,7 +212,7 @@ class TableLoad {
     try {
       if (this.#existing === undefined) await this.#create(table);
       const keys = await ForeignKeys.of(this.#connection, this.#options.table, this.#signal);
-      // A row may refer to a later row of the same file.
+      // Defer the foreign key checks, because a row may refer to a later row of the same file.
       if (keys.refersToItself) await this.#exec('PRAGMA defer_foreign_keys=ON');
       const count = (): Promise<number | undefined> =>
         countIfReplacing(this.#connection, this.#options.table, this.#signal);
@@ -205,18 +220,20 @@ class TableLoad {
       await insertAll(table, inserter, suspects);
       const replaced =
         before === undefined ? 0 : before + inserter.counts.inserted - ((await count()) ?? 0);
-      // Releasing a savepoint checks no keys, so the import has to look for itself.
+      // Releasing a savepoint doesn't check deferred keys, so check them here.
       if (keys.refersToItself && transaction === savepoint)
         await keys.check(table, this.#source.name);
       await this.#commit(transaction.commit).catch(async (error: unknown) => {
-        // A COMMIT that fails on a foreign key leaves the transaction open, with all its rows.
+        // A COMMIT that fails on a foreign key leaves the transaction open, so the inserted rows
+        // can still be searched for the offending line.
         const isViolation = error instanceof ClientError && /^FOREIGN KEY/.test(error.message);
         if (isViolation) await keys.check(table, this.#source.name);
         throw error;
       });
       return { ...inserter.counts, replaced };
     } catch (error) {
-      // The failure may have ended the transaction or the connection already.
+      // The rollback may fail, because the original error may already have ended the transaction or
+      // closed the connection.
       const isUndone = await this.#connection.exec(transaction.undo, []).then(
         () => true,
         () => false,
@@ -252,7 +269,7 @@ class TableLoad {
     } catch (error) {
       if (!isUncertain(error)) throw error;
       throw new Failure(
-        `the commit got no answer (${(error as Error).message}): ${this.#options.table} has either all rows or none of them, look before you try again`,
+        `the commit got no answer (${(error as Error).message}): ${this.#options.table} has either all rows or none of them, so check before you retry`,
       );
     }
   }
@@ -262,7 +279,7 @@ class TableLoad {
   }
 }
 
-/** The connection is free afterwards, also after a failure. */
+/** Inserts all rows. The connection is idle afterwards, even after a failure. */
 async function insertAll(
   table: FileTable,
   inserter: RowInserter,

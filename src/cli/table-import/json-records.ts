@@ -5,17 +5,23 @@ import { elementsOf, type JsonRecord, membersOf } from './json-members.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, type Chunk, countOf, maxRowLength, shown } from './table.ts';
 
-/** The parser calls itself for each level. SQLite's functions for JSON have the same limit. */
+/**
+ * The maximum nesting depth, which bounds the parser's recursion. SQLite's JSON functions have the
+ * same limit.
+ */
 const maxDepth = 1000;
 
-/** How the output format `arrays` begins. The group is the list of column names. */
+/**
+ * Matches the start of a file in dqlited's `arrays` output format, `{"columns": [...], "rows": [`,
+ * and captures the list of column names.
+ */
 const arraysHead =
   /^\{"columns": (\[(?:"(?:[^"\\]|\\.)*"(?:, )?)+\]), "rows": \[(?=\r?\n {2}\[|\]\})/;
 const maxHeadLength = 64 * 1024;
 
 /**
- * Reads the objects of a JSON array, objects that follow each other as in JSON Lines, or the rows
- * of the output format `arrays`.
+ * Reads the objects in a JSON array, consecutive objects as in JSON Lines, or the rows of the
+ * `arrays` output format.
  * @throws Failure
  */
 export async function* jsonRecords(source: SourceText): AsyncGenerator<Chunk<JsonRecord>> {
@@ -51,24 +57,29 @@ function parsed(text: string, file: string, line: number): unknown {
     const [, cause = String(error), position] =
       /^(.*) at position (\d+)$/s.exec((error as Error).message) ?? [];
     const before = text.slice(0, Number(position));
-    // The excerpt begins at the key whose value is wrong.
+    // Start the excerpt at the key whose value is invalid.
     const key = /"[^"]*"\s*:[^:]*$/.exec(before.slice(-200))?.[0] ?? '';
     const [excerpt = ''] = (key + text.slice(before.length, before.length + 30)).split(/[\r\n]/);
     const where = position === undefined || excerpt === '' ? '' : ` at ${excerpt}`;
-    throw badLine(file, line + countOf(before, '\n'), `no valid JSON (${cause})${where}`);
+    throw badLine(file, line + countOf(before, '\n'), `invalid JSON (${cause})${where}`);
   }
 }
 
-/** What may come between objects: where a character leads. `{` leads there after the whole object. */
+/**
+ * The state machine for the text between top-level objects. For each state, it maps the next
+ * character to the following state. A `{` stands for the whole object that it opens.
+ */
 const transitions = {
   start: { '[': 'arrayStart', '{': 'lines' },
   lines: { '{': 'lines' },
   arrayStart: { '{': 'afterElement', ']': 'afterArray' },
   afterElement: { ',': 'afterComma', ']': 'afterArray' },
   afterComma: { '{': 'afterElement' },
-  // Programs that fetch pages print an array for each.
+  // Accept consecutive arrays, because programs that fetch paginated results print one array per
+  // page.
   afterArray: { '[': 'arrayStart' },
-  // In the format `arrays`, it is `[` that begins a row.
+  // The states for dqlited's `arrays` output format, in which each row is an array and so starts
+  // with `[` rather than `{`.
   rowsStart: { '[': 'afterRow', ']': 'afterRows' },
   afterRow: { ',': 'beforeRow', ']': 'afterRows' },
   beforeRow: { '[': 'afterRow' },
@@ -78,19 +89,21 @@ const transitions = {
 
 type Place = keyof typeof transitions;
 
-/** Finds where the objects of a text begin and end, so that the parser gets one at a time. */
+/** Finds the boundaries of the objects in a stream, so that they can be parsed one at a time. */
 class ObjectCutter {
   readonly #file: string;
   #place: Place = 'start';
   #line = 1;
-  /** The beginning of the present object, from earlier chunks. */
+  /** The part of the current object that came in earlier chunks. */
   #begun = '';
   #firstLine = 1;
   #depth = 0;
   #inString = false;
   #isEscaped = false;
 
-  /** @param head the beginning of a file in the format `arrays`, which the caller has read */
+  /**
+   * @param head the start of a file in the `arrays` format, which the caller has already consumed
+   */
   constructor(file: string, head: string) {
     this.#file = file;
     if (head !== '') this.#place = 'rowsStart';
@@ -128,12 +141,12 @@ class ObjectCutter {
 
   #takeInString(character: string): void {
     if (character === '\n')
-      throw badLine(this.#file, this.#line, 'no valid JSON (a string is not closed)');
+      throw badLine(this.#file, this.#line, 'invalid JSON (a string is not closed)');
     this.#inString = this.#isEscaped || character !== '"';
     this.#isEscaped = !this.#isEscaped && character === '\\';
   }
 
-  /** Returns whether the object ends. */
+  /** Returns true if this character closes the object. */
   #takeInObject(character: string): boolean {
     if (character === '"') this.#inString = true;
     else if (character === '}' || character === ']') this.#depth--;
@@ -159,7 +172,7 @@ class ObjectCutter {
       throw badLine(
         this.#file,
         this.#line,
-        `${found} where ${expected} must come: each row is a JSON object (if this is no JSON, add --format csv)`,
+        `${found} where ${expected} must come: each row is a JSON object (if this is not JSON, add --format csv)`,
       );
     }
     this.#place = next;

@@ -12,8 +12,8 @@ import {
   type Chunk,
   type Extent,
   type FileTable,
+  MisleadingSample,
   type Row,
-  SampleMisleads,
   sampleRows,
   shown,
   type TableOptions,
@@ -21,10 +21,16 @@ import {
 } from './table.ts';
 import { roundingWarnings, Tally } from './tally.ts';
 
-/** SQLite's limit. Objects whose keys are data would otherwise fill the memory. */
+/**
+ * The maximum number of columns, which is SQLite's limit. It also bounds memory use if a file has a
+ * different set of keys in every object, for example because it uses ids as keys.
+ */
 const maxColumns = 2000;
 
-/** A column without a declared type keeps numbers and texts as they are. */
+/**
+ * The declared type for each inferred type. A column without a declared type stores numbers and
+ * strings unchanged.
+ */
 const declaredTypes: Readonly<Record<ColumnType, string>> = {
   INTEGER: 'INTEGER',
   REAL: 'REAL',
@@ -33,9 +39,9 @@ const declaredTypes: Readonly<Record<ColumnType, string>> = {
   empty: '',
 };
 
-/** Where the values of a key go. */
+/** The target column for the values of one key. */
 interface Place {
-  /** Is -1 for a generated column. */
+  /** The column index, or -1 for a generated column. */
   readonly column: number;
   readonly type: ColumnType;
   readonly declared: DeclaredColumn | undefined;
@@ -43,8 +49,9 @@ interface Place {
 }
 
 /**
- * Reads JSON or JSON Lines as a table: each object is a row, and each key a column.
- * @param mayBeWrapped the user has not said that the file is JSON Lines
+ * Reads JSON or JSON Lines as a table, in which each object is a row and each key is a column.
+ * @param mayBeWrapped whether a lone top-level object might merely wrap the array of rows. It is
+ * true unless the user said that the file is JSON Lines
  */
 export async function jsonTable(
   source: SourceText,
@@ -86,7 +93,7 @@ export async function jsonTable(
     throw new UsageError(`${source.name} has no rows with keys`);
   for (const column of declared.values()) column.decide(source.name, 'json', isSample);
   const keys = [...kinds.keys()];
-  // The keys "id" and "ID" may mean the same column of an existing table.
+  // The keys "id" and "ID" may refer to the same column of an existing table.
   const names = existing ? keys.map((key) => existing.find(key)?.name ?? key) : distinctNames(keys);
   const loaded = [...new Set(names)].filter((name) => !existing?.find(name)?.isGenerated);
   const columns =
@@ -119,7 +126,7 @@ export async function jsonTable(
   };
 }
 
-/** Many services answer with one object around their rows. */
+/** Rejects a single object that merely wraps the array of rows, as is common in API responses. */
 function refuseWrapper(file: string, record: JsonRecord): void {
   const [key] =
     record.find(([, member]) => member instanceof NestedJson && member.text.startsWith('[{')) ?? [];
@@ -139,7 +146,8 @@ function valuesOf(
     for (const [key, member] of record) {
       const place = places.get(key);
       if (place?.column === -1) continue;
-      // SQLite would round a number that it converts to text.
+      // When a JSON number goes into a text column, pass its original digits as a string. If SQLite
+      // converted the number to text, it might round it.
       const isDigits = member instanceof LosslessNumber && place?.declared?.kind === 'text';
       const expectation = place?.declared?.expectation ?? 'nothing';
       const value = isDigits ? textValue(member.value) : valueOfMember(member, expectation);
@@ -150,7 +158,7 @@ function valuesOf(
           `${shown(key)} has the value ${written(member)}, ${typeof member === 'string' ? 'which contains half a character' : 'a number that is too large'}`,
         );
       }
-      if (place === undefined || !fits(place.type, value)) throw new SampleMisleads();
+      if (place === undefined || !fits(place.type, value)) throw new MisleadingSample();
       if (values[place.column] !== undefined)
         throw badLine(
           file,
@@ -165,14 +173,17 @@ function valuesOf(
   return { rows: rows.map(valuesIn), lineOf };
 }
 
-/** A member as the file has it, for a message. */
+/** Formats a member as it appears in the file, for a message. */
 function written(member: JsonMember): string {
   const plain = typeof member === 'string' ? JSON.stringify(member) : String(member);
   const text = member instanceof NestedJson ? member.text : plain;
   return text.length > 40 ? `${text.slice(0, 40)}…` : text;
 }
 
-/** Objects and arrays become JSON texts, and integers beyond 64 bits their digits. Undefined: SQLite cannot hold the value. */
+/**
+ * Converts a member to an SQLite value. Objects and arrays become JSON strings, and integers beyond
+ * 64 bits become strings of digits. Returns undefined if SQLite cannot store the value.
+ */
 function valueOfMember(member: JsonMember, expectation: Expectation): Value | undefined {
   if (member === null) return { type: 'null' };
   if (typeof member === 'boolean') return { type: 'integer', value: member ? 1n : 0n };
@@ -184,7 +195,7 @@ function valueOfMember(member: JsonMember, expectation: Expectation): Value | un
   const number = decimalValue(member.value, expectation);
   if (number !== undefined) return number;
   if (!/[.e]/i.test(member.value)) return { type: 'text', value: member.value };
-  // The output formats write infinity as 9e999.
+  // Our output formats write infinity as 9e999.
   const isInfinity = /^-?9(\.0)?e\+?999$/.test(member.value);
   return isInfinity ? { type: 'float', value: Number(member.value) } : undefined;
 }

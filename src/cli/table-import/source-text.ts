@@ -5,7 +5,7 @@ import { type ChunkDecoder, decoderFor, InvalidText } from '../../formats/text-d
 import type { SourceFile } from './source-file.ts';
 import { badLine, countOf } from './table.ts';
 
-/** Files that people take for tables, by their first bytes. */
+/** The signatures of files that users mistake for CSV or JSON. */
 const otherFormats: readonly (readonly [start: string, advice: string])[] = [
   ['SQLite format 3\0', 'an SQLite database: leave out --table'],
   ['PK\x03\x04', 'a workbook or a ZIP archive: save the sheet as CSV, or unpack the file'],
@@ -16,25 +16,35 @@ const otherFormats: readonly (readonly [start: string, advice: string])[] = [
   ['BZh91AY', 'packed with bzip2: unpack it first'],
 ];
 
-/** The bytes 0x80 to 0x9f of Windows-1252. Some releases of Node.js decode them as Latin-1. */
+/**
+ * The characters for bytes 0x80 to 0x9f in Windows-1252. Some Node.js releases decode them as
+ * Latin-1.
+ */
 const windowsCharacters = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
 
-/** Bytes that a text in Windows-1252 hardly has: common characters of UTF-8, unassigned bytes, and whole words of other alphabets. */
+/**
+ * Matches byte sequences which suggest that a file is not in Windows-1252: the UTF-8 encodings of
+ * common characters, bytes that Windows-1252 leaves unassigned, and five accented letters in a row,
+ * which are probably a word in another alphabet.
+ */
 const unlikeWindows =
   /[\xc2\xc3][\x80-\xbf]|\xe2[\x80\x82][\x80-\xbf]|[\x81\x8d\x8f\x90\x9d]|[\xc0-\xff]{5}/;
 
-/** The most bytes that a character of UTF-8 has. */
+/** The maximum length of a UTF-8 character. */
 const maxCharacterBytes = 4;
 
-/** The text of a file. Without a mark or a flag it is UTF-8, or else Windows-1252. */
+/**
+ * The decoded text of a file. Without a byte order mark or --encoding, it is read as UTF-8, falling
+ * back to Windows-1252.
+ */
 export class SourceText {
   readonly name: string;
-  /** As far as the file was read. */
+  /** The encoding detected so far. */
   encoding = 'utf-8';
   readonly #file: SourceFile;
   readonly #named: string | undefined;
 
-  /** @throws UsageError when `encoding` names none */
+  /** @throws UsageError if `encoding` is unknown */
   constructor(file: SourceFile, encoding: string | undefined) {
     this.name = file.name;
     this.#file = file;
@@ -46,7 +56,7 @@ export class SourceText {
     }
   }
 
-  /** Reads the text from its beginning, without a byte order mark. */
+  /** Yields the text from the beginning, without a byte order mark. */
   async *chunks(): AsyncGenerator<string> {
     let decoder: ChunkDecoder | undefined;
     let line = 1;
@@ -72,7 +82,7 @@ export class SourceText {
     this.encoding = decoder?.encoding ?? this.encoding;
   }
 
-  /** At least so many characters from the beginning, or the whole text. */
+  /** Returns at least the first `length` characters, or the whole text if it is shorter. */
   async start(length: number): Promise<{ text: string; isWhole: boolean }> {
     let text = '';
     for await (const chunk of this.chunks()) {
@@ -97,7 +107,7 @@ export class SourceText {
 
 class Undecodable extends Error {
   readonly expected: string;
-  /** The text of the chunk up to the wrong bytes. */
+  /** The chunk's text up to the invalid bytes. */
   readonly before: string;
 
   constructor(expected: string, before: string) {
@@ -107,15 +117,19 @@ class Undecodable extends Error {
   }
 }
 
-/** Decodes UTF-8. Both encodings have ASCII in common, so it can turn to Windows-1252 at the first other byte. */
+/**
+ * Decodes UTF-8. If fallback is allowed and the first non-ASCII bytes are not valid UTF-8, it
+ * switches to Windows-1252. The text decoded up to then stays valid, because the two encodings
+ * agree on ASCII.
+ */
 class Utf8Decoder implements ChunkDecoder {
   encoding = 'utf-8';
-  #mayTurn: boolean;
-  /** The end of the last chunk, which may be half a character. */
+  #mayFallBack: boolean;
+  /** The end of the previous chunk, which may be an incomplete character. */
   #rest: Buffer = Buffer.alloc(0);
 
   constructor(mayTurn: boolean) {
-    this.#mayTurn = mayTurn;
+    this.#mayFallBack = mayTurn;
   }
 
   decode(more: Buffer | undefined): string {
@@ -124,22 +138,25 @@ class Utf8Decoder implements ChunkDecoder {
     this.#rest = all.subarray(bytes.length);
     if (isAscii(bytes)) return bytes.toString('latin1');
     if (this.encoding === 'utf-8' && isUtf8(bytes)) {
-      this.#mayTurn = false;
+      this.#mayFallBack = false;
       return bytes.toString();
     }
     const text = bytes.toString('latin1');
-    if (this.#mayTurn && !unlikeWindows.test(text)) {
+    if (this.#mayFallBack && !unlikeWindows.test(text)) {
       this.encoding = 'windows-1252';
       return fromWindows(text);
     }
-    const expected = this.#mayTurn ? 'UTF-8 or Windows-1252 throughout' : 'UTF-8';
+    const expected = this.#mayFallBack ? 'UTF-8 or Windows-1252 throughout' : 'UTF-8';
     const isTurned = this.encoding !== 'utf-8';
     const before = isTurned ? text.split(unlikeWindows, 1) : bytes.toString().split('\ufffd', 1);
     throw new Undecodable(expected, before.join());
   }
 }
 
-/** The place before a character of several bytes that may be incomplete. */
+/**
+ * Returns the offset at which a possibly incomplete multi-byte character starts at the end of
+ * `bytes`. Returns `bytes.length` if there is no such character.
+ */
 function endOfCharacters(bytes: Buffer): number {
   for (let at = bytes.length - 1; at > bytes.length - maxCharacterBytes; at--) {
     if ((bytes[at] ?? 0) >= 0xc0) return at;

@@ -11,19 +11,21 @@ const namedDelimiters: Readonly<Record<string, string>> = {
   space: ' ',
 };
 
-/** The options of `dqlited import` for a file with rows: see `TableOptions`. */
+/** Returns the `dqlited import` options for loading rows into a table. See `TableOptions`. */
 export function tableOptions(): Option[] {
   const options = [
-    new Option('--table <NAME>', 'add the rows to this table; it is created if there is none'),
+    new Option('--table <NAME>', 'load the rows into this table, creating it if necessary'),
     new Option('--format <FORMAT>', 'the format of the file')
       .choices(tableFormats)
       .argParser(parserOf(choice(tableFormats))),
-    new Option('--encoding <NAME>', 'like utf-8, utf-16le or windows-1250'),
     new Option(
-      '--delimiter <CHARACTER>',
-      'what separates the cells, like ";", tab or none',
-    ).argParser(parseDelimiter),
-    new Option('--quote <CHARACTER>', 'what encloses a cell, or "none"').argParser(parseQuote),
+      '--encoding <NAME>',
+      'the character encoding, such as utf-8, utf-16le or windows-1250',
+    ),
+    new Option('--delimiter <CHARACTER>', 'the cell delimiter, such as ";", tab or none').argParser(
+      parseDelimiter,
+    ),
+    new Option('--quote <CHARACTER>', 'the quote character, or "none"').argParser(parseQuote),
     new Option('--spaced', 'drop the space after each delimiter'),
     new Option('--no-spaced', 'a space after a delimiter is part of the cell'),
     new Option('--decimal <MARK>', 'the decimal mark: "." or ","').argParser(
@@ -31,7 +33,7 @@ export function tableOptions(): Option[] {
     ),
     new Option(
       '--thousands <MARK>',
-      `what separates thousands: ".", ",", "'", space or none`,
+      `the thousands separator: ".", ",", "'", space or none`,
     ).argParser(parseThousands),
     new Option('--skip <LINES>', 'the number of lines above the header').argParser(
       parserOf(integer('LINES', 0, 1_000_000_000)),
@@ -39,16 +41,16 @@ export function tableOptions(): Option[] {
     new Option('--skip-footer <LINES>', 'the number of lines below the last row').argParser(
       parserOf(integer('LINES', 0, 1_000_000_000)),
     ),
-    new Option('--header', 'the first line has the names of the columns'),
+    new Option('--header', 'the first line holds the column names'),
     new Option('--no-header', 'the first line is a row'),
-    new Option('--null <TEXT>', 'a cell with this text is NULL, like NA or ""'),
-    new Option('--blobs <ENCODING>', 'how the values for a BLOB column are written')
+    new Option('--null <TEXT>', 'the text that represents NULL, such as NA or ""'),
+    new Option('--blobs <ENCODING>', 'the encoding of the values for a BLOB column')
       .choices(blobEncodings)
       .argParser(parserOf(choice(blobEncodings))),
     new Option('--dry-run', 'show the dialect, the column types and the first rows; load nothing'),
   ];
   return options.map((option) =>
-    option.helpGroup('Rows of CSV, TSV, JSON or JSON Lines (what you leave out is detected):'),
+    option.helpGroup('CSV, TSV, JSON and JSON Lines options (detected automatically if omitted):'),
   );
 }
 

@@ -1,20 +1,22 @@
 import { Failure } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 
-/** The formats of files with rows. */
+/** The file formats that can be imported into a table. */
 export const tableFormats = ['csv', 'tsv', 'json', 'jsonl'] as const;
 
 export type DecimalMark = '.' | ',';
 
-/** What may separate groups of thousands. */
+/** The supported thousands separators. */
 export const thousandsMarks = ['.', ',', "'", 'space', 'none'] as const;
 export type ThousandsMark = (typeof thousandsMarks)[number];
 
-/** How the values for a BLOB column may be written. */
+/** The supported encodings for the values of a BLOB column. */
 export const blobEncodings = ['base64', 'hex', 'text'] as const;
 export type BlobEncoding = (typeof blobEncodings)[number];
 
-/** Where the rows go, and what the user says about the file. Whatever is missing is detected. */
+/**
+ * The target table, and what the user specified about the file. Anything unspecified is detected.
+ */
 export interface TableOptions {
   readonly table: string;
   readonly format?: (typeof tableFormats)[number] | undefined;
@@ -34,67 +36,83 @@ export interface TableOptions {
   /** The number of lines above the header. */
   readonly skip?: number | undefined;
   readonly header?: boolean | undefined;
-  /** A cell with this text is NULL. */
+  /** The cell content that represents NULL. */
   readonly null?: string | undefined;
 }
 
-/** The longest row, in characters. A quote that is never closed must not fill the memory. */
+/** The maximum row length, in characters, so that an unclosed quote cannot exhaust memory. */
 export const maxRowLength = 16 * 1024 ** 2;
 
-/** Undefined: the row has no value for the column, which gets its default. */
+/**
+ * The values of one row, in column order. An undefined value means that the column gets its
+ * default.
+ */
 export type Row = readonly (Value | undefined)[];
 
-/** Some rows of a file. */
+/** A batch of rows from a file. */
 export interface Chunk<R> {
   readonly rows: readonly R[];
-  /** The line of the file in which a row begins. May be slow. */
+  /** Returns the line on which a row starts. May be slow. */
   lineOf(row: number): number;
 }
 
-/** A file as a table. */
+/** A file, interpreted as a table. */
 export interface FileTable {
-  /** `type` is the declared type for a new table. */
+  /**
+   * The table's columns. `type` is the type to declare for the column if the table has to be
+   * created.
+   */
   readonly columns: readonly { readonly name: string; readonly type: string }[];
-  /** What was detected, for the user. */
+  /** Descriptions of what was detected about the file's format, to show to the user. */
   readonly findings: readonly string[];
-  /** Warnings and skipped lines, for the user. Call it after the last chunk. */
+  /** Returns the warnings and skipped lines, for display. Call it after the last chunk. */
   report(): string[];
-  /** Reads the file from its beginning. @throws SampleMisleads */
+  /**
+   * Reads the file from the beginning.
+   * @throws MisleadingSample
+   */
   chunks(): AsyncIterable<Chunk<Row>>;
 }
 
-/** How much of a file decides about its columns and their types: a sample from its beginning, or all. */
+/**
+ * How much of a file is used to infer its columns and types: a sample from the start, or all of it.
+ */
 export type Extent = 'sample' | 'all';
 
-/** The number of rows in a sample, at least. */
+/** The minimum number of rows in a sample. */
 export const sampleRows = 2000;
 
-/** The sample does not tell enough, or a later row does not fit it. The import begins again with the extent `all`. */
-export class SampleMisleads extends Error {}
+/**
+ * Thrown when the sample from the start of the file is not enough to infer the format and types, or
+ * when a later row contradicts it. The import then starts over and infers them from the whole file.
+ */
+export class MisleadingSample extends Error {}
 
-/** The error for a row that cannot be loaded. */
+/** Returns the error for a row that cannot be loaded. */
 export function badLine(file: string, line: number, cause: string): Failure {
   return new Failure(`${file}, line ${line}: ${cause}; nothing was loaded`);
 }
 
-/** A user's text in a message. */
+/** Quotes and truncates user-supplied text for a message. */
 export function shown(text: string): string {
   return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
 }
 
-/** A value in a message. */
+/** Formats a value for a message. */
 export function shownValue(value: Value | undefined): string {
   if (value === undefined || value.type === 'null') return 'NULL';
   if (value.type === 'blob') return `a blob of ${value.value.length} bytes`;
   return typeof value.value === 'string' ? shown(value.value) : String(value.value);
 }
 
-/** A text as a value. The wire protocol has a type of its own for a text that contains NUL. */
+/**
+ * Converts a string to a value. The wire protocol has a separate type for strings that contain NUL.
+ */
 export function textValue(value: string): Value {
   return value.includes('\0') ? { type: 'textWithNul', value } : { type: 'text', value };
 }
 
-/** How often `character` is in `text`. */
+/** Counts the occurrences of `character` in `text`. */
 export function countOf(text: string, character: string): number {
   let count = 0;
   for (let at = text.indexOf(character); at >= 0; at = text.indexOf(character, at + 1)) count++;

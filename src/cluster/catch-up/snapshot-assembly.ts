@@ -14,32 +14,39 @@ import { startChecksum } from './content-checksum.ts';
 import { Inbox } from './inbox.ts';
 import { pageHash } from './page-hash.ts';
 
-/** Whether pages of this server's own disk are used. Shared by all snapshots that arrive. */
+/**
+ * Whether an incoming snapshot may be assembled from pages that are already on the local disk. One
+ * such flag is shared by all incoming snapshots, and is cleared if an assembled snapshot has a
+ * wrong checksum.
+ */
 export interface OwnPagesUse {
   allowed: boolean;
 }
 
-/** A chunk whose pages this server has looked for. */
+/** A chunk whose pages have been looked up locally. */
 interface FoundChunk {
   readonly chunk: number;
   readonly before: Uint8Array;
-  /** The pages, with gaps for those that it lacks. */
+  /** The chunk's pages, with holes for those that are missing locally. */
   readonly pages: Buffer;
-  /** The places of the gaps. */
+  /** The positions of the missing pages within the chunk. */
   readonly lacking: readonly number[];
 }
 
-/** The most chunks, of 256 KiB each, that wait for the disk. Then the next answers wait, too. */
+/**
+ * The maximum number of 256 KiB chunks queued for the disk. Beyond that, responses to the leader
+ * are held back as backpressure.
+ */
 const mostFound = 16;
 
 /**
- * Puts a snapshot together: from the pages that this server has on its own disk, and from those that the leader sends because this
- * server lacks them. A page of its own is used only if it has the hash that the leader has sent.
+ * Assembles a snapshot from pages on the local disk and the missing pages sent by the leader. A
+ * local page is only used if it matches the leader's hash.
  */
 export class SnapshotAssembly {
-  /** Pages that came from this server's own disk. */
+  /** The number of pages taken from the local disk. */
   ownPages = 0;
-  /** Pages that the leader has sent. */
+  /** The number of pages received from the leader. */
   receivedPages = 0;
   readonly #offer: OfferSnapshot;
   readonly #answer: (answer: LackingPages) => void;
@@ -50,7 +57,7 @@ export class SnapshotAssembly {
   readonly #whole = new Inbox<AsyncIterable<Uint8Array>>();
   #checksum: bigint | undefined;
 
-  /** @param answer sends an answer to the leader */
+  /** @param answer sends a response to the leader */
   constructor(
     offer: OfferSnapshot,
     answer: (answer: LackingPages) => void,
@@ -61,7 +68,7 @@ export class SnapshotAssembly {
     this.#use = use;
   }
 
-  /** Takes a message that follows the offer. */
+  /** Handles one of the messages that the leader sends after offering the snapshot. */
   receive(message: PageHashes | PageContents | EndSnapshot): void {
     if (message.kind === 'pageHashes') this.#hashes.push(message);
     else if (message.kind === 'pageContents') this.#contents.push(message);
@@ -72,12 +79,14 @@ export class SnapshotAssembly {
     }
   }
 
-  /** Takes the whole content. The leader sends it if this server has no pages at all. */
+  /**
+   * Accepts the full snapshot contents, which the leader sends if this server has no pages at all.
+   */
   receiveWhole(content: AsyncIterable<Uint8Array>): void {
     this.#whole.push(content);
   }
 
-  /** The rest of the snapshot will not arrive. Who reads the content gets `error`. */
+  /** Aborts the transfer. Readers of the contents fail with `error`. */
   fail(error: Error): void {
     this.#hashes.fail(error);
     this.#found.fail(error);
@@ -86,8 +95,9 @@ export class SnapshotAssembly {
   }
 
   /**
-   * The content of the snapshot. `own` has the places where this server has pages, the best one first.
-   * @throws WireError when the messages do not fit together
+   * Streams the snapshot's contents. `own` lists the places on the local disk to search for
+   * reusable pages, in order of preference.
+   * @throws WireError if the leader's messages are inconsistent
    */
   async *content(own: readonly OwnPages[]): AsyncGenerator<Uint8Array> {
     const isWhole = own.length === 0 || !this.#use.allowed;
@@ -114,17 +124,18 @@ export class SnapshotAssembly {
         }
       }
     } finally {
-      // The caller closes the files of `own` when this has ended.
-      this.fail(new Error('the snapshot is not read any more'));
+      // Wait for the page lookups to stop. They read from the local files in `own`, which the
+      // caller closes as soon as this generator returns.
+      this.fail(new Error('the snapshot is no longer being read'));
       await looking;
     }
     if (sizeBytes !== this.#offer.dataSize) throw new WireError('a snapshot is too short');
     if (checksum.digest() === this.#checksum) return;
     this.#use.allowed = false;
-    throw new Error('a snapshot has a wrong checksum. The next one will come whole');
+    throw new Error('a snapshot has a wrong checksum: the next one will be requested in full');
   }
 
-  /** Answers the leader, chunk by chunk. */
+  /** Looks up each chunk's pages locally, and tells the leader which are missing. */
   async #lookForAll(own: readonly OwnPages[]): Promise<void> {
     try {
       for (;;) {
@@ -145,7 +156,7 @@ export class SnapshotAssembly {
     const { before, database, first, hashes, chunk } = message;
     const count = hashes.length / pageHashBytes;
     if (!Number.isInteger(count) || count > pagesInChunk)
-      throw new WireError('a wrong list of pages');
+      throw new WireError('a malformed list of page hashes');
     const pages = Buffer.allocUnsafe(count * pageBytes);
     let lacking = Array.from({ length: count }, (_, i) => i);
     for (const place of own) {
@@ -172,12 +183,12 @@ export class SnapshotAssembly {
     this.#answer({ kind: 'lackingPages', term, offer, chunk, lacking: bits });
   }
 
-  /** Waits for the pages that this server lacks. */
+  /** Waits for a chunk's missing pages and fills them in. */
   async #fill({ lacking, pages, chunk }: FoundChunk): Promise<void> {
     if (lacking.length === 0) return;
     const message = await this.#contents.next();
     if (message?.chunk !== chunk || message.contents.length !== lacking.length * pageBytes) {
-      throw new WireError('other pages than this server lacks');
+      throw new WireError('received pages that do not match the request');
     }
     for (const [at, i] of lacking.entries()) {
       pages.set(message.contents.subarray(at * pageBytes, (at + 1) * pageBytes), i * pageBytes);

@@ -7,27 +7,35 @@ import type { StateMachine } from '../../raft/ports.ts';
 import type { EntryName, Snapshot, SnapshotData } from '../../raft/types.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 
-/** What Raft is asked besides proposals. */
+/** A request to Raft other than a proposal. */
 export type RaftQuestion =
   | { readonly type: 'read' }
   | { readonly type: 'committed'; readonly entry: EntryName }
   | { readonly type: 'change'; readonly change: Change }
   | { readonly type: 'transfer'; readonly to: ServerId | undefined };
 
-/** The way of requests to Raft, which may run on another thread. Requests arrive in the order of the calls. */
+/**
+ * Submits requests to Raft, which may run on another thread. Requests are delivered in call order.
+ */
 export interface RaftRequests extends Proposer {
-  /** Returns the ticket with which `RaftConsensus.settle` reports the outcome. */
+  /**
+   * Submits a request and returns a ticket that identifies it. The outcome is later reported to
+   * `RaftConsensus.settle` with the same ticket.
+   */
   ask(question: RaftQuestion): Ticket;
-  /** The leadership of `term` holds the lease. A lease of a later leadership says nothing to the caller. */
+  /**
+   * Returns whether this server holds the leader lease for `term`. A lease for a later term does
+   * not count, because another leader may have committed entries in between that the caller has not
+   * seen.
+   */
   leaseHeld(term: Term): boolean;
 }
 
-/** The dependencies of `RaftConsensus`. */
 export interface RaftConsensusDependencies {
   readonly self: ServerId;
   readonly machine: CheckpointedMachine;
   readonly requests: RaftRequests;
-  /** Called after the machine has heard of a transition. */
+  /** Called after the state machine has been notified of a transition. */
   readonly onTransition?: ((transition: Transition) => void) | undefined;
 }
 
@@ -37,20 +45,26 @@ interface Waiting {
 }
 
 /**
- * Raft as the main thread sees it. Raft drives the state machine through this class (`apply` to `settle`); sessions ask
- * Raft through it, and get promises.
+ * The main thread's view of Raft. Raft drives the state machine through this class (the methods
+ * from `apply` to `settle`), and sessions use it as a promise-based interface to Raft.
  */
 export class RaftConsensus implements Consensus, StateMachine {
   readonly #deps: RaftConsensusDependencies;
   readonly #waiting = new Map<Ticket, Waiting>();
-  /** Reads that Raft has confirmed, with the entry that must be applied here before each. */
+  /**
+   * Reads that Raft has confirmed, each with the index that must be applied locally before it can
+   * proceed.
+   */
   #unapplied: { readonly index: Index; readonly waiting: Waiting }[] = [];
   #appliedIndex = 0 as Index;
-  /** The newest entry that the machine has received. It keeps entries back while a snapshot is restored. */
+  /**
+   * The index of the latest entry passed to the state machine. The entry may not have been applied
+   * yet, because the state machine queues entries while it restores a snapshot.
+   */
   #receivedIndex = 0 as Index;
   #restoring = 0;
   #latest: Transition = unknownTransition;
-  /** Requests under way that end this leadership. */
+  /** The number of pending requests that will end this server's leadership. */
   #handovers = 0;
   #stopped = false;
 
@@ -77,7 +91,10 @@ export class RaftConsensus implements Consensus, StateMachine {
     return this.#ask({ type: 'committed', entry });
   }
 
-  /** A leader that removes or demotes itself steps down when the change is committed. */
+  /**
+   * Changes the membership. A leader that removes or demotes itself steps down once the change is
+   * committed.
+   */
   change(change: Change): Promise<void> {
     const votes =
       change.kind === 'add' ||
@@ -85,11 +102,11 @@ export class RaftConsensus implements Consensus, StateMachine {
       (change.kind === 'assign' && change.role === 'voter');
     const endsLeadership = change.id === this.#deps.self && !votes;
     const question = { type: 'change', change } as const;
-    return endsLeadership ? this.#askLast(question) : this.#ask(question);
+    return endsLeadership ? this.#askToStepDown(question) : this.#ask(question);
   }
 
   transfer(to: ServerId | undefined): Promise<void> {
-    return this.#askLast({ type: 'transfer', to });
+    return this.#askToStepDown({ type: 'transfer', to });
   }
 
   apply(entries: readonly Applied[]): void {
@@ -121,7 +138,10 @@ export class RaftConsensus implements Consensus, StateMachine {
     this.#received(snapshot.meta.index);
   }
 
-  /** The outcome of a question. The outcome of a proposal reaches the machine by `apply` or by a transition. */
+  /**
+   * Reports the outcome of a `RaftQuestion`. Proposals are not reported here: the state machine
+   * learns their outcome through `apply` or a state transition.
+   */
   settle(settlement: Settlement): void {
     const waiting = this.#waiting.get(settlement.ticket);
     if (waiting === undefined) return;
@@ -132,7 +152,7 @@ export class RaftConsensus implements Consensus, StateMachine {
     else this.#unapplied.push({ index: settlement.index, waiting });
   }
 
-  /** Raft has ended: everything that waits fails. */
+  /** Rejects all pending requests. Must be called after Raft has stopped. */
   stop(): void {
     this.#stopped = true;
     const all = [...this.#waiting.values(), ...this.#unapplied.map(({ waiting }) => waiting)];
@@ -142,10 +162,11 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   /**
-   * Asks for the end of this leadership. The machine hears of it first, and proposes nothing until the outcome is known: a
-   * proposal behind this question would be lost with the leadership.
+   * Submits a request that ends this server's leadership. The state machine is notified first and
+   * stops proposing until the outcome is known, because a proposal submitted after this request
+   * would be lost along with the leadership.
    */
-  async #askLast(question: RaftQuestion): Promise<void> {
+  async #askToStepDown(question: RaftQuestion): Promise<void> {
     this.#handovers++;
     if (this.#latest.state === 'leader') this.#announce();
     try {
@@ -181,7 +202,7 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 }
 
-/** Until Raft has started. */
+/** The state reported until Raft has started. */
 const unknownTransition: Transition = {
   state: 'follower',
   term: 0 as Term,

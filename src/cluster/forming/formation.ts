@@ -3,48 +3,51 @@ import type { Server } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import { type FoundingRules, nextStep, type Sighting, type Step } from './next-step.ts';
 
-/** The dependencies of `Formation`. */
 export interface FormationDependencies {
-  /** This server, which has no data. */
+  /** How this server describes itself to the other servers. It has no data yet. */
   readonly self: Omit<Report, 'state'>;
   readonly rules: FoundingRules;
-  /** The addresses that --cluster names at present. */
+  /** Returns the addresses that --cluster currently resolves to. */
   readonly entries: () => Promise<readonly string[]>;
   /**
-   * Asks the server at `address` for its report, and proposes a founding to it if there is one. Each call sends a question
-   * of its own. Resolves to undefined when the server does not answer in time.
+   * Asks the server at `address` for its state and, if `proposal` is given, for its agreement to
+   * found that cluster. Every call sends a fresh request. Resolves to undefined if the server does
+   * not respond in time.
    */
   readonly ask: (address: string, proposal?: Founding) => Promise<Report | undefined>;
-  /** Makes a name for a new cluster. It must never return the same name twice, on any server. */
+  /** Generates a name for a new cluster. Names must be globally unique. */
   readonly newName: () => string;
   readonly clock: Clock;
-  /** Called when the reason for which this server waits has changed. */
+  /** Called when this server's reason for waiting changes. */
   readonly waiting: (because: string) => void;
 }
 
-/** How this server gets into a cluster. */
-export type WayIn = Extract<Step, { readonly kind: 'found' | 'join' }>;
+/** How this server enters a cluster: by founding it or by joining it. */
+export type ClusterEntry = Extract<Step, { readonly kind: 'found' | 'join' }>;
 
 /**
- * The pause after the first round of questions. Each pause is twice as long as the one before, up to LONGEST_PAUSE_MS: servers that
- * start together have their cluster at once.
+ * The delay after the first round of queries. It doubles after each round, up to
+ * `LONGEST_PAUSE_MS`, so that servers that start together form their cluster quickly.
  */
 const FIRST_PAUSE_MS = 15;
 const LONGEST_PAUSE_MS = 250;
 
 /**
- * Brings a server without data into a cluster: into the one that exists, or into a new one that it founds with the other
- * servers of --cluster.
+ * Gets an empty server into a cluster, either by joining the existing one or by bootstrapping a new
+ * one with the other servers in --cluster.
  *
- * Two clusters must never arise. A server founds one only when all servers of the list were without data at the same moment.
- * To know this it asks all of them twice: first who they are, then whether they agree. A server that was empty both times was
- * empty in between. While it asks, it must not have agreed to the proposal of another server: see `answer`. docs/design/membership.md has the proof.
+ * There must never be two clusters, so a server bootstraps one only if all listed servers were
+ * empty at the same moment. To establish this, it queries all of them twice: first for their
+ * identity, then for their agreement. A server that was empty both times was also empty in between,
+ * so all of them were empty between the two rounds. In addition, the proposer must not have agreed
+ * to another server's proposal in the meantime (see `answer`). See docs/design/membership.md for
+ * the proof.
  */
 export class Formation {
   readonly #deps: FormationDependencies;
-  /** How many proposals of other servers this server has agreed to. */
+  /** The number of other servers' proposals that this server has agreed to. */
   #agreed = 0;
-  /** This server has found its way into a cluster, and must not agree to another one. */
+  /** Set once this server has settled on a cluster, after which it must not agree to another. */
   #isDecided = false;
   #because = '';
 
@@ -52,14 +55,14 @@ export class Formation {
     this.#deps = deps;
   }
 
-  /** Why this server still waits. */
+  /** Why this server is still waiting. */
   get because(): string {
     return this.#because;
   }
 
   /**
-   * Answers a question of another server. To agree to a proposal means: this server drops its own proposal, and every answer
-   * to a question that it has asked before.
+   * Responds to another server's query. By agreeing to a proposal, this server abandons its own,
+   * and discards the responses to all queries that it has already sent.
    */
   answer(proposal: Founding | undefined): Report {
     const { self } = this.#deps;
@@ -71,8 +74,11 @@ export class Formation {
     return report;
   }
 
-  /** Resolves when this server has a cluster. The caller then writes the beginning of the log, or joins. */
-  async run(signal: AbortSignal): Promise<WayIn> {
+  /**
+   * Resolves once this server has a cluster. The caller then either writes the initial log or
+   * joins.
+   */
+  async run(signal: AbortSignal): Promise<ClusterEntry> {
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
       signal.throwIfAborted();
       const way = await this.#round();
@@ -81,10 +87,10 @@ export class Formation {
     }
   }
 
-  async #round(): Promise<WayIn | undefined> {
+  async #round(): Promise<ClusterEntry | undefined> {
     const { entries, rules, self } = this.#deps;
     const agreed = this.#agreed;
-    const sightings = await Promise.all((await entries()).map((entry) => this.#look(entry)));
+    const sightings = await Promise.all((await entries()).map((entry) => this.#queryEntry(entry)));
     const step = nextStep({ ...self, state: 'empty' }, sightings, rules);
     if (step.kind === 'wait') this.#waits(step.because);
     if (step.kind === 'join') {
@@ -95,13 +101,13 @@ export class Formation {
     return step.kind === 'propose' ? this.#propose(step.founders, agreed) : undefined;
   }
 
-  async #look(entry: string): Promise<Sighting> {
+  async #queryEntry(entry: string): Promise<Sighting> {
     const { ask, self } = this.#deps;
     if (entry === self.address) return { entry, report: { ...self, state: 'empty' } };
     return { entry, report: await ask(entry) };
   }
 
-  async #propose(founders: readonly Server[], agreed: number): Promise<WayIn | undefined> {
+  async #propose(founders: readonly Server[], agreed: number): Promise<ClusterEntry | undefined> {
     const founding = { cluster: this.#deps.newName(), founders };
     return (await this.#allAgree(founding)) ? this.#begin(founding, agreed) : undefined;
   }
@@ -119,8 +125,12 @@ export class Formation {
     return answers.every(Boolean);
   }
 
-  /** From now on this server agrees to nothing else. Undefined when it has agreed to a proposal meanwhile. */
-  #begin(founding: Founding, agreed: number): WayIn | undefined {
+  /**
+   * Commits this server to founding the given cluster, after which it agrees to no other proposal.
+   * `agreed` is the number of other servers' proposals that it had agreed to before it sent its
+   * queries. Returns undefined if it has agreed to another one since then.
+   */
+  #begin(founding: Founding, agreed: number): ClusterEntry | undefined {
     if (this.#agreed !== agreed) return undefined;
     this.#isDecided = true;
     return { kind: 'found', founding };

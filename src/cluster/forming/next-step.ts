@@ -1,30 +1,36 @@
 import type { Role, Server } from '../../protocol/log.ts';
 import type { Founding, Report, ServerName } from '../../protocol/report.ts';
 
-/** One entry of --cluster, and what the server there has answered. Undefined: it does not answer. */
+/**
+ * An address from --cluster, with the state reported by the server there. The report is undefined
+ * if the server did not respond.
+ */
 export interface Sighting {
   readonly entry: string;
   readonly report: Report | undefined;
 }
 
-/** What decides about the founding of a cluster, besides the answers of the servers. */
+/** The settings that govern how a cluster is bootstrapped. */
 export interface FoundingRules {
-  /** A cluster is founded by at least this many servers. */
+  /** The minimum number of servers in a new cluster. */
   readonly atLeast: number;
-  /** Wanted numbers of voters and standbys. */
+  /** The target numbers of voters and standbys. */
   readonly voters: number;
   readonly standbys: number;
 }
 
-/** What a server without data does next. */
+/** What an empty server should do next. */
 export type Step =
-  /** Ask again later. `because` is for the operator. */
+  /** Retry later. `because` is shown to the operator. */
   | { readonly kind: 'wait'; readonly because: string }
-  /** Propose to the other servers to found a cluster of these members. */
+  /** Propose a new cluster with these members to the other servers. */
   | { readonly kind: 'propose'; readonly founders: readonly Server[] }
-  /** Take part in the founding that other servers have carried out already. */
+  /**
+   * Finish bootstrapping as a founding member of a cluster that the other founders have already
+   * created.
+   */
   | { readonly kind: 'found'; readonly founding: Founding }
-  /** Join a cluster that works. */
+  /** Join a running cluster. */
   | {
       readonly kind: 'join';
       readonly cluster: string | undefined;
@@ -33,12 +39,16 @@ export type Step =
     };
 
 /**
- * Decides what a server without data does, from the answers of all servers in --cluster. The first rule that applies decides:
+ * Decides what an empty server should do, based on the reports of all servers in --cluster. The
+ * first matching rule wins:
  *
- * 1. Some servers are members of a cluster. If it has a leader, this server joins it. If this server is one of its founders,
- *    it does its part of the founding. Otherwise it waits for the leader. It never founds another cluster.
- * 2. Not every server answers. The others may have data, so this server waits. --new-cluster lets it leave them out.
- * 3. All servers are empty, and have the same list. The one with the lowest id proposes the founding, the others wait for it.
+ * 1. If any server already belongs to a cluster, never bootstrap another. Join that cluster if it
+ *    has a leader. Otherwise, complete this server's part of the founding if it is one of the
+ *    founders, or else wait for a leader.
+ * 2. If any server does not respond, wait, because it may have data. --new-cluster allows such
+ *    servers to be left out.
+ * 3. If all servers are empty and have the same list, the one with the lowest id proposes the
+ *    founding, and the others wait for it.
  */
 export function nextStep(self: Report, sightings: readonly Sighting[], rules: FoundingRules): Step {
   const reports = distinct([self, ...sightings.flatMap(({ report }) => report ?? [])]);
@@ -84,7 +94,7 @@ function stepToFounding(
   const other = reports.find(({ list }) => !sameList(list, self.list));
   if (other !== undefined) {
     return wait(
-      `${other.address} has another --cluster, ${other.list?.join(',') ?? 'none'}: give all servers the same list`,
+      `${other.address} has a different --cluster, ${other.list?.join(',') ?? 'none'}: give all servers the same list`,
     );
   }
   if (reports.length < atLeast && mayLeaveOut.length === 0) {
@@ -98,15 +108,19 @@ function stepToFounding(
   const busy = reports.find(({ state }) => state === 'founding');
   if (busy !== undefined) return wait(`${busy.address} is founding a cluster`);
   const [first] = silent.length > 0 ? mayLeaveOut : reports;
-  if (first?.id !== self.id) return wait(`${first?.address} is about to found the cluster`);
-  // A witness votes only when the other servers are too few.
+  if (first?.id !== self.id) return wait(`${first?.address} is about to bootstrap the cluster`);
+  // Order the witnesses (servers that replicate the log but serve no clients) last, so that a
+  // witness becomes a voter only if there are not enough other servers.
   const ordered = reports.toSorted(
     (a, b) => Number(a.isWitness === true) - Number(b.isWitness === true),
   );
   return { kind: 'propose', founders: withRoles(ordered, voters, standbys) };
 }
 
-/** One report of each server, the lowest id first. A name can lead to a server on several ways. */
+/**
+ * Returns one report per server, sorted by id. A host name can reach the same server through
+ * several addresses.
+ */
 function distinct(reports: readonly Report[]): Report[] {
   const byId = new Map(reports.map((report) => [report.id, report]));
   return [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -116,7 +130,9 @@ function sameList(a: readonly string[] | undefined, b: readonly string[] | undef
   return a?.join() === b?.join();
 }
 
-/** The roles that the leader would assign to these members. The number of voters is odd. */
+/**
+ * Assigns the roles that the leader would give these members. The number of voters is always odd.
+ */
 export function withRoles(
   servers: readonly ServerName[],
   wantedVoters: number,

@@ -3,7 +3,6 @@ import type { Index, Instant, ServerId } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
 
-/** The dependencies of `DataAge`. */
 export interface DataAgeDependencies {
   readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'latest' | 'leaseHeld'>;
@@ -12,25 +11,29 @@ export interface DataAgeDependencies {
     readonly follows: boolean;
     readonly leadingTerm: number | undefined;
   };
-  /** See `ClusterView.newestEntry`. */
+  /** Asks the leader for its latest log entry (see `ClusterView.newestEntry`). */
   readonly newestEntry: () => Promise<EntryName>;
 }
 
 const INTERVAL_MS = 1000;
-/** A leader that has not answered is asked again after this time. */
-const PATIENCE_MS = 10_000;
+/** A request that the leader has not answered is retried after this long. */
+const RETRY_AFTER_MS = 10_000;
 
 /**
- * Knows how old the data of this server is, even if no client reads here. Once the majority is lost
- * it is too late to ask, and reads with `max-staleness` need the answer just then.
+ * Tracks how stale this server's data is, even while no client is reading. Reads with
+ * `max-staleness` need this information most after quorum is lost, and by then it is too late to
+ * ask the leader.
  *
- * Heartbeats cannot tell the age, because a follower does not know how long they were under way. So
- * a follower asks the leader, and counts from the moment before it asked.
+ * Heartbeats cannot establish the age, because a follower does not know how long they were in
+ * flight. Instead, the follower polls the leader and measures from just before it sent the request.
  */
 export class DataAge {
   readonly #deps: DataAgeDependencies;
   #currentAt = Number.NEGATIVE_INFINITY as Instant;
-  /** The newest entry of the leader at some moment. It is not applied here yet. */
+  /**
+   * The leader's latest index as of time `at`, kept until this server has applied the entry at that
+   * index.
+   */
   #unapplied: { readonly at: Instant; readonly index: Index } | undefined;
   #question: { readonly at: Instant; readonly leader: ServerId } | undefined;
   #timer: Timer | undefined;
@@ -39,7 +42,7 @@ export class DataAge {
     this.#deps = deps;
   }
 
-  /** Everything that was acknowledged before this instant is applied here. */
+  /** Every write acknowledged before this time has been applied locally. */
   get currentAt(): Instant {
     this.#catchUp();
     return this.#currentAt;
@@ -54,7 +57,7 @@ export class DataAge {
     this.#timer?.cancel();
   }
 
-  /** Renews the knowledge now. Call it when the leader has changed. */
+  /** Refreshes the estimate immediately. Must be called when the leader changes. */
   refresh(): void {
     const { clock, consensus, machine } = this.#deps;
     const now = clock.now();
@@ -67,7 +70,7 @@ export class DataAge {
   }
 
   #ask(leader: ServerId, at: Instant): void {
-    if (this.#question?.leader === leader && at < this.#question.at + PATIENCE_MS) return;
+    if (this.#question?.leader === leader && at < this.#question.at + RETRY_AFTER_MS) return;
     const question = { at, leader };
     this.#question = question;
     const ended = (entry?: EntryName): void => {
@@ -75,11 +78,16 @@ export class DataAge {
       this.#question = undefined;
       if (entry !== undefined) this.#unapplied = { at, index: entry.index };
     };
-    // Without an answer the data simply grows older.
+    // Ignore a failed request. The reported age of the data keeps growing until a later one
+    // succeeds.
     this.#deps.newestEntry().then(ended, () => ended());
   }
 
-  /** Does not wait for the entry as a read does, because that would switch off follower batches. */
+  /**
+   * Advances `currentAt` if the entry that the leader last reported has been applied by now. Unlike
+   * a read, this does not wait for the entry, because waiting would force this follower to apply
+   * entries immediately instead of in batches.
+   */
   #catchUp(): void {
     const unapplied = this.#unapplied;
     if (unapplied === undefined || this.#deps.machine.appliedIndex < unapplied.index) return;

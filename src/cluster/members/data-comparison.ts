@@ -11,15 +11,14 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { FingerprintCheck } from './fingerprint-check.ts';
 import { type FingerprintSource, Fingerprints } from './fingerprints.ts';
 
-/** How long a member may take to tell its fingerprint. */
+/** The timeout for fetching a member's fingerprint. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The dependencies of `DataComparison`. */
 export interface DataComparisonDependencies {
   readonly config: Pick<Config, 'cluster' | 'fingerprintInterval'>;
   readonly self: ServerId;
   readonly directory: Pick<DataDirectory, 'markWrong'>;
-  /** Ends the server. */
+  /** Shuts the server down. */
   readonly fatal: (error: Error) => void;
   readonly machine: {
     readonly replicas: ReadonlyMap<
@@ -29,14 +28,17 @@ export interface DataComparisonDependencies {
     readonly commits: Commits;
     stop(reason: string): void;
   };
-  /** The databases of this server are wrong: it serves them no more. */
+  /** Called when this server stops serving its databases because they have diverged. */
   readonly onStopped: () => void;
   readonly raft: Pick<RaftThread, 'consensus'>;
   readonly dial: Dial;
   readonly logger: Logger;
 }
 
-/** Takes fingerprints of the databases of this server now and then, and compares them with those of the other members. */
+/**
+ * Periodically computes a fingerprint (a checksum) of this server's databases, and compares it with
+ * those of the other members.
+ */
 export class DataComparison {
   readonly #fingerprints: Fingerprints;
   readonly #check: FingerprintCheck;
@@ -67,7 +69,7 @@ export class DataComparison {
     machine.commits.subscribe({ reached: (index) => this.#fingerprints.applied(index) });
   }
 
-  /** Adds the newest fingerprint to what this server tells the others. */
+  /** Adds the latest fingerprint to this server's report. */
   addTo(report: Report): Report {
     const { member } = report;
     if (member === undefined) return report;
@@ -75,8 +77,10 @@ export class DataComparison {
   }
 
   /**
-   * The databases of this server are wrong. With --cluster it starts again without them, and gets them from the others. Otherwise it would not
-   * find its cluster without data: then it serves nothing, and an operator has to help.
+   * Recovers after this server's databases have diverged from the cluster's. With --cluster, the
+   * server restarts empty and fetches the data from the other members. Without --cluster, an empty
+   * server could not find its cluster, so the server stops serving instead, and an operator must
+   * intervene.
    */
   async #repair(others: readonly string[]): Promise<void> {
     const { config, directory, fatal, machine, onStopped, self } = this.#deps;
@@ -88,7 +92,7 @@ export class DataComparison {
     }
     machine.stop(differ);
     await directory.markWrong(self);
-    fatal(new Error(`${differ}: it has to start again, and gets them from the others`));
+    fatal(new Error(`${differ}: it must restart to fetch them from the other members`));
   }
 
   stop(): void {

@@ -6,31 +6,47 @@ import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { PeerStatus, RaftStatus } from '../../raft/status.ts';
 import type { RaftNodeStatus } from '../consensus/raft-node.ts';
 
-/** The disk of a leader is slow when an append takes this many times as long as the answer of the quickest voter. */
+/**
+ * A leader's disk counts as slow if appending to its own log takes this many times as long as the
+ * fastest other voter takes to acknowledge entries.
+ */
 const SLOW_FACTOR = 4;
-/** Appends that take less than this are never slow. Their time depends on timers and threads as much as on the disk. */
+/**
+ * Appends faster than this never count as slow, because timers and thread scheduling affect them as
+ * much as the disk does.
+ */
 const SLOW_AT_LEAST_MS = 5;
-/** The disk counts as slow after this many slow measurements in a row. */
+/**
+ * The number of consecutive measurements that must find the leader's disk slow before it hands over
+ * leadership.
+ */
 const MEASUREMENTS = 5;
-/** After a handover, or a failed attempt, this server does not hand over leadership again for this time. */
+/** The cooldown after a leadership handover, whether or not it succeeded. */
 const PAUSE_MS = 60_000;
-/** A successor may lack this many committed entries. They are on their way to it. */
+/**
+ * The maximum number of committed entries by which a voter may lag and still take over as leader.
+ * Some lag is allowed because entries may be in flight.
+ */
 const CAUGHT_UP_WITHIN = 1024;
 
-/** The dependencies of `DiskHealth`. */
 export interface DiskHealthDependencies {
-  /** How long the disk must be slow before this server hands over leadership. 0: never. */
+  /**
+   * How long the disk must stay slow before this server hands over leadership. 0 disables the
+   * handover.
+   */
   readonly slowForMs: number;
-  /** A voter that has not answered for this time cannot be the successor. */
+  /** A voter that has not responded for this long is not chosen as the next leader. */
   readonly electionTimeoutMs: number;
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
-  /** The state of Raft on this server. Rejects when Raft has stopped. */
+  /** Returns the local Raft status. Rejects if Raft has stopped. */
   readonly status: () => Promise<RaftNodeStatus>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A voter whose disk is much quicker than the disk of this server. `answerMs` is the time that it takes to answer. */
+/**
+ * A voter whose disk is much faster than this server's. `answerMs` is its acknowledgement latency.
+ */
 export interface QuickerVoter {
   readonly id: ServerId;
   readonly address: string;
@@ -38,10 +54,11 @@ export interface QuickerVoter {
 }
 
 /**
- * The voter that should lead instead of this server. Undefined when no voter is much quicker.
+ * Returns the voter that should take over from this server, or undefined if none is much faster.
  *
- * Compares `appendMs`, the time of an append on this server, with the time that voters take to answer. A voter answers when
- * the same entries are on its disk. So both disks do the same work, and no fixed limit for all disks is needed.
+ * The local append latency, `appendMs`, is compared with each voter's acknowledgement latency. A
+ * voter acknowledges once the same entries are durable on its disk, so both disks do the same work
+ * and no absolute threshold is needed.
  */
 export function quickerVoter(
   raft: RaftStatus,
@@ -64,10 +81,13 @@ function canLead(peer: PeerStatus, { commitIndex }: RaftStatus, heardSince: numb
   return role === 'voter' && !isWitness && state === 'pipeline' && heardAt > heardSince && isClose;
 }
 
-/** While this server leads: hands leadership to a quicker voter when the disk of this server stays slow. */
+/**
+ * Transfers leadership to a faster voter if this server is the leader and its disk is persistently
+ * slow.
+ */
 export class DiskHealth {
   readonly #deps: DiskHealthDependencies;
-  /** How many measurements in a row were slow. */
+  /** The number of consecutive slow measurements. */
   #slowCount = 0;
   #lastAppendMs: number | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
@@ -102,7 +122,8 @@ export class DiskHealth {
     try {
       const { raft, appendMs } = await status();
       if (raft === undefined || !this.#leads()) return;
-      // Nothing was written since the last measurement, so there is no news of the disk.
+      // Skip this measurement if the latency is unchanged, which means that nothing has been
+      // written since the last measurement. Otherwise a single slow append would be counted twice.
       if (appendMs !== undefined && appendMs === this.#lastAppendMs) return;
       this.#lastAppendMs = appendMs;
       const successor = quickerVoter(raft, appendMs, clock.now(), electionTimeoutMs);
@@ -124,7 +145,10 @@ export class DiskHealth {
       address,
       answerMs: rounded(answerMs),
     };
-    logger.warn(fields, 'the disk of this server is slow: leadership goes to a quicker server');
+    logger.warn(
+      fields,
+      'the disk of this server is slow: transferring leadership to a faster server',
+    );
     try {
       await consensus.transfer(id);
     } catch (error) {

@@ -4,12 +4,15 @@ import type { Logger } from '../../base/logger.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
 import type { PeerStatus, RaftStatus } from '../../raft/status.ts';
 
-/** A member has a problem when its log makes no progress for this many election timeouts. */
+/**
+ * The leader reports a member as lagging if the member's log makes no progress for this many
+ * election timeouts.
+ */
 const BEHIND_AFTER_TIMEOUTS = 3;
 
 /**
- * How well the log of each member follows the log of this server. Empty unless this server leads. Spares are left out,
- * because they have no log.
+ * Returns how closely each member's log tracks this server's. Empty unless this server is the
+ * leader. Spares are omitted, because they have no log.
  */
 export function logsOfMembers(
   raft: RaftStatus,
@@ -43,27 +46,27 @@ function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): s
   if (now - heardAt >= electionTimeoutMs) return 'it does not answer the leader';
   if (lacksSpace) return 'its disk is full';
   if (state === 'snapshot') return 'it is receiving a snapshot';
-  return 'it answers, but writes nothing to its log';
+  return 'it responds, but is not appending to its log';
 }
 
-/** The dependencies of `FollowerWatch`. */
 export interface FollowerWatchDependencies {
   readonly electionTimeoutMs: number;
-  /** The state of Raft on this server. Rejects when Raft has stopped. */
+  /** Returns the local Raft status. Rejects if Raft has stopped. */
   readonly status: () => Promise<RaftStatus | undefined>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * While this server leads: logs a warning when the log of a member does not follow, and a line when it follows again. Such a
- * voter does not help to commit writes, so an operator should know.
+ * While this server is the leader, logs a warning when a member stops keeping up with the log, and
+ * a notice when it recovers. Operators need to know, because a lagging voter does not help commit
+ * writes.
  */
 export class FollowerWatch {
   readonly #deps: FollowerWatchDependencies;
-  /** The problem of each member in the last warning about it. */
+  /** The problem most recently reported for each member. */
   readonly #warned = new Map<bigint, string>();
-  /** The members whose log has gone back, and about which this server has warned. */
+  /** The members for which a warning about lost log entries has already been logged. */
   #wentBack = new Set<bigint>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -72,7 +75,7 @@ export class FollowerWatch {
     this.#deps = deps;
   }
 
-  /** Checks the members once in each election timeout, until `stop`. */
+  /** Checks the members once per election timeout, until `stop` is called. */
   start(): void {
     const { clock, electionTimeoutMs } = this.#deps;
     if (this.#stopped) return;
@@ -103,7 +106,7 @@ export class FollowerWatch {
     for (const server of ids.filter((id) => !this.#wentBack.has(id))) {
       this.#deps.logger.warn(
         { server },
-        'a member has lost entries that it had acknowledged, and gets them again',
+        'a member has lost entries that it had acknowledged: resending them',
       );
     }
     this.#wentBack = new Set(ids);

@@ -5,10 +5,11 @@ import { hasCertificate } from '../../operations/settings/tls-files.ts';
 import { checkOwnAddress } from './own-address.ts';
 
 /**
- * Gets the certificate of a server that joins with a token. Does nothing when it has a certificate, so the token may stay in the
- * configuration.
- * @param listener opens the address before the token is used, because the certificate is for this address
- * @throws UsageError, Failure when the token is refused
+ * Obtains a certificate for a server that joins with a token. Does nothing if the server already
+ * has one, so the token can stay in the configuration.
+ * @param listener binds the address before the token is redeemed, because the certificate is issued
+ * for that address
+ * @throws UsageError, Failure if the token is rejected
  */
 export async function getCertificate(
   { address, joinToken, listen, tlsDir }: Config,
@@ -20,8 +21,8 @@ export async function getCertificate(
   await listener.open(listen ?? address);
   const endpoint = parseAddress(address);
   const hosts = endpoint !== undefined && 'host' in endpoint ? [endpoint.host] : [];
-  // Loaded only here, because it takes time and memory.
+  // Loaded lazily, to save startup time and memory.
   const { obtainCertificate } = await import('../../security/certificates/obtain.ts');
   await obtainCertificate(tlsDir, joinToken, hosts);
-  logger.info({ tlsDir, hosts }, 'got a certificate for the token');
+  logger.info({ tlsDir, hosts }, 'obtained a certificate with the join token');
 }

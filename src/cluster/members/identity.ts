@@ -16,21 +16,26 @@ import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
 import { setWrongDataAside } from './renew.ts';
 
-/** The id of the server that starts a cluster, unless --id is given. C servers use the same id. */
+/**
+ * The id of the server that bootstraps a cluster, unless --id is given. C dqlite servers use the
+ * same id.
+ */
 const FIRST_ID = 1n as ServerId;
 const NANOSECONDS = 1_000_000n;
 
 /**
- * Returns the id and the address of this server. The data directory has them after the first start. The first start takes
- * them from the configuration, and writes them into the data directory. It also prepares the directory: this server starts a
- * new cluster, or waits until it is added to one.
+ * Returns this server's id and address. On first startup, they are taken from the configuration and
+ * stored in the data directory. The directory is then prepared either to bootstrap a new cluster or
+ * to wait until the server is added to one. Later startups read the id and address from the
+ * directory.
  *
- * A new address in the configuration replaces the old one when the other servers can hear of it: this server then joins its
- * cluster again, and the leader changes the address. Without --cluster or --join nobody could tell them, so the start fails.
+ * If the configuration has a new address, it replaces the stored one: this server rejoins its
+ * cluster, and the leader updates the address. That requires --cluster or --join. Without either,
+ * the other servers cannot be notified, so startup fails.
  *
- * @param claim called with a new address before it is written. Must reject when this server cannot be reached there: then
- * the directory does not change.
- * @throws StartFailure when the configuration contradicts the data directory
+ * @param claim called with a new address before it is stored. It must reject if this server cannot
+ * be reached there, in which case the directory is left unchanged.
+ * @throws StartFailure if the configuration conflicts with the data directory
  */
 export async function establishIdentity(
   config: Config,
@@ -44,14 +49,18 @@ export async function establishIdentity(
   const remembered = await directory.identity();
   const joining = await directory.joining();
   if (remembered !== undefined) {
-    // A server with an identity but no log has joined a cluster, even if it does not know the other members yet.
+    // `isAlone` means that this server is the only member of its cluster. That is never true of a
+    // server with an identity but no log (`fresh`): it is joining an existing cluster, even if it
+    // does not know the other members yet.
     const isAlone = !fresh && (await directory.cluster())?.length === 1;
     const contradiction = contradictionOf(config, directory.path, remembered, isAlone);
     if (contradiction === undefined) return remembered;
     if (!(fresh && joining) && mayMove(config, remembered, isAlone)) {
       await claim(config.address);
       const moved = { ...remembered, address: config.address };
-      // The mark is written first. Without it, a start after a crash would not tell the others.
+      // Write the `joining` marker, which makes the server announce its address to the cluster at
+      // startup, before storing the new address. Otherwise, after a crash between the two writes,
+      // the server would never announce that address.
       await directory.markJoining(true);
       await directory.writeIdentity(moved);
       return moved;
@@ -65,22 +74,27 @@ export async function establishIdentity(
   const { bootstrap: mayFound, cluster, join } = config;
   const foundsAlone = mayFound && join === undefined && cluster === undefined && !joining;
   if (foundsAlone && config.witness) {
-    throw new StartFailure('a witness cannot be a cluster by itself: give it --cluster or --join');
+    throw new StartFailure(
+      'a witness cannot form a cluster on its own: give it --cluster or --join',
+    );
   }
   await claim(config.address);
   if (foundsAlone && !isLocal(config.address)) throw new StartFailure(needsCluster(config.address));
-  // With --cluster a server that has lost its data starts with the same settings, and must not get the same id.
+  // Ignore --id with --cluster: a server that has lost its data restarts with the same settings,
+  // and must not reuse its id.
   const id = cluster === undefined ? (config.id as ServerId | undefined) : undefined;
   if (foundsAlone) {
     const first = { id: id ?? FIRST_ID, address: config.address };
     await directory.writeFounding({ cluster: newClusterName(), founders: [] });
-    // The log is written before the identity. After a crash, a directory with an identity but no log would count as one of a
-    // server that joins a cluster.
+    // Write the log before the identity. After a crash, a directory with an identity but no log
+    // would be mistaken for that of a joining server.
     await bootstrap(disk, directory.path, { servers: [{ ...first, role: 'voter' }] });
     await directory.writeIdentity(first);
     return first;
   }
-  // The mark is written before the identity. Without the mark, a start after a crash could begin a new cluster.
+  // Write the `joining` marker, which records that this server is waiting to be added to an
+  // existing cluster, before the identity. Otherwise, a restart after a crash could bootstrap a new
+  // cluster.
   await directory.markJoining(true);
   const nanoseconds = BigInt(Date.now()) * NANOSECONDS;
   const added = {
@@ -91,19 +105,27 @@ export async function establishIdentity(
   return added;
 }
 
-/** A server that lost its data must not found a second cluster, so only --cluster founds one that other machines can reach. */
+/**
+ * Builds the error message for a server that has no data and was not given a cluster. A server that
+ * is reachable from other machines requires --cluster, so that it cannot bootstrap a second cluster
+ * after losing its data.
+ */
 function needsCluster(address: string): string {
   return `this server has no data, and does not know its cluster: start all servers of the cluster with the same --cluster ${address},HOST2:PORT,HOST3:PORT (for a cluster of one: --cluster ${address})`;
 }
 
-/** Whether only the address has changed, and this server knows whom to tell. */
+/**
+ * Returns true if this server may switch to a new address: its id must be unchanged, and it must
+ * know which servers to notify.
+ */
 function mayMove({ cluster, id, join }: Config, remembered: Identity, isAlone: boolean): boolean {
   const isSame = id === undefined || cluster !== undefined || id === remembered.id;
   return isSame && !isAlone && (cluster ?? join) !== undefined;
 }
 
 /**
- * A message for the operator when id or address in the configuration differ from the data directory. Otherwise undefined.
+ * Returns a message for the operator if the configured id or address conflicts with the data
+ * directory, and undefined otherwise.
  */
 function contradictionOf(
   config: Config,
@@ -113,7 +135,7 @@ function contradictionOf(
 ): string | undefined {
   const owner = `${path} belongs to server ${id} at ${address}`;
   if (config.id !== undefined && config.cluster === undefined && config.id !== id) {
-    return `${owner}: leave out --id, or choose another --data-dir`;
+    return `${owner}: omit --id, or choose another --data-dir`;
   }
   if (config.origins.address === 'default' || config.address === address) return undefined;
   const change = isAlone
@@ -123,8 +145,9 @@ function contradictionOf(
 }
 
 /**
- * The id and address of this server in a directory that has only a log, as C dqlite writes it without go-dqlite. They are
- * those of the member in the log that fits the configuration.
+ * Determines this server's id and address for a directory that contains only a log, as written by C
+ * dqlite without go-dqlite. They are taken from the member in the log that matches the
+ * configuration.
  */
 async function memberInLog(
   config: Config,
@@ -143,11 +166,11 @@ async function memberInLog(
   }
   const known = members.map(({ id, address }) => `${id} at ${address}`).join(', ') || 'no members';
   throw new StartFailure(
-    `${directory.path} does not say to which member it belongs (${known}): give --id and --address of this server`,
+    `${directory.path} does not record which member it belongs to (${known}): pass this server's --id and --address`,
   );
 }
 
-/** Whether id and address in the configuration allow that this server is `member`. */
+/** Returns whether the configured id and address are consistent with this server being `member`. */
 function fits(member: Server, config: Config, isOnly: boolean): boolean {
   const idFits = config.id === undefined || config.id === member.id;
   const addressFits =

@@ -9,26 +9,28 @@ import type { Identity } from '../../storage/directory/app-files.ts';
 import type { PlaceInCluster } from './place-in-cluster.ts';
 
 const ATTEMPT_TIMEOUT_MS = 15_000;
-/** The pause after a failed attempt. Attempts often fail because another server joins at the same time. */
+/**
+ * The delay before a retry. Attempts often fail because another server is joining at the same time.
+ */
 const PAUSE_MS = 250;
 
-/** The dependencies of `joinCluster`. */
 export interface JoinDependencies {
   readonly identity: Identity;
-  /** Other servers of the cluster. */
+  /** The addresses of other servers in the cluster. */
   readonly servers: readonly string[];
-  /** Connects to them. */
+  /** Connects to those servers. */
   readonly dial: Dial;
   readonly consensus: Pick<Consensus, 'change'>;
   readonly place: Pick<PlaceInCluster, 'until'>;
   readonly logger: Logger;
-  /** Called when the leader does not accept this server. */
+  /** Called when the leader rejects this server. */
   readonly refused: (because: string) => void;
 }
 
 /**
- * Adds this server to a cluster, or tells the cluster its new address. A new member is a spare, and the leader gives it another role
- * later. Tries again until the cluster knows this server or `signal` is aborted, because the other servers may start later.
+ * Adds this server to a cluster, or announces its new address. A new member starts as a spare, and
+ * the leader assigns it a role later. Retries until the cluster knows this server or `signal` is
+ * aborted, since the other servers may not be up yet.
  */
 export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
   const over = new AbortController();
@@ -37,7 +39,11 @@ export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): 
   over.abort();
 }
 
-/** All members may have moved at once. The first one that leads then has nobody to tell, and changes its address itself. */
+/**
+ * Updates this server's address in the configuration if this server itself becomes the leader. This
+ * is needed when all members change address at once, because the first one to be elected has no
+ * other leader to notify.
+ */
 async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
   const { consensus, identity, logger, place } = deps;
   for (;;) {
@@ -45,7 +51,7 @@ async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promis
     if (signal.aborted) return;
     try {
       await consensus.change({ kind: 'move', ...identity });
-      logger.info({ ...identity }, 'the cluster knows the new address of this server');
+      logger.info({ ...identity }, 'updated the address of this server in the cluster');
       return;
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
@@ -72,7 +78,7 @@ async function askLeader(
       if (!(error instanceof ClientError)) throw error;
       if (error.code === 'refused') refused(error.message);
       if (!signal.aborted && error.message !== lastWarning) {
-        logger.warn({ err: error, servers }, 'cannot join the cluster yet: trying again');
+        logger.warn({ err: error, servers }, 'cannot join the cluster yet: retrying');
       }
       lastWarning = error.message;
     }

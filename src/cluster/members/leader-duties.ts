@@ -1,5 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { describeServer, reportOf } from '../../admin/cluster.ts';
+import { presentsExpiredCertificate } from '../../admin/member-reports.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
@@ -7,16 +8,16 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
 import { DiskHealth } from './disk-health.ts';
+import { ExpiredLeader } from './expired-leader.ts';
 import { FollowerWatch } from './follower-watch.ts';
 import { MemberFormats } from './member-formats.ts';
 import type { PlaceInCluster } from './place-in-cluster.ts';
 import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
 
-/** How long a member may take to tell its version. */
+/** The timeout for fetching a member's version. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The dependencies of `LeaderDuties`. */
 export interface LeaderDutiesDependencies {
   readonly config: Config;
   readonly self: ServerId;
@@ -25,27 +26,34 @@ export interface LeaderDutiesDependencies {
   readonly describeSelf: () => MemberDescription;
   /** Connects to other servers. */
   readonly dial: Dial;
+  /** Returns whether this server's certificate, or the CA that signed it, has expired. */
+  readonly hasExpired: () => boolean;
   readonly directory: DataComparisonDependencies['directory'];
   readonly fatal: DataComparisonDependencies['fatal'];
-  /** The databases. */
+  /** The state machine that holds the databases. */
   readonly machine: DataComparisonDependencies['machine'] & {
     readonly stopped: string | undefined;
   };
-  /** Is told whether all members know transactions in parts. */
+  /**
+   * The database store. Its `takesParts` flag, which says whether all members support transactions
+   * that span several log entries, is kept up to date by this class.
+   */
   readonly store: { takesParts: boolean };
   readonly logger: Logger;
 }
 
 /**
- * What a leader does for its cluster besides Raft: it assigns the roles of the members, watches its own disk, and watches
- * whether the members follow its log. Every server has these duties, and carries them out only while it leads. But it always compares its
- * databases with those of the others.
+ * Runs a leader's background tasks outside of Raft: assigning roles, monitoring its own disk, and
+ * monitoring whether members keep up with the log. Every server starts these tasks, but they are
+ * only active while it is the leader. The exception is the comparison of databases between members,
+ * which always runs.
  */
 export class LeaderDuties {
-  /** Undefined when --no-role-management is given. */
+  /** Undefined with --no-role-management. */
   readonly #roles: RoleManager | undefined;
   readonly #diskHealth: DiskHealth;
   readonly #unfitLeader: UnfitLeader;
+  readonly #expiredLeader: ExpiredLeader;
   readonly #followers: FollowerWatch;
   readonly #formats: MemberFormats;
   readonly comparison: DataComparison;
@@ -80,6 +88,12 @@ export class LeaderDuties {
       status: () => raft.status(),
     });
     this.#unfitLeader = new UnfitLeader({ ...common, stoppedBecause: () => machine.stopped });
+    this.#expiredLeader = new ExpiredLeader({
+      ...common,
+      self,
+      hasExpired: deps.hasExpired,
+      presentsExpired: (address) => presentsExpiredCertificate(address, dial),
+    });
     this.#formats = new MemberFormats({
       self,
       clock: nodeClock,
@@ -103,6 +117,7 @@ export class LeaderDuties {
     void this.#diskHealth.run();
     this.#followers.start();
     this.#formats.start();
+    this.#expiredLeader.start();
     this.#unfitLeader.placeChanged();
   }
 
@@ -112,6 +127,7 @@ export class LeaderDuties {
     this.#followers.stop();
     this.#formats.stop();
     this.#unfitLeader.stop();
+    this.#expiredLeader.stop();
     this.comparison.stop();
   }
 

@@ -6,11 +6,14 @@ import type { Disk } from '../../storage/disk/disk.ts';
 import { holdsWrites, removeLog } from '../../storage/recovery/unused-log.ts';
 
 /**
- * A server without --cluster founds a cluster of its own on this machine, for example when its package is installed. When it then
- * gets --cluster or --join, it leaves its own cluster and begins with an empty data directory, like the other servers.
+ * Discards a local single-server cluster so that the server can join a real one. A server started
+ * without --cluster bootstraps such a cluster, for example when its package is installed. If it is
+ * later given --cluster or --join, it starts over with an empty data directory, like the other
+ * servers.
  *
- * Nothing is lost by that: no other machine can have been in the cluster, and nobody has written into it.
- * @throws StartFailure when somebody has written into it
+ * No data is lost: no other machine can have been a member, and the cluster has never been written
+ * to.
+ * @throws StartFailure if the cluster has been written to
  */
 export async function leaveOwnCluster(
   config: Pick<Config, 'address' | 'cluster' | 'join'>,
@@ -22,7 +25,8 @@ export async function leaveOwnCluster(
   if (others === undefined || isLocal(address)) return;
   const own = await directory.identity();
   if (own === undefined || !isLocal(own.address) || others.includes(own.address)) return;
-  // Without a list of members, a crash has interrupted this function.
+  // Treat a missing member list as a single-member cluster. The list is missing if a crash
+  // interrupted an earlier run of this function, whose cleanup must now be completed.
   const members = (await directory.cluster())?.length ?? 1;
   if (members !== 1) return;
   if (await holdsWrites(disk, directory.path)) {
@@ -30,9 +34,9 @@ export async function leaveOwnCluster(
     const keep =
       cluster === undefined
         ? 'To keep them, start it without --join and copy them with `dqlited dump`'
-        : `To take them into the cluster, run this and start this server first: dqlited recover ${path} --member ${own.id}=${address}`;
+        : `To bring them into the cluster, run this and start this server first: dqlited recover ${path} --member ${own.id}=${address}`;
     throw new StartFailure(
-      `${path} has databases of a server that was alone, and now it shall join others. ${keep}. To begin without them, empty ${path}`,
+      `${path} holds the databases of a standalone server, which is now configured to join a cluster. ${keep}. To start without them, empty ${path}`,
     );
   }
   await removeLog(disk, directory.path);

@@ -6,8 +6,9 @@ import type { Identity } from '../../storage/directory/app-files.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 
 /**
- * Knows the place of this server in the cluster: whether it leads, which server leads, and which servers are members. Logs
- * the changes, writes the members into the data directory, and lets callers wait for a condition.
+ * Tracks this server's view of the cluster: whether it is the leader, which server is, and who the
+ * members are. It logs changes, stores the member list in the data directory, and lets callers wait
+ * for a condition.
  */
 export class PlaceInCluster {
   readonly #identity: Identity;
@@ -25,7 +26,7 @@ export class PlaceInCluster {
     this.#logger = logger;
   }
 
-  /** Call this for each transition that Raft reports. */
+  /** Must be called for every transition that Raft reports. */
   changed(transition: Transition): void {
     const before = this.#transition;
     this.#transition = transition;
@@ -44,7 +45,10 @@ export class PlaceInCluster {
     return new Promise((resolve) => this.#waiting.push({ until: condition, resolve }));
   }
 
-  /** Resolves when this server leads, unless other servers have to vote for that. */
+  /**
+   * If this server is the only voter, resolves once it has become the leader. Otherwise, resolves
+   * without waiting for an election.
+   */
   untilSettled(): Promise<void> {
     const { id } = this.#identity;
     return this.until(({ configuration: { servers }, ready }) => {
@@ -54,7 +58,7 @@ export class PlaceInCluster {
     });
   }
 
-  /** Resolves when the present members are in the data directory. */
+  /** Resolves once the current member list has been written to the data directory. */
   written(): Promise<void> {
     return this.#writing;
   }
@@ -72,17 +76,21 @@ export class PlaceInCluster {
     }
   }
 
-  /** Writes the members for the next start. Removes the mark of a joining server when this server is a member. */
+  /**
+   * Stores the member list for the next startup. Once this server is a member, also removes the
+   * `joining` marker, which records in the data directory that it is still waiting to be added.
+   */
   #remember({ configuration: { servers } }: Transition): void {
     if (servers.length === 0) return;
     const { id: self, address: own } = this.#identity;
-    // After a change of its address this server is a member only when the others know the new address.
+    // After an address change, this server only counts as a member once the configuration has its
+    // new address.
     const isMember = servers.some(({ id, address }) => id === self && address === own);
     this.#writing = this.#writing
       .then(() => this.#directory.writeCluster(servers))
       .then(() => (isMember ? this.#directory.markJoining(false) : undefined))
       .catch((error: unknown) => {
-        this.#logger.warn({ err: error }, 'cannot write the members into the data directory');
+        this.#logger.warn({ err: error }, 'cannot write the member list to the data directory');
       });
   }
 }

@@ -8,29 +8,28 @@ import { isRestored } from '../../storage/directory/app-files.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 
 /**
- * Who can use the port of this server. `this machine`: the port cannot be reached from other machines. `nobody checked`: anybody
- * who reaches the port may do everything.
+ * How this server's port is protected. `this machine` means that it is unreachable from other
+ * machines. `nobody checked` means that anyone who can reach it has full access.
  */
 export type PortProtection = 'TLS' | 'TLS or plain text' | 'this machine' | 'nobody checked';
 
-/** What `protectPort` works with. */
 export interface PortProtectionDependencies {
   readonly config: Config;
-  /** Where this server listens. */
+  /** The address on which this server listens. */
   readonly listen: string;
   readonly directory: Pick<DataDirectory, 'hasServedTls' | 'markTls' | 'path'>;
-  /** The server has an empty data directory: it has never served. */
+  /** Whether the data directory is empty, meaning that the server has never served clients. */
   readonly isNew: boolean;
   readonly logger: Logger;
 }
 
 const solutions =
-  'make certificates with `dqlited cert init`, and give --tls-dir; or give --insecure if only trusted machines reach this network';
+  'create certificates with `dqlited cert init` and pass --tls-dir, or pass --insecure if only trusted machines can reach this network';
 
 /**
- * Makes sure that a server serves other machines without TLS only if its operator wants that. A server that has always served in
- * plain text goes on with a warning, so that an update does not stop it.
- * @throws StartFailure that names the solutions
+ * Refuses to serve other machines without TLS unless the operator has opted in. A server that has
+ * always served plaintext only logs a warning, so that an upgrade does not take it down.
+ * @throws StartFailure with a message that lists the remedies
  */
 export async function protectPort(deps: PortProtectionDependencies): Promise<PortProtection> {
   const { config, directory, isNew, listen, logger } = deps;
@@ -41,7 +40,7 @@ export async function protectPort(deps: PortProtectionDependencies): Promise<Por
   }
   if (await isOnlyForThisMachine(listen)) return 'this machine';
   if (config.insecure) return 'nobody checked';
-  const danger = `everybody who reaches ${listen} may read and change everything`;
+  const danger = `anyone who can reach ${listen} may read and change everything`;
   if (isNew || (await isRestored(directory.path))) {
     throw new StartFailure(`without TLS, ${danger}: ${solutions}`);
   }
@@ -58,7 +57,7 @@ async function isOnlyForThisMachine(address: string): Promise<boolean> {
   const endpoint = parseAddress(address);
   if (endpoint === undefined) return false;
   if ('path' in endpoint) return true;
-  // A name that does not resolve is reported when the server listens.
+  // An unresolvable name is reported later, when the server starts listening.
   const resolved = await lookup(endpoint.host).catch(() => undefined);
   return resolved !== undefined && isLocal(`${bracketed(resolved.address)}:1`);
 }

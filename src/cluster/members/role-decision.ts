@@ -2,44 +2,63 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Role, Server } from '../../protocol/log.ts';
 import { majority } from '../../raft/quorum.ts';
 
-/** What the leader knows about a member when it decides about roles. */
+/** What the leader knows about a member when it assigns roles. */
 export interface MemberView extends Server {
-  /** The member has answered the last question, and may get another role. */
+  /**
+   * Whether the member can be considered for promotion. This requires that it responded to the
+   * leader's last poll, and that no recent attempt to change its role has failed.
+   */
   readonly answers: boolean;
-  /** The member has acknowledged the log within the last election timeout. Always false for spares, which get no log. */
+  /**
+   * Whether the member has acknowledged the leader's replication messages within the last election
+   * timeout. Always false for spares, which do not receive the log.
+   */
   readonly acknowledges: boolean;
-  /** The member has neither answered nor acknowledged for so long that another member should replace it. */
+  /**
+   * Whether the member should be replaced because, for too long, it has neither responded to polls
+   * nor acknowledged replication messages.
+   */
   readonly lost: boolean;
-  /** For how long the member has answered no question, in milliseconds. */
+  /** How long the member has been failing to respond to polls. */
   readonly silentMs: number;
-  /** See --witness. The leader knows it of members that have answered to its log. */
+  /**
+   * Whether the member was started with --witness. The leader knows this only for members that have
+   * responded to replication messages.
+   */
   readonly isWitness: boolean;
-  /** The rack, zone or site of the member. Voters are spread over the failure domains. */
+  /** The member's rack, zone or site. Voters are spread across failure domains. */
   readonly failureDomain: bigint;
-  /** Members with a small weight are preferred. */
+  /** Members with a lower weight are preferred. */
   readonly weight: bigint;
 }
 
-/** The wanted numbers of voters and standbys. */
+/** The target numbers of voters and standbys. */
 export interface RoleTargets {
   readonly voters: number;
   readonly standbys: number;
 }
 
-/** A member gets a new role. */
+/** The assignment of a new role to a member. */
 export interface RoleChange {
   readonly member: MemberView;
   readonly role: Role;
   readonly because: string;
-  /** How many voters answer after the change, and how many are needed, as text for the log. */
+  /**
+   * A log message that states how many voters will be responsive after the change, and how many are
+   * needed.
+   */
   readonly quorum: string;
-  /** False: too few voters answer after the change. The cluster would stop, so the change must not be made. */
+  /**
+   * False if too few responsive voters would remain. The cluster would become unavailable, so the
+   * change must not be made.
+   */
   readonly safe: boolean;
 }
 
 /**
- * The member that the leader removes, because it has not answered for `forgetAfterMs`. A lost voter has become a spare before, if
- * the cluster can do without its vote.
+ * Returns a member that the leader should remove from the cluster because it has not responded for
+ * `forgetAfterMs`, or undefined if there is none. An unresponsive voter is first demoted to spare,
+ * provided that the cluster can do without its vote.
  */
 export function memberToForget(
   members: readonly MemberView[],
@@ -54,29 +73,34 @@ interface Situation {
   readonly leader: ServerId;
   readonly members: readonly MemberView[];
   readonly voters: readonly MemberView[];
-  /** Voters that are not lost. */
+  /**
+   * The voters, excluding those that have been unresponsive for so long that they should be
+   * replaced.
+   */
   readonly livingVoters: readonly MemberView[];
-  /** The wanted number of voters. It is smaller when there are too few members, and always odd. */
+  /** The target number of voters, capped by the number of members. Always odd. */
   readonly mostVoters: number;
-  /** The wanted number of standbys. */
+  /** The target number of standbys. */
   readonly standbys: number;
 }
 
 /**
- * The next change that brings the roles closer to the targets. Undefined when no change is needed. Call this again after
- * each change. The first rule that applies decides:
+ * Returns the next change that moves the roles toward the targets, or undefined if none is needed.
+ * Call it again after each change. The first matching rule wins:
  *
- * 1. A lost voter becomes a spare, if the number of voters is even or larger than wanted. With an odd number a demotion
- *    gains nothing: a majority of 3 voters is 2, and a majority of 2 voters is also 2. So a voter that only restarts keeps
- *    its role.
- * 2. When voters are missing, members that answer become voters, if there are enough of them for an odd number of voters.
- * 3. When a failure domain has no voter, and another one has several, a member of the first domain becomes a voter.
- * 4. When there are too many voters, one of them becomes a standby or a spare. A cluster of two members has one voter and
- *    one standby: with two voters the loss of either member would stop it.
- * 5. When standbys are missing, spares become standbys. When there are too many standbys, one of them becomes a spare.
+ * 1. Demote a lost voter to spare if the number of voters is even or above the target. With an odd
+ *    number, demotion gains nothing: the quorum of 3 voters is 2, and so is the quorum of 2. A
+ *    voter that is merely restarting therefore keeps its role.
+ * 2. If there are too few voters, promote responsive members, provided that there are enough of
+ *    them to reach an odd number.
+ * 3. If one failure domain has no voter while another has several, promote a member of the former.
+ * 4. If there are too many voters, demote one to standby or spare. A two-member cluster has one
+ *    voter and one standby, because with two voters, losing either member would make it
+ *    unavailable.
+ * 5. If there are too few standbys, promote spares. If there are too many, demote one to spare.
  *
- * Witnesses serve no clients. When only witnesses are left as voters, another member becomes a voter before all these rules, and the last
- * voter that is no witness keeps its role.
+ * Witnesses do not serve clients. If all remaining voters are witnesses, promoting another member
+ * takes precedence over these rules. The last non-witness voter is never demoted.
  */
 export function nextRoleChange(
   members: readonly MemberView[],
@@ -153,7 +177,7 @@ function dropSurplusVoter(situation: Situation): Wanted | undefined {
   if (member === undefined) return undefined;
   const standbys = living(situation, 'standby').length;
   const role = standbys < situation.standbys ? 'standby' : 'spare';
-  return { member, role, because: 'there are more voters than wanted' };
+  return { member, role, because: 'there are more voters than the target' };
 }
 
 function balanceStandbys(situation: Situation): Wanted | undefined {
@@ -172,12 +196,13 @@ function balanceStandbys(situation: Situation): Wanted | undefined {
       inDomainOf(alive, b) - inDomainOf(alive, a) ||
       compare(b.weight, a.weight),
   );
-  return member && { member, role: 'spare', because: 'there are more standbys than wanted' };
+  return member && { member, role: 'spare', because: 'there are more standbys than the target' };
 }
 
 /**
- * The members that could become voters, the best first. Members in a failure domain without a voter come first, then members
- * that are no witnesses, then those with a small weight, then standbys.
+ * Returns the candidates for promotion to voter, best first. In order of priority, this prefers
+ * members in a failure domain without a voter, non-witnesses, members with a low weight, and
+ * standbys.
  */
 function replacements(situation: Situation): MemberView[] {
   const others = situation.members.filter((member) => member.role !== 'voter' && !member.lost);
@@ -197,7 +222,10 @@ function preferred(
   );
 }
 
-/** Whether a majority of the voters answers after a change. Raft needs this majority to commit the change itself. */
+/**
+ * Determines whether a quorum of voters will be responsive after a role change. Raft needs that
+ * quorum even to commit the change.
+ */
 function quorumAfter(
   { leader, voters }: Situation,
   { member, role }: Wanted,
@@ -223,12 +251,12 @@ function isAnswering({ answers }: MemberView): boolean {
   return answers;
 }
 
-/** How many of `holders` are in the failure domain of a member. */
+/** Counts how many of `holders` are in the same failure domain as the given member. */
 function inDomainOf(holders: readonly MemberView[], { failureDomain }: MemberView): number {
   return holders.filter((holder) => holder.failureDomain === failureDomain).length;
 }
 
-/** The largest odd number up to `count`, but at least 1. */
+/** Returns the largest odd number that does not exceed `count`, but at least 1. */
 function oddUpTo(count: number): number {
   return count % 2 === 0 ? Math.max(1, count - 1) : count;
 }

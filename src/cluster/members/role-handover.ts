@@ -6,7 +6,6 @@ import type { Logger } from '../../base/logger.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 
-/** The dependencies of `handOverVote`. */
 export interface RoleHandoverDependencies {
   readonly self: ServerId;
   readonly servers: readonly Server[];
@@ -19,11 +18,12 @@ export interface RoleHandoverDependencies {
 const DESCRIBE_TIMEOUT_MS = 1000;
 
 /**
- * Before this server stops: exchanges its role of a voter with a standby. The standby has the data and votes at once, so the
- * cluster survives as many failures as before. This server is a standby when it starts again. Without a standby that
- * answers, this server keeps its role.
+ * Swaps roles with a standby before this voter shuts down. The standby already has the data and can
+ * vote immediately, so the cluster's fault tolerance is unchanged. This server comes back as a
+ * standby. If no standby responds, it keeps its role.
  *
- * Hand over leadership first. Failures are only logged: then the leader replaces the voter later.
+ * Hand over leadership before calling this. Failures are only logged, since the leader will replace
+ * the voter later anyway.
  */
 export async function handOverVote(deps: RoleHandoverDependencies): Promise<void> {
   const { dial, logger, self, servers, signal } = deps;
@@ -40,10 +40,10 @@ export async function handOverVote(deps: RoleHandoverDependencies): Promise<void
     await cluster.assign(successor.id, 'voter', signal);
     await cluster.assign(self, 'standby', signal);
     const fields = { successor: successor.id, address: successor.address };
-    logger.info(fields, 'a standby votes in place of this server');
+    logger.info(fields, 'a standby has replaced this server as a voter');
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    // Not an error: the leader may have noticed that there is one voter too many, and may have demoted this server already.
+    // Not an error: the leader may have noticed the extra voter and already demoted this server.
     logger.info({ err: error }, 'this server did not hand over its vote');
   }
 }

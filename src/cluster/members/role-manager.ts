@@ -19,20 +19,24 @@ export interface MemberDescription {
   readonly weight: bigint;
 }
 
-/** The dependencies of `RoleManager`. */
 export interface RoleManagerDependencies {
   readonly self: ServerId;
   readonly targets: RoleTargets;
-  /** How often the members are checked. */
+  /** The interval at which members are polled. */
   readonly intervalMs: number;
-  /** A member that has not answered for this time is removed. 0: never. */
+  /** A member that has not responded for this long is removed. 0 disables removal. */
   readonly forgetAfterMs: number;
-  /** A follower counts as acknowledging if its last acknowledgement is younger than this. */
+  /**
+   * The Raft election timeout. A follower is considered to be in contact with the leader if less
+   * than this much time has passed since it last responded to a replication message.
+   */
   readonly electionTimeoutMs: number;
   readonly consensus: Pick<Consensus, 'latest' | 'change'>;
-  /** The state of Raft on this server. Rejects when Raft has stopped. */
+  /** Returns the local Raft status. Rejects if Raft has stopped. */
   readonly status: () => Promise<RaftStatus | undefined>;
-  /** Asks the member at `address`. Uses the client protocol, because C servers answer it too. */
+  /**
+   * Queries the member at `address`. This uses the client protocol, which C servers also support.
+   */
   readonly describe: (address: string, signal: AbortSignal) => Promise<MemberDescription>;
   /** Describes this server, which may not be able to connect to its own address. */
   readonly describeSelf: () => MemberDescription;
@@ -40,26 +44,32 @@ export interface RoleManagerDependencies {
   readonly logger: Logger;
 }
 
-/** A member is lost when it fails to answer this many questions in a row, and acknowledges no entries in this time. */
+/**
+ * The leader considers a member lost, and therefore due for replacement, once the member has failed
+ * this many consecutive polls and has also stopped responding to replication messages.
+ */
 const LOST_AFTER_POLLS = 3;
-/** How long a member may take to answer. */
+/** The timeout for polling a member. */
 const POLL_TIMEOUT_MS = 2000;
-/** After a role change has failed, the member gets no new role for this time. It may not have caught up, for example. */
+/**
+ * How long a member is ineligible for a new role after a change has failed, for example because it
+ * could not catch up.
+ */
 const RETRY_AFTER_MS = 10_000;
 
-/** The answers of one member. */
+/** The polling state of one member. */
 interface Poll {
   description: MemberDescription;
-  /** How many questions in a row the member has not answered. */
+  /** The number of consecutive failed polls. */
   failures: number;
   failingSince: Instant;
-  /** Until then the member gets no new role: see RETRY_AFTER_MS. */
+  /** The member is ineligible for a new role until this time. See `RETRY_AFTER_MS`. */
   barredUntil: Instant;
 }
 
 /**
- * While this server leads: keeps the wanted numbers of voters and standbys. Asks all members, lets `nextRoleChange` decide,
- * and makes one change after the other.
+ * Maintains the target numbers of voters and standbys while this server is the leader. It polls all
+ * members, and applies the changes that `nextRoleChange` chooses, one at a time.
  */
 export class RoleManager {
   readonly #deps: RoleManagerDependencies;
@@ -67,7 +77,10 @@ export class RoleManager {
   #stopped = false;
   #woken = false;
   #wake: (() => void) | undefined;
-  /** The last change that was not made because it is not safe. It is logged only once. */
+  /**
+   * The last role change that was skipped because it would have left too few responsive voters. It
+   * is remembered so that the warning is logged only once.
+   */
   #withheld = '';
 
   constructor(deps: RoleManagerDependencies) {
@@ -82,7 +95,7 @@ export class RoleManager {
     }
   }
 
-  /** Call this when something has changed in the cluster: the members are checked at once. */
+  /** Triggers an immediate poll. Call it whenever something in the cluster has changed. */
   wake(): void {
     this.#woken = true;
     this.#wake?.();
@@ -98,7 +111,10 @@ export class RoleManager {
     return !this.#stopped && state === 'leader' && ready && !transferring;
   }
 
-  /** Asks all members, and makes at most one change. Returns true when another change may follow at once. */
+  /**
+   * Polls all members and makes at most one change. Returns true if another change may follow
+   * immediately.
+   */
   async #round(): Promise<boolean> {
     const { consensus, logger, self, targets } = this.#deps;
     const { servers } = consensus.latest.configuration;
@@ -124,7 +140,7 @@ export class RoleManager {
     if (!safe) {
       const withheld = `${id} ${role} ${quorum}`;
       if (withheld !== this.#withheld) {
-        logger.warn(fields, 'a role is not changed, because the cluster would stop');
+        logger.warn(fields, 'skipped a role change, because the cluster would lose its quorum');
       }
       this.#withheld = withheld;
       return false;
@@ -137,7 +153,8 @@ export class RoleManager {
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
       const poll = this.#polls.get(id);
-      // `changeInProgress` does not depend on the member: for example, an operator changes another role at this moment.
+      // Do not penalize the member for `changeInProgress`, which only means that another change,
+      // perhaps an operator's, has not finished yet.
       const isBusy = error.code === 'changeInProgress';
       if (poll !== undefined && !isBusy) poll.barredUntil = later(clock.now(), RETRY_AFTER_MS);
       logger.warn({ ...fields, err: error }, 'cannot change a role');
@@ -152,11 +169,11 @@ export class RoleManager {
     const fields = { server: member.id, address: member.address, silentMs: member.silentMs };
     try {
       await consensus.change({ kind: 'remove', id: member.id });
-      logger.warn(fields, 'removed a member that has not answered: see --forget-after');
+      logger.warn(fields, 'removed an unresponsive member: see --forget-after');
       return true;
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
-      logger.warn({ ...fields, err: error }, 'cannot remove a member that does not answer');
+      logger.warn({ ...fields, err: error }, 'cannot remove an unresponsive member');
       return false;
     }
   }
@@ -221,7 +238,8 @@ export class RoleManager {
     }
     this.#wake = undefined;
     this.#woken = false;
-    // The answers are out of date when this server leads again.
+    // If this server is no longer the leader, discard the poll results. They would be stale by the
+    // time it becomes the leader again.
     if (!this.#leads()) this.#polls.clear();
   }
 }

@@ -3,22 +3,25 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 
-/** The dependencies of `UnfitLeader`. */
 export interface UnfitLeaderDependencies {
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
-  /** Why this server serves no databases. Undefined: it does. */
+  /** Returns why this server has stopped serving databases, or undefined if it has not. */
   readonly stoppedBecause: () => string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The pause after a failed attempt. Writes are refused during the pause, and wait during an attempt. */
+/**
+ * The delay before a failed leadership transfer is retried. Client writes are rejected during this
+ * delay, whereas during a transfer they are held until it finishes.
+ */
 const RETRY_AFTER_MS = 10_000;
 
 /**
- * Hands leadership to another voter when this server leads, but cannot serve its clients. Either it serves no databases any more, or its disk is
- * full. When too few other voters have space to commit writes, a server with a full disk keeps leadership and refuses writes. Raft decides which case
- * it is.
+ * Transfers leadership to another voter if this server is the leader but cannot serve clients,
+ * either because it has stopped serving databases or because its disk is full. If too few other
+ * voters have enough disk space to commit writes, a leader with a full disk remains the leader and
+ * rejects writes instead. Raft decides which case applies.
  */
 export class UnfitLeader {
   readonly #deps: UnfitLeaderDependencies;
@@ -31,8 +34,9 @@ export class UnfitLeader {
   }
 
   /**
-   * Call this when the place of this server in the cluster has changed, or when it serves no databases any more. If a handover is needed, it has begun when this
-   * returns. So writes wait for the new leader, and none is refused.
+   * Starts a leadership transfer if one is needed. Call this when this server's Raft state changes,
+   * or when it stops serving databases. The transfer starts before this method returns, so writes
+   * wait for the new leader instead of being rejected.
    */
   placeChanged(): void {
     const { consensus, stoppedBecause } = this.#deps;
@@ -42,7 +46,7 @@ export class UnfitLeader {
     if (!isUnfit || transferring || this.#stopped) return;
     if (this.#handingOver || this.#retry !== undefined) return;
     const reason = servesNothing ? 'serves no databases' : 'has a full disk';
-    void this.#handOver(`this server ${reason}: leadership goes to another one`);
+    void this.#handOver(`this server ${reason}: transferring leadership`);
   }
 
   stop(): void {

@@ -4,12 +4,11 @@ import type { Sender, Transition } from '../../raft/events.ts';
 import type { Server } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { inTime, type PeerQuestions } from './peer-questions.ts';
+import { type PeerQuestions, queryWithTimeout } from './peer-questions.ts';
 
-/** The dependencies of `MovedMembers`. */
 export interface MovedMembersDependencies {
   readonly self: Sender;
-  /** The servers that --cluster or --join names at present. */
+  /** Returns the addresses that --cluster or --join currently resolves to. */
   readonly listed: () => Promise<readonly string[]>;
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
@@ -17,16 +16,21 @@ export interface MovedMembersDependencies {
 }
 
 /**
- * Knows where members answer that have come back at another address. The leader soon writes the new address into the
- * configuration. Without a leader nobody can do so, because all members may have moved at once. Then this server looks for them in its list.
+ * Tracks members that have restarted at a different address. Normally, the leader soon records the
+ * new address in the configuration. But if all members change address at once, there is no leader
+ * to do so, and this server searches for them at the addresses given by --cluster or --join.
  *
- * The id of a member and the name of the cluster prove who a server is. So this works only in clusters that have a name.
+ * A server is identified by its member id together with the cluster name, so this only works in
+ * clusters that have a name.
  */
 export class MovedMembers {
-  /** The name of the cluster. Undefined until it is known. */
+  /** The cluster name, or undefined until it is known. */
   cluster: string | undefined;
   readonly #deps: MovedMembersDependencies;
-  /** `to` holds as long as the configuration has the address `from`. */
+  /**
+   * The members that have been found at an address other than the one in the Raft configuration. A
+   * member is contacted at `to` for as long as the configuration still lists it at `from`.
+   */
   readonly #moved = new Map<ServerId, { readonly from: string; readonly to: string }>();
   #members: readonly Server[] = [];
   #isLed = false;
@@ -37,20 +41,23 @@ export class MovedMembers {
     this.#deps = deps;
   }
 
-  /** The address at which a member answers. @param address its address in the configuration */
+  /**
+   * Returns the address at which a member can currently be reached.
+   * @param address its address in the configuration
+   */
   addressOf({ id, address }: Sender): string {
     const moved = this.#moved.get(id);
     return moved?.from === address ? moved.to : address;
   }
 
-  /** The member has proved that it answers at `address`. */
+  /** Records that the member has been verified to be at `address`. */
   found(id: ServerId, address: string): void {
     const from = this.#members.find((member) => member.id === id)?.address;
     if (from === undefined || from === address) this.#moved.delete(id);
     else this.#moved.set(id, { from, to: address });
   }
 
-  /** Call this when the members or the leader have changed. */
+  /** Call this whenever the membership or the leader changes. */
   placeChanged({ configuration, leader }: Transition): void {
     this.#followConfiguration(configuration.servers);
     this.#isLed = leader !== undefined;
@@ -61,18 +68,26 @@ export class MovedMembers {
     this.#closed = true;
   }
 
-  /** Whether the member that introduces itself so answers at its new address, and no longer at its old one. */
+  /**
+   * Checks that a member has really changed its address: it must respond at the address that
+   * `sender` claims, and no longer at its old one.
+   */
   async hasMoved(sender: Introduction): Promise<boolean> {
     const { address, cluster, id } = sender;
     const member = this.#members.find((one) => one.id === id);
     if (member === undefined || cluster === undefined || cluster !== this.cluster) return false;
     if (this.#isAnother(sender, member)) return false;
     const [here, isThere] = await Promise.all([this.#ask(address), this.#mayRun(member)]);
-    // Two servers run with copies of one data directory. They must not vote as one.
+    // The old address must no longer respond. If both do, two servers are running on copies of one
+    // data directory, and would vote under the same id.
     return !isThere && here?.id === id && here.cluster === cluster;
   }
 
-  /** Whether the member answers at its address in the configuration, or a process that listens there is too slow to say who it is. */
+  /**
+   * Returns whether the member may still be running at its configured address. That is the case if
+   * it responds there, or if some process accepts connections there but is too slow to identify
+   * itself.
+   */
   async #mayRun({ address, id }: Server): Promise<boolean> {
     const { clock, limits, questions } = this.#deps;
     const askedAt = clock.now();
@@ -80,12 +95,16 @@ export class MovedMembers {
     if (there !== undefined) return there.id === id && there.address === address;
     if (clock.now() - askedAt < limits.askTimeoutMs / 2) return false;
     const listens = (signal: AbortSignal) => questions.listens(address, signal);
-    return (await inTime(clock, limits.askTimeoutMs, listens)) === true;
+    return (await queryWithTimeout(clock, limits.askTimeoutMs, listens)) === true;
   }
 
   /**
-   * A new address in the configuration replaces what this server has found, with one exception: members have exchanged their addresses,
-   * and this one has the old address of another until it tells its own. See `move` in `src/raft/events.ts`.
+   * Forgets the address at which a moved member was found, once the Raft configuration lists a new
+   * address for that member.
+   *
+   * The exception is when the new address previously belonged to another member. That address is
+   * only a placeholder, assigned because the other member moved to this member's old address (see
+   * `move` in `src/raft/events.ts`), so the address at which the member was found is still needed.
    */
   #followConfiguration(servers: readonly Server[]): void {
     const before = this.#members;
@@ -99,13 +118,19 @@ export class MovedMembers {
     }
   }
 
-  /** Whether the certificate of a server names another member than the one that it claims to be. */
+  /**
+   * Returns whether a server's certificate belongs to a different member than the one it claims to
+   * be.
+   */
   #isAnother(sender: Introduction, member: Server): boolean {
     if (mayBeAt(sender, member.address)) return false;
     return this.#members.some(({ address }) => mayBeAt(sender, address));
   }
 
-  /** Whether this server should have a leader, and has none. The leader does not talk to spares. */
+  /**
+   * Returns whether this server should know a leader but does not. Spares are exempt, because the
+   * leader never contacts them.
+   */
   #isLost(): boolean {
     const { id } = this.#deps.self;
     const { role = 'spare' } = this.#members.find((member) => member.id === id) ?? {};
@@ -135,6 +160,8 @@ export class MovedMembers {
 
   #ask(address: string): Promise<Introduction | undefined> {
     const { clock, limits, questions } = this.#deps;
-    return inTime(clock, limits.askTimeoutMs, (signal) => questions.identity(address, signal));
+    return queryWithTimeout(clock, limits.askTimeoutMs, (signal) =>
+      questions.identity(address, signal),
+    );
   }
 }

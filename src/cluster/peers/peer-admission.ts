@@ -7,67 +7,83 @@ import type { Configuration } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { MovedMembers } from './moved-members.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { inTime, type PeerQuestions } from './peer-questions.ts';
+import { type PeerQuestions, queryWithTimeout } from './peer-questions.ts';
 
-/** A new connection that claims to come from another server. Nothing after CONNECT has been read as a message. */
+/**
+ * A new connection that claims to be from another server. Nothing after CONNECT has been parsed
+ * yet.
+ */
 export interface Newcomer {
   readonly stream: Readable;
-  /** The id and address in CONNECT. */
+  /** The id and address from CONNECT. */
   readonly sender: Introduction;
-  /** Bytes that have arrived after CONNECT. */
+  /** Bytes already received after CONNECT. */
   readonly leftover: Buffer;
 }
 
-/** The dependencies of `PeerAdmission`. */
 export interface AdmissionDependencies {
   readonly self: Sender;
-  /** Addresses of servers that this server was told to join. */
+  /** The addresses of the servers that this server was configured to join. */
   readonly join: readonly string[];
-  readonly limits: Pick<PeerLimits, 'strangers' | 'askIntervalMs' | 'askTimeoutMs' | 'patienceMs'>;
+  readonly limits: Pick<
+    PeerLimits,
+    'pendingNewcomers' | 'askIntervalMs' | 'askTimeoutMs' | 'noLeaderTimeoutMs'
+  >;
   readonly clock: Clock;
   readonly questions: PeerQuestions;
   readonly moved: Pick<MovedMembers, 'cluster' | 'hasMoved'>;
-  /** Called when the newcomer is a member. `address` is where it answers. */
+  /**
+   * Called when a connecting server turns out to be a member. `address` is where that member can be
+   * reached.
+   */
   readonly admit: (newcomer: Newcomer, address: string) => void;
-  /** Called after the connection of a newcomer that is not a member was closed. */
+  /** Called after a non-member's connection has been closed. */
   readonly refused: (sender: Sender, why: string) => void;
 }
 
 const never = Number.NEGATIVE_INFINITY as Instant;
 
 /**
- * Accepts messages from members only. Each new connection from a server is checked before its messages are read:
+ * Ensures that only members can send Raft messages. Each newly connected server (a newcomer) is
+ * vetted before its messages are read:
  *
- * 1. If this server's configuration names the newcomer, it is admitted at once.
- * 2. If this server leads, it knows all members: other newcomers are refused.
- * 3. Otherwise this server may lack newer entries of the log. It asks the members that it knows for their members, and then
- *    asks the leader that they name. The answer of the leader decides.
- * 4. If the newcomer says that it is a member which has moved to another address, its answers at both addresses decide.
- * 5. If no known member names a leader for `patienceMs`, all members may have been replaced while this server was away. Then
- *    this server asks the newcomer itself for its members. A server that waits to be added does so at once.
+ * 1. If the newcomer is in this server's configuration, it is admitted immediately.
+ * 2. If this server is the leader, its member list is authoritative, so other newcomers are
+ *    rejected.
+ * 3. Otherwise, this server's log may be out of date. It requests the member list from the members
+ *    that it knows, and then from the leader that they report, whose response is final.
+ * 4. If the newcomer claims to be a member that has changed its address, both the old and the new
+ *    address are queried.
+ * 5. If no known member reports a leader for `noLeaderTimeoutMs`, all members may have been
+ *    replaced while this server was offline, so it asks the newcomer itself for its member list. A
+ *    server that is waiting to be added does this immediately.
  */
 export class PeerAdmission {
   readonly #deps: AdmissionDependencies;
-  /** Undefined until the log is loaded. */
+  /**
+   * This server's latest Raft state, including the leader and the member list. Undefined until the
+   * log is loaded.
+   */
   #place: Transition | undefined;
   /**
-   * The configuration before the present one. A leader that removes itself is only in this one, and still sends messages.
+   * The previous configuration. It is needed because a leader that is removing itself keeps sending
+   * messages, although the current configuration no longer lists it.
    */
   #former: Configuration = { servers: [] };
-  /** The addresses of members that other servers have named in this round of questions. */
+  /** The member addresses that other servers have reported in the current round of queries. */
   #named = new Map<ServerId, string>();
-  /** Newcomers without a decision, the oldest first. */
+  /** The connections that have not been admitted or rejected yet, oldest first. */
   readonly #waiting = new Map<ServerId, Newcomer>();
   #asking = false;
   #askedAt = never;
-  /** Since when no known member names a leader. */
+  /** When this server first found that none of the members it knows could name a leader. */
   #noLeaderSince: Instant | undefined;
 
   constructor(deps: AdmissionDependencies) {
     this.#deps = deps;
   }
 
-  /** Decides about a newcomer, at once or after questions to other servers. Calls `admit` or `refused`. */
+  /** Vets a newcomer, querying other servers if necessary, and then calls `admit` or `refused`. */
   arrived(newcomer: Newcomer): void {
     const { id } = newcomer.sender;
     if (id === 0n || id === this.#deps.self.id) {
@@ -81,14 +97,14 @@ export class PeerAdmission {
     this.#waiting.get(id)?.stream.destroy();
     this.#waiting.delete(id);
     const [oldest] = this.#waiting.values();
-    if (oldest !== undefined && this.#waiting.size >= this.#deps.limits.strangers) {
-      this.#refuse(oldest, 'too many unknown servers wait');
+    if (oldest !== undefined && this.#waiting.size >= this.#deps.limits.pendingNewcomers) {
+      this.#refuse(oldest, 'too many unknown servers are waiting for admission');
     }
     this.#waiting.set(id, newcomer);
     void this.#ask();
   }
 
-  /** Call this when the members or the leader have changed. */
+  /** Call this whenever the membership or the leader changes. */
   placeChanged(place: Transition): void {
     const before = this.#place?.configuration;
     this.#place = place;
@@ -103,7 +119,10 @@ export class PeerAdmission {
     this.#waiting.clear();
   }
 
-  /** Decides without asking other servers. Returns false when this is not possible. */
+  /**
+   * Tries to admit or reject a connection without querying other servers. Returns false if that is
+   * not possible.
+   */
   #decide(newcomer: Newcomer): boolean {
     if (this.#place === undefined) return false;
     const { id, address } = newcomer.sender;
@@ -117,7 +136,10 @@ export class PeerAdmission {
     return true;
   }
 
-  /** The address of a member in the cluster's configuration. Undefined when this server does not know the member. */
+  /**
+   * Returns a member's address in the cluster configuration, or undefined if this server does not
+   * know the member.
+   */
   #addressOf(id: ServerId): string | undefined {
     const servers = [...(this.#place?.configuration.servers ?? []), ...this.#former.servers];
     return servers.find((server) => server.id === id)?.address ?? this.#named.get(id);
@@ -145,7 +167,9 @@ export class PeerAdmission {
     if (this.#waiting.get(id) === newcomer) this.#waiting.delete(id);
   }
 
-  /** Asks other servers in rounds, until no newcomer waits. */
+  /**
+   * Queries other servers in rounds until every waiting connection has been admitted or rejected.
+   */
   async #ask(): Promise<void> {
     if (this.#asking || this.#place === undefined) return;
     this.#asking = true;
@@ -157,7 +181,7 @@ export class PeerAdmission {
     this.#asking = false;
   }
 
-  /** Limits how often this server asks, however many unknown servers connect. */
+  /** Rate-limits the queries, no matter how many unknown servers connect. */
   async #untilNextRound(): Promise<void> {
     const { clock, limits } = this.#deps;
     const waitMs = this.#askedAt + limits.askIntervalMs - clock.now();
@@ -166,7 +190,8 @@ export class PeerAdmission {
   }
 
   /**
-   * Asks the known members for their members, and then the leader that they name. Refuses newcomers unknown to the leader.
+   * Requests the member list from the known members, and then from the leader that they report.
+   * Rejects newcomers that the leader does not know.
    */
   async #askMembers(): Promise<void> {
     const unknown = this.#unknown();
@@ -185,11 +210,14 @@ export class PeerAdmission {
     this.#learn(members);
     for (const newcomer of unknown) {
       if (this.#waiting.get(newcomer.sender.id) !== newcomer) continue;
-      this.#refuse(newcomer, 'the leader does not name it as a member');
+      this.#refuse(newcomer, 'the leader does not list it as a member');
     }
   }
 
-  /** Asks one member for its members, and for the leader if newcomers are still unknown. Resolves to the leader. */
+  /**
+   * Asks one member for its member list. If that leaves any connecting server unidentified, also
+   * asks the member who the leader is, and resolves to the answer.
+   */
   async #askMember(address: string): Promise<Sender | undefined> {
     const members = await this.#question('members', address);
     if (members === undefined) return undefined;
@@ -197,17 +225,22 @@ export class PeerAdmission {
     return this.#unknown().length > 0 ? this.#question('leader', address) : undefined;
   }
 
-  /** Remembers the members that another server names, and decides about newcomers with them. */
+  /**
+   * Records the members that another server reported, and checks whether any waiting connection can
+   * now be admitted or rejected.
+   */
   #learn(members: readonly Sender[]): void {
-    // A list without this server comes from another cluster, or this server was removed.
+    // Ignore a list that does not include this server. Either it comes from another cluster, or
+    // this server has been removed.
     if (!members.some(({ id }) => id === this.#deps.self.id)) return;
     for (const { id, address } of members) this.#named.set(id, address);
     for (const newcomer of [...this.#waiting.values()]) this.#decide(newcomer);
   }
 
   /**
-   * Lets one newcomer prove that it is a member. This is for newcomers that no other server can judge, and for members whose
-   * address in CONNECT differs from their address in the configuration.
+   * Asks one connecting server to prove that it is a member. This is needed if no other server can
+   * vouch for it, or if the address in its CONNECT request differs from the one in the
+   * configuration.
    */
   async #askNewcomer(): Promise<void> {
     const othersCannotTell = this.#knowsNoServer() || this.#foundNoLeaderForLong();
@@ -222,7 +255,10 @@ export class PeerAdmission {
     else this.#admit(newcomer, named);
   }
 
-  /** Where the newcomer answers. Undefined when it does not prove that it is a member. */
+  /**
+   * Verifies that a connecting server is a member, and returns the address at which it can be
+   * reached. Returns undefined if its membership cannot be verified.
+   */
   async #provenAddress(sender: Introduction): Promise<string | undefined> {
     const { address, cluster, id } = sender;
     const { moved } = this.#deps;
@@ -234,13 +270,14 @@ export class PeerAdmission {
   }
 
   /**
-   * The newcomer's address in the configuration. `members` is the newcomer's own list of members. Undefined when the list
-   * belongs to another cluster.
+   * Looks up a connecting server's address in the member list that the server itself supplied.
+   * Returns undefined if the list belongs to another cluster.
    */
   #addressIn(members: readonly Sender[], id: ServerId): string | undefined {
     const known = this.#addressOf(id);
     const named = members.find((member) => member.id === id)?.address;
-    // The list of a member that has just been added is empty.
+    // Accept an empty list too, because a member that has only just been added does not know the
+    // configuration yet.
     if (known !== undefined) return named === known || members.length === 0 ? known : undefined;
     const self = members.find((member) => member.id === this.#deps.self.id);
     const here = this.#addressOf(this.#deps.self.id);
@@ -248,7 +285,7 @@ export class PeerAdmission {
     return namesThis ? named : undefined;
   }
 
-  /** Waiting newcomers that are not among the known members. */
+  /** Returns the connections awaiting admission whose senders are not known to be members. */
   #unknown(): Newcomer[] {
     return [...this.#waiting.values()].filter(({ sender }) => !this.#isKnown(sender));
   }
@@ -259,14 +296,14 @@ export class PeerAdmission {
 
   #foundNoLeaderForLong(): boolean {
     const { clock, limits } = this.#deps;
-    return clock.now() - (this.#noLeaderSince ?? clock.now()) >= limits.patienceMs;
+    return clock.now() - (this.#noLeaderSince ?? clock.now()) >= limits.noLeaderTimeoutMs;
   }
 
   #isKnown({ id }: Sender): boolean {
     return this.#addressOf(id) !== undefined;
   }
 
-  /** The addresses of all other servers that this server knows. */
+  /** Returns the addresses of all other known servers. */
   #others(): string[] {
     const { join, self } = this.#deps;
     const members = [...(this.#place?.configuration.servers ?? []), ...this.#former.servers];
@@ -275,15 +312,16 @@ export class PeerAdmission {
   }
 
   /**
-   * Whether this server may connect to an address that a newcomer has sent. A newcomer must not make it connect to services
-   * of its own machine. Only servers with local addresses have members with local addresses.
+   * Returns whether it is safe to dial an address supplied by an unverified server. Such a server
+   * must not be able to make this one connect to other services on the local machine, so a local
+   * address is allowed only if this server's own address is local too.
    */
   #mayDial(address: string): boolean {
     const { self } = this.#deps;
     return address !== self.address && (!isLocal(address) || isLocal(self.address));
   }
 
-  /** Asks the server at `address`. Resolves to undefined when it does not answer in time. */
+  /** Queries the server at `address`. Resolves to undefined if it does not respond in time. */
   #question<Q extends keyof PeerQuestions>(
     question: Q,
     address: string,
@@ -291,6 +329,6 @@ export class PeerAdmission {
     const { clock, limits, questions } = this.#deps;
     type Answer = Awaited<ReturnType<PeerQuestions[Q]>>;
     const ask = (signal: AbortSignal) => questions[question](address, signal) as Promise<Answer>;
-    return inTime(clock, limits.askTimeoutMs, ask);
+    return queryWithTimeout(clock, limits.askTimeoutMs, ask);
   }
 }

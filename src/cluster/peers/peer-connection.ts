@@ -19,37 +19,46 @@ import { type OwnPagesUse, SnapshotAssembly } from '../catch-up/snapshot-assembl
 import type { PeerLimits } from './peer-limits.ts';
 import { SnapshotInflow } from './peer-snapshot-inflow.ts';
 
-/** The dependencies that all connections from other servers share. */
+/** The dependencies shared by all inbound peer connections. */
 export interface ConnectionDependencies {
   readonly limits: PeerLimits;
   readonly clock: Clock;
   readonly store: Pick<RaftStore, 'receiveSnapshot'>;
   readonly events: Omit<TransportEvents, 'unreachable' | 'disconnected' | 'snapshotKeepalive'> & {
-    /** The peer lacks pages of the snapshot that this server sends. */
+    /**
+     * Called when the peer reports which pages it is missing from the snapshot that this server is
+     * sending.
+     */
     lacksPages(from: Sender, answer: LackingPages): void;
   };
-  /** Sends such an answer of this server. */
+  /** Reports to a peer which snapshot pages this server is missing. */
   readonly answer: (to: Sender, answer: LackingPages) => void;
   readonly ownPages: OwnPagesUse;
-  /** Called while a long message arrives. It is held in memory until it is complete. */
-  readonly gathering: () => void;
+  /**
+   * Called repeatedly while a large message arrives, since it is buffered in memory until complete.
+   */
+  readonly onLargeMessage: () => void;
 }
 
-/** A snapshot that arrives: whole through `inflow`, or in pages. */
+/**
+ * An incoming snapshot, received either in full through `inflow` or page by page through
+ * `assembly`.
+ */
 interface Installing {
   readonly header: Omit<InstallSnapshotHeader, 'kind'>;
   readonly inflow?: SnapshotInflow;
   readonly assembly?: SnapshotAssembly;
 }
 
-/** `gathering` is called when more than this has arrived of a message. */
+/** `onLargeMessage` is called once more than this much of a message has been buffered. */
 const LONG_BYTES = 1024 * 1024;
-/** How often Raft hears that a snapshot is still arriving. */
+/** The minimum interval between notifications to Raft that a snapshot is still arriving. */
 const ARRIVING_INTERVAL_MS = 50;
 
 /**
- * A connection from another server. Reads its messages and hands them to Raft in order. Nothing is sent on it: answers leave
- * through the `PeerLink` to that server. Bytes that are not a message end the connection.
+ * An inbound connection from a peer, whose messages are passed to Raft in order. It is
+ * receive-only: responses go out through the `PeerLink` to that peer. Malformed input closes the
+ * connection.
  */
 export class PeerConnection {
   readonly sender: Sender;
@@ -58,14 +67,20 @@ export class PeerConnection {
   readonly #ended: (error: Error | undefined) => void;
   readonly #framer = new PeerFramer();
   #over = false;
-  /** This server reads from no peer at present: see `pause`. */
+  /** Set while this server has stopped reading from all peers. See `pause`. */
   #paused = false;
   #installing: Installing | undefined;
-  /** A snapshot has arrived completely. Later messages wait until it is on disk. */
+  /**
+   * Set while a fully received snapshot is being written to disk. Later messages wait until the
+   * write has finished.
+   */
   #storing = false;
   #arrivingAt = Number.NEGATIVE_INFINITY;
 
-  /** @param ended called once at the end, with an error if there is one to log. Not called after `destroy`. */
+  /**
+   * @param ended called once when the connection closes, with an error if there is one to log. Not
+   * called after `destroy`.
+   */
   constructor(
     stream: Readable,
     sender: Sender,
@@ -78,7 +93,10 @@ export class PeerConnection {
     this.#ended = ended;
   }
 
-  /** Starts to read. @param leftover bytes that have arrived after CONNECT */
+  /**
+   * Starts reading.
+   * @param leftover bytes already received after CONNECT
+   */
   start(leftover: Buffer, paused: boolean): void {
     this.#paused = paused;
     this.#stream.on('data', (chunk: Buffer) => this.#received(chunk));
@@ -86,7 +104,7 @@ export class PeerConnection {
     this.#stream.on('close', () => this.#end(undefined));
     this.#stream.on('end', () => this.#end(undefined));
     if (leftover.length > 0) this.#framer.push(leftover);
-    this.#goOn();
+    this.#processBuffered();
   }
 
   pause(): void {
@@ -96,7 +114,7 @@ export class PeerConnection {
 
   resume(): void {
     this.#paused = false;
-    this.#goOn();
+    this.#processBuffered();
   }
 
   destroy(): void {
@@ -109,35 +127,41 @@ export class PeerConnection {
   }
 
   /**
-   * Ends a transfer from the leader of an earlier term. That leader may hang without closing its
-   * connection, and the next leader's transfer can reuse the pages only after this one has ended.
+   * Aborts an incoming snapshot if its sender was the leader of a term before `term`. The former
+   * leader may hang without closing its connection. The transfer must end, because only then can
+   * the pages received so far be reused for the new leader's snapshot.
    */
   abortSnapshotBefore(term: Term): void {
     if (this.#storing || (this.#installing?.header.term ?? term) >= term) return;
     this.#end(new Error('its snapshot is from an earlier term'));
   }
 
-  /** How many bytes have arrived of a message that is not complete. */
+  /** The number of bytes buffered for an incomplete message. */
   get unfinishedBytes(): number {
     return this.#framer.bufferedBytes;
   }
 
-  /** Ends the connection and reports `error`. */
+  /** Closes the connection and reports `error`. */
   fail(error: Error): void {
     this.#end(error);
   }
 
   #received(chunk: Buffer): void {
     this.#framer.push(chunk);
-    // On a slow link a single message of a snapshot can take longer than an election timeout.
+    // Tell Raft after every read from the socket that data is still arriving. On a slow link, even
+    // a single snapshot message can take longer than an election timeout, and the leader would
+    // appear to be dead.
     this.#arriving(this.#installing);
-    this.#goOn();
+    this.#processBuffered();
     if (this.#framer.bufferedBytes > 0) this.#deps.events.messageArriving(this.sender.id);
-    if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.gathering();
+    if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.onLargeMessage();
   }
 
-  /** Handles the messages that have arrived, unless they must wait. Then reads on, or pauses the stream. */
-  #goOn(): void {
+  /**
+   * Processes buffered messages until none are left or backpressure applies, and then resumes or
+   * pauses the stream accordingly.
+   */
+  #processBuffered(): void {
     while (this.#mayHandle()) {
       const item = this.#nextItem();
       if (item === undefined) break;
@@ -148,7 +172,10 @@ export class PeerConnection {
     else this.#stream.pause();
   }
 
-  /** The next message or piece of a snapshot. Undefined when more bytes are needed, or when the bytes are not a message. */
+  /**
+   * Returns the next message or snapshot chunk, or undefined if more bytes are needed or the input
+   * is malformed.
+   */
   #nextItem(): PeerItem | undefined {
     try {
       return this.#framer.next();
@@ -168,7 +195,7 @@ export class PeerConnection {
   #handle(item: PeerItem): void {
     switch (item.kind) {
       case 'installSnapshot': {
-        const inflow = new SnapshotInflow(() => this.#goOn());
+        const inflow = new SnapshotInflow(() => this.#processBuffered());
         const assembly = this.#installing?.assembly;
         if (assembly === undefined) this.#startSnapshot({ header: item, inflow }, inflow);
         else {
@@ -219,9 +246,11 @@ export class PeerConnection {
   }
 
   /**
-   * Tells the leader regularly that this server is busy with its snapshot, which may take minutes
-   * to arrive and to be stored. Otherwise the leader could lose its quorum, or close the link.
-   * Keepalives pause when the bytes stop coming, so that a leader which cannot send steps down.
+   * Periodically tells the leader that this server is still working on the leader's snapshot, which
+   * can take minutes to receive and store. Without these keepalives, the leader would take this
+   * server for dead, and could step down for lack of a quorum or close the connection. They are
+   * suspended while this server is waiting for data that does not arrive, so that a leader that is
+   * unable to send does step down.
    */
   #sendKeepalives(assembly: SnapshotAssembly, term: Term): void {
     if (this.#over || this.#installing?.assembly !== assembly) return;
@@ -268,7 +297,7 @@ export class PeerConnection {
         this.#storing = false;
         const message = { kind: 'installSnapshot', term: header.term, snapshot } as const;
         this.#deps.events.received(this.sender, message);
-        this.#goOn();
+        this.#processBuffered();
       },
       (error) => this.#end(error as Error),
     );

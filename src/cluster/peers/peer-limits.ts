@@ -1,60 +1,94 @@
-import { totalmem } from 'node:os';
 import { maxPeerPayloadBytes } from '../../protocol/peer-codec.ts';
 
-/** Limits on the memory and the time that connections with other servers take. */
+/** Memory limits and timeouts for peer connections. */
 export interface PeerLimits {
-  /** How long an attempt to connect may take. */
+  /** The timeout for one connection attempt. */
   readonly connectTimeoutMs: number;
-  /** The first pause after a failed attempt to connect. Each further pause is about twice as long. */
+  /**
+   * The delay after the first failed connection attempt. It roughly doubles after each further
+   * failure.
+   */
   readonly firstRetryMs: number;
-  /** The longest pause after a failed attempt to connect. */
+  /** The maximum delay between connection attempts. */
   readonly longestRetryMs: number;
-  /** After so many failed attempts the messages that wait for the peer are dropped. */
+  /** Messages queued for the peer are dropped after this many failed attempts. */
   readonly retriesWithMessages: number;
   /**
-   * When a link breaks that was open for this time, this server connects again at once. A link that breaks earlier counts as
-   * a failed attempt.
+   * If a link breaks after being open for at least this long, it reconnects immediately. If it
+   * breaks sooner, that counts as a failed connection attempt.
    */
   readonly stableAfterMs: number;
-  /** A link is closed when the kernel does not take a write within this time. */
+  /** A link is closed if the kernel does not accept a write within this time. */
   readonly writeTimeoutMs: number;
-  /** A link is closed when the peer does not answer a request within this time. */
+  /** A link is closed if the peer does not respond to a request within this time. */
   readonly silenceTimeoutMs: number;
-  /** How long a peer may take to answer after a snapshot, which it has to store and restore first. */
+  /**
+   * The response timeout after a snapshot has been sent. It allows for the time that the peer needs
+   * to store and restore the snapshot.
+   */
   readonly restoreTimeoutMs: number;
-  /** How often a follower tells the leader that it is still busy with its snapshot. */
+  /**
+   * The interval at which a follower tells the leader that it is still processing an incoming
+   * snapshot.
+   */
   readonly keepaliveMs: number;
-  /** How many bytes may wait for one peer. Further messages are dropped, and Raft hears of it. */
+  /**
+   * The maximum number of bytes queued per peer. Further messages are dropped, and Raft is
+   * notified.
+   */
   readonly queuedBytes: number;
-  /** How many messages may wait for one peer. Further messages are dropped, and Raft hears of it. */
+  /**
+   * The maximum number of messages queued per peer. Further messages are dropped, and Raft is
+   * notified.
+   */
   readonly queuedMessages: number;
-  /** Most bytes in one write. `writeTimeoutMs` applies to each write, so a small limit detects a broken link sooner. */
+  /**
+   * The maximum size of one write. `writeTimeoutMs` applies per write, so a smaller limit detects a
+   * broken link sooner.
+   */
   readonly writeBytes: number;
-  /** Most links from this server to others. A further link closes the link that was not used for the longest time. */
+  /** The maximum number of outbound links. Opening another one evicts the least recently used. */
   readonly links: number;
-  /** How many newcomers may wait for a decision of `PeerAdmission`. A further newcomer closes the oldest connection. */
-  readonly strangers: number;
-  /** The shortest pause between two rounds of questions about the members of the cluster. */
+  /**
+   * The maximum number of connections that may wait to be vetted by `PeerAdmission`. Beyond that,
+   * the oldest one is closed.
+   */
+  readonly pendingNewcomers: number;
+  /** The minimum interval between rounds of membership queries. */
   readonly askIntervalMs: number;
-  /** How long another server may take to answer such a question. */
+  /** The timeout for a membership query. */
   readonly askTimeoutMs: number;
-  /** The pause between two searches for members at other addresses, while this server knows no leader. */
+  /**
+   * The interval between searches for members that have changed their address. Searches run only
+   * while this server knows of no leader.
+   */
   readonly searchIntervalMs: number;
-  /** When no known member names a leader for this time, `PeerAdmission` asks the newcomer itself. */
-  readonly patienceMs: number;
-  /** How many bytes of an arriving snapshot may wait for the disk. Then this server stops reading from the connection. */
+  /**
+   * When an unknown server connects, this server asks the members that it knows whether that server
+   * belongs to the cluster. If none of them can name a leader for this long, it asks the unknown
+   * server itself for its member list (see `PeerAdmission`).
+   */
+  readonly noLeaderTimeoutMs: number;
+  /**
+   * How many bytes of an incoming snapshot may be queued for the disk before this server stops
+   * reading from the connection.
+   */
   readonly snapshotQueuedBytes: number;
   /**
-   * Size of the largest snapshot that is accepted. Databases are held in memory, so a larger snapshot could not be restored.
+   * The maximum uncompressed size of a snapshot accepted from a peer. Snapshots are streamed to
+   * disk and may be larger than memory, so this only catches a corrupt header.
    */
   readonly snapshotBytes: number;
-  /** Most bytes of incomplete messages from all peers together. Beyond it connections are closed, but never the leader's. */
+  /**
+   * The maximum total size of the partially received messages from all peers. Above this limit,
+   * inbound connections are closed to free memory, though never the connection from the leader.
+   */
   readonly unfinishedBytes: number;
-  /** The shortest pause between two warnings about the same peer. */
+  /** The minimum interval between warnings about the same peer. */
   readonly warningIntervalMs: number;
 }
 
-/** The limits for a server with this election timeout. */
+/** Returns the limits for a server with the given election timeout. */
 export function peerLimits(electionTimeoutMs: number): PeerLimits {
   return {
     connectTimeoutMs: Math.min(Math.max(electionTimeoutMs, 500), 5000),
@@ -70,13 +104,13 @@ export function peerLimits(electionTimeoutMs: number): PeerLimits {
     queuedMessages: 4096,
     writeBytes: 1024 * 1024,
     links: 128,
-    strangers: 32,
+    pendingNewcomers: 32,
     askIntervalMs: Math.max(electionTimeoutMs / 6, 50),
     askTimeoutMs: Math.max(electionTimeoutMs / 3, 500),
     searchIntervalMs: Math.max(electionTimeoutMs / 6, 250),
-    patienceMs: Math.max(3 * electionTimeoutMs, 3000),
+    noLeaderTimeoutMs: Math.max(3 * electionTimeoutMs, 3000),
     snapshotQueuedBytes: 4 * 1024 * 1024,
-    snapshotBytes: totalmem(),
+    snapshotBytes: 2 ** 48,
     unfinishedBytes: maxPeerPayloadBytes + 64 * 1024 * 1024,
     warningIntervalMs: 10_000,
   };

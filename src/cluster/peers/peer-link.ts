@@ -13,9 +13,9 @@ import type { PeerLimits } from './peer-limits.ts';
 import { PeerOutlet } from './peer-outlet.ts';
 import { PeerQueue } from './peer-queue.ts';
 
-/** The dependencies that all links of a server share. */
+/** The dependencies shared by all outbound links. */
 export interface LinkDependencies {
-  /** The first bytes on every link: see `introduction`. */
+  /** Returns the handshake that starts every link. See `introduction` in peer-dial.ts. */
   readonly introduction: (to: ServerId) => Buffer;
   readonly limits: PeerLimits;
   readonly clock: Clock;
@@ -26,12 +26,15 @@ export interface LinkDependencies {
   readonly unreachable: (peer: ServerId) => void;
 }
 
-/** `idle`: there is no connection, and the next message opens one. `waiting`: a pause after a failed attempt to connect. */
+/**
+ * An `idle` link has no connection, and opens one for the next message. A `waiting` link is backing
+ * off after a failed connection attempt.
+ */
 export type LinkState = 'idle' | 'connecting' | 'open' | 'waiting' | 'closed';
 
 /**
- * The connection from this server to one peer. The first message opens the connection. When it breaks, the link connects
- * again. It only sends: the answers come on the connection that the peer opens.
+ * An outbound connection to one peer. It connects on the first message, and reconnects if the
+ * connection breaks. It is send-only: responses arrive on the connection that the peer opens.
  */
 export class PeerLink {
   readonly #id: ServerId;
@@ -75,7 +78,10 @@ export class PeerLink {
     return this.#lastError;
   }
 
-  /** Sends a message at the end of this turn. Drops messages that would be out of date before they could leave. */
+  /**
+   * Sends a message at the end of the current event loop turn. Messages that would be stale before
+   * they could be sent are dropped.
+   */
   send(message: WirePeerMessage): void {
     if (this.#state === 'closed') return;
     if (this.#streaming !== undefined && message.term > this.#streaming.term)
@@ -91,7 +97,7 @@ export class PeerLink {
     else this.#flushSoon();
   }
 
-  /** Sends the waiting messages now, unless a write or a snapshot is under way. */
+  /** Sends the queued messages now, unless a write or snapshot is in progress. */
   flush(): void {
     const outlet = this.#outlet;
     if (this.#state !== 'open' || outlet === undefined || this.#streaming !== undefined) return;
@@ -101,9 +107,11 @@ export class PeerLink {
   }
 
   /**
-   * Sends a snapshot. Resolves to whether all its bytes have left. Meanwhile other messages wait, and only the newest
-   * message of each kind is kept. Returns false at once when another snapshot is under way.
-   * @param comparesPages the peer can say which pages it lacks: only these are sent
+   * Sends a snapshot, and resolves to whether all of it was written. Other messages are held back
+   * in the meantime, keeping only the latest of each kind. Resolves to false immediately if another
+   * snapshot is in progress.
+   * @param comparesPages whether the peer can report which pages it is missing, in which case only
+   * those are sent
    */
   async sendSnapshot(
     header: InstallSnapshotHeader,
@@ -129,20 +137,22 @@ export class PeerLink {
     return whole;
   }
 
-  /** Ends a snapshot that is under way. The protocol has no message for this, so the connection is closed. */
+  /**
+   * Aborts the snapshot transfer in progress, if any. The protocol has no message for this, so the
+   * connection is closed.
+   */
   abandonSnapshot(): void {
     if (this.#streaming === undefined) return;
-    if (this.#state === 'open')
-      this.#outlet?.fail(new Error('the snapshot is not needed any more'));
+    if (this.#state === 'open') this.#outlet?.fail(new Error('the snapshot is no longer needed'));
     else this.#decide(undefined);
   }
 
-  /** The peer has answered which pages of a snapshot it lacks. */
+  /** Handles the peer's report of which snapshot pages it is missing. */
   lacksPages(answer: LackingPages): void {
     this.#streaming?.offer?.answered(answer);
   }
 
-  /** Connects to the peer at this address from now on. */
+  /** Switches the link to a new address. */
   moveTo(address: string): void {
     if (address === this.#address) return;
     this.#address = address;
@@ -151,34 +161,37 @@ export class PeerLink {
     if (this.#state === 'waiting') this.#connect();
   }
 
-  /** A message from this peer has arrived, so the peer is alive. */
+  /** Records that a message has arrived from this peer, which shows that it is alive. */
   heard(): void {
     this.#askedAt = undefined;
   }
 
   /**
-   * The peer has opened a new connection to this server. It may have lost this link too, without a sign on this side. So
-   * this link connects again.
+   * Reopens this outbound link. Call it when the peer has opened a new connection to this server,
+   * which suggests that the peer has lost its end of the outbound link too, leaving the link
+   * half-open.
    */
-  suspect(): void {
+  reconnectIfStale(): void {
     const age = this.#deps.clock.now() - this.#openedAt;
     if (this.#state !== 'open' || this.#streaming !== undefined) return;
-    // A new link is left alone. Otherwise each server would connect again because the other does, forever.
+    // Keep a link that was opened recently. Otherwise, the two servers would trigger each other's
+    // reconnects forever.
     if (age < 3 * this.#deps.limits.stableAfterMs || this.#outlet === undefined) return;
     this.#lost(this.#outlet, new Error('the peer has connected again'));
   }
 
   /**
-   * The peer has connected to this server, so it is there again. A pause before the next attempt to connect ends now. This helps only
-   * once in a while: two servers whose links break at once must not make each other connect without end.
+   * Cuts the reconnect backoff short, because the peer has connected to this server and is
+   * evidently back. This is rate-limited, so that two servers whose links break immediately do not
+   * drive each other into a reconnect loop.
    */
-  hurry(): void {
+  skipBackoff(): void {
     const { clock, limits } = this.#deps;
     const isTooSoon =
       clock.now() - (this.#hurriedAt ?? -limits.stableAfterMs) < limits.stableAfterMs;
     if (this.#state !== 'waiting' || isTooSoon) return;
     this.#hurriedAt = clock.now();
-    // The peer may connect a moment before it listens.
+    // Reset the backoff, since the peer may connect shortly before it starts listening.
     this.#failures = 0;
     this.#timer?.cancel();
     this.#retry();
@@ -230,7 +243,10 @@ export class PeerLink {
     this.#decide(outlet);
   }
 
-  /** The connection broke or could not be opened. Connects again: at once after a stable link, otherwise after a pause. */
+  /**
+   * Handles a connection that broke or failed to open. Reconnects immediately if the link was
+   * stable, and after a backoff otherwise.
+   */
   #lost(outlet: PeerOutlet, error: Error): void {
     if (outlet !== this.#outlet) return;
     const { clock, limits } = this.#deps;
@@ -258,7 +274,9 @@ export class PeerLink {
     const { clock, limits, random } = this.#deps;
     this.#state = 'waiting';
     this.#lastError = error;
-    // Servers that start at the same time ask each other who leads, and a peer may listen a moment later. Later, old messages are of no use.
+    // Keep the latest queued messages through the first few connection retries, because the peer
+    // may be about to start listening. This matters when servers start together and ask each other
+    // who the leader is. After more failures, the messages are too old to be useful, so drop them.
     if (this.#failures < limits.retriesWithMessages) this.#queue.keepNewest();
     else this.#queue.clear();
     this.#queue.holding = true;
@@ -275,14 +293,17 @@ export class PeerLink {
     this.#deps.unreachable(this.#id);
   }
 
-  /** Connects again only if messages wait. So this server does not connect to a removed member forever. */
+  /**
+   * Reconnects only if messages are queued, so that this server does not dial a removed member
+   * forever.
+   */
   #retry(): void {
     this.#state = 'idle';
     this.#queue.holding = this.#streaming !== undefined;
     if (this.#queue.length > 0 || this.#whenDecided.length > 0) this.#connect();
   }
 
-  /** All messages of one turn of the event loop leave in one write. */
+  /** Coalesces all messages of one event loop turn into a single write. */
   #flushSoon(): void {
     if (this.#scheduled || this.#state !== 'open') return;
     this.#scheduled = true;
@@ -292,7 +313,10 @@ export class PeerLink {
     });
   }
 
-  /** Resolves to the open connection. Resolves to undefined when the present attempt to connect, or the next one, fails. */
+  /**
+   * Resolves to the open connection, or to undefined if the current or next connection attempt
+   * fails.
+   */
   #opened(): Promise<PeerOutlet | undefined> {
     if (this.#state === 'open') return Promise.resolve(this.#outlet);
     return new Promise((resolve) => {
@@ -301,7 +325,7 @@ export class PeerLink {
     });
   }
 
-  /** Reports to `#opened` whether the connection could be opened. */
+  /** Resolves the pending `#opened` calls with the outcome of a connection attempt. */
   #decide(outlet: PeerOutlet | undefined): void {
     for (const resolve of this.#whenDecided.splice(0)) resolve(outlet);
   }
@@ -311,13 +335,14 @@ export class PeerLink {
       await send();
       return true;
     } catch (error) {
-      // The peer still waits for the rest of the snapshot. Only a closed connection tells it to stop.
+      // The peer is still waiting for the rest of the snapshot, and closing the connection is the
+      // only way to abort it.
       this.#lost(outlet, error as Error);
       return false;
     }
   }
 
-  /** Sends the whole snapshot. */
+  /** Sends the full snapshot. */
   async #stream(
     outlet: PeerOutlet,
     header: InstallSnapshotHeader,
@@ -333,7 +358,7 @@ export class PeerLink {
     assert(sent === header.dataSize, 'a snapshot is shorter than it said');
   }
 
-  /** Sends the pages of the snapshot that the peer lacks. */
+  /** Sends only the snapshot pages that the peer is missing. */
   async #offer(
     outlet: PeerOutlet,
     header: InstallSnapshotHeader,

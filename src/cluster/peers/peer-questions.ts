@@ -6,20 +6,34 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Sender } from '../../raft/events.ts';
 import type { Introduction } from './introduction.ts';
 
-/** Questions to the server at `address` about its cluster. They reject when the server does not answer. */
+/**
+ * Queries to the server at `address` about its cluster. Each rejects if the server does not
+ * respond.
+ */
 export interface PeerQuestions {
-  /** The members that the server knows. Empty while the server waits to be added to a cluster. */
+  /**
+   * Returns the server's member list, which is empty while it is waiting to be added to a cluster.
+   */
   members(address: string, signal: AbortSignal): Promise<readonly Sender[]>;
-  /** The leader that the server knows. */
+  /** Returns the leader known to the server. */
   leader(address: string, signal: AbortSignal): Promise<Sender | undefined>;
-  /** Who the server is, and the name of its cluster. Rejects when it is a C server. */
+  /**
+   * Returns the server's identity and cluster name. Rejects for a C dqlite server, which does not
+   * support this request.
+   */
   identity(address: string, signal: AbortSignal): Promise<Introduction>;
-  /** See `isListening`. */
+  /**
+   * Returns whether any process accepts connections at the address, even one that is too slow to
+   * respond (see `isListening`).
+   */
   listens(address: string, signal: AbortSignal): Promise<boolean>;
 }
 
-/** Asks another server. Resolves to undefined when it does not answer within `timeoutMs`. */
-export async function inTime<T>(
+/**
+ * Runs a query against another server. Resolves to undefined if it fails or takes longer than
+ * `timeoutMs`.
+ */
+export async function queryWithTimeout<T>(
   clock: Clock,
   timeoutMs: number,
   ask: (signal: AbortSignal) => Promise<T>,
@@ -35,7 +49,7 @@ export async function inTime<T>(
   }
 }
 
-/** Asks with the requests of clients, which C servers answer too. */
+/** Implements the queries with client protocol requests, which C servers also understand. */
 export function questionsWith(dial: Dial): PeerQuestions {
   return {
     members: async (address, signal) =>

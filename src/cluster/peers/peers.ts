@@ -21,9 +21,11 @@ import { type LinkDependencies, type LinkState, PeerLink } from './peer-link.ts'
 import { type PeerQuestions, questionsWith } from './peer-questions.ts';
 import { WarningLimit } from './peer-warnings.ts';
 
-/** The dependencies of `Peers`. */
 export interface PeersDependencies {
-  /** Id and address of this server, for CONNECT. The address is exactly that of the cluster's configuration. */
+  /**
+   * This server's id and address, as sent in CONNECT. The address must match the one in the cluster
+   * configuration exactly.
+   */
   readonly self: Sender;
   readonly limits: PeerLimits;
   readonly clock: Clock;
@@ -31,43 +33,46 @@ export interface PeersDependencies {
   readonly logger: Logger;
   readonly store: Pick<RaftStore, 'receiveSnapshot'>;
   readonly events: TransportEvents;
-  /** Addresses of servers that this server was told to join. */
+  /** The addresses of the servers that this server was configured to join. */
   readonly join: readonly string[];
-  /** Connects to other servers. Sockets by default. Tests replace them. */
+  /** Connects to other servers. Defaults to real sockets; tests override it. */
   readonly dial?: Dial;
-  /** Asks other servers about their cluster. The client library by default. Tests replace it. */
+  /**
+   * Queries other servers about their cluster. Defaults to the client library; tests override it.
+   */
   readonly questions?: PeerQuestions;
 }
 
-/** The connections between this server and one peer. */
+/** The state of the connections between this server and one peer. */
 export interface PeerStatus {
   readonly id: ServerId;
-  /** The address to which this server connects. Undefined before the first message to the peer. */
+  /** The address that this server dials. Undefined until the first message is sent to the peer. */
   readonly address: string | undefined;
-  /** The connection from this server to the peer. */
+  /** The state of the connection from this server to the peer. */
   readonly outbound: LinkState;
   /** Whether the peer is connected to this server. */
   readonly inbound: boolean;
   readonly queuedBytes: number;
-  /** Why the outbound connection broke, or could not be opened, the last time. */
+  /** Why the outbound connection last broke or failed to open. */
   readonly lastError: string | undefined;
 }
 
 /**
- * Sends and receives the messages of Raft, in the peer protocol of C dqlite. Two servers have two connections: each server
- * opens one, and only writes on it. It reads from the connection that the other server has opened.
+ * Sends and receives Raft messages using C dqlite's peer protocol. Each pair of servers has two
+ * one-way connections: a server writes on the one that it opened, and reads from the one that its
+ * peer opened.
  */
 export class Peers implements Transport {
   readonly #deps: PeersDependencies;
   readonly #linkParts: LinkDependencies;
   readonly #warnings: WarningLimit;
-  /** Connections to other servers. The link that was used last is at the end. */
+  /** The outbound links, with the most recently used last. */
   readonly #links = new Map<ServerId, PeerLink>();
-  /** Connections from other servers. */
+  /** The inbound connections. */
   readonly #inbound = new Map<ServerId, PeerConnection>();
   readonly #admission: PeerAdmission;
   readonly #moved: MovedMembers;
-  /** Members that can say which pages of a snapshot they lack. */
+  /** The members that can report which pages of a snapshot they are missing. */
   readonly #comparing = new Set<ServerId>();
   readonly #ownPages: OwnPagesUse = { allowed: true };
   #leader: ServerId | undefined;
@@ -97,7 +102,8 @@ export class Peers implements Transport {
       questions,
       moved: this.#moved,
       admit: (newcomer, address) => this.#admit(newcomer, address),
-      // All refused servers share one limit: a server that connects with a new id each time must not fill the log.
+      // All rejected servers share one rate limit, so that a server cannot flood the log by
+      // reconnecting with a new id each time.
       refused: (sender, why) => this.#warn(sender, why, 'refused a server', 0n),
     });
   }
@@ -112,7 +118,10 @@ export class Peers implements Transport {
     for (const link of this.#links.values()) link.flush();
   }
 
-  /** Sends a snapshot. Resolves to whether all its bytes have left. The caller releases the data. */
+  /**
+   * Sends a snapshot, and resolves to whether all of it was written. The caller must release the
+   * data.
+   */
   sendSnapshot(to: Server, term: Term, { meta, data }: Snapshot): Promise<boolean> {
     if (this.#closed) return Promise.resolve(false);
     const header = {
@@ -127,41 +136,50 @@ export class Peers implements Transport {
     return this.#linkTo(to).sendSnapshot(header, data, this.#comparing.has(to.id));
   }
 
-  /** Stops sending snapshots. Only a leader sends snapshots, so call this when this server does not lead any more. */
+  /**
+   * Aborts all outgoing snapshots. Only a leader sends snapshots, so call this when this server
+   * steps down.
+   */
   abandonSnapshots(): void {
     for (const link of this.#links.values()) link.abandonSnapshot();
   }
 
   /**
-   * Takes over a connection on which another server has sent CONNECT. Reads it when `PeerAdmission` has admitted the server.
-   * Each member has one such connection: a new one replaces the one before.
-   * @param leftover bytes that have arrived after CONNECT
+   * Takes over a connection on which another server has sent CONNECT, and starts reading once
+   * `PeerAdmission` admits that server. Each member has one inbound connection, so a new one
+   * replaces the old.
+   * @param leftover bytes already received after CONNECT
    */
   adopt(stream: Readable, sender: Introduction, leftover: Buffer): void {
-    const why = this.#closed ? undefined : this.#obstacleTo(sender);
+    const why = this.#closed ? undefined : this.#rejectionReason(sender);
     if (why !== undefined) this.#warn(sender, why, 'refused a server', 0n);
     if (this.#closed || why !== undefined) stream.destroy();
     else this.#admission.arrived({ stream, sender, leftover });
   }
 
-  /** Why this server must not listen to another one, whoever the members are. */
-  #obstacleTo({ cluster, meant }: Introduction): string | undefined {
+  /**
+   * Returns a reason to reject a server regardless of the membership, or undefined if there is
+   * none.
+   */
+  #rejectionReason({ cluster, meant }: Introduction): string | undefined {
     const own = this.#moved.cluster;
     if (cluster !== undefined && cluster !== (own ?? cluster)) {
       return `it belongs to cluster ${cluster}, and this server to cluster ${own}`;
     }
-    // This server has the address that another one had. A vote for that one must not count here.
+    // Reject a connection that was meant for another server, whose address this server may have
+    // taken over. Otherwise, this server could count a vote that was granted to the other server as
+    // a vote for itself.
     const { id } = this.#deps.self;
     const isMeant = meant === undefined || meant === id;
     return isMeant ? undefined : `it wants to reach server ${meant}, and this is server ${id}`;
   }
 
-  /** Tells this name to other servers from now on, and refuses servers with another name. */
+  /** Starts announcing this cluster name to peers, and rejecting peers with a different one. */
   useCluster(name: string): void {
     this.#moved.cluster = name;
   }
 
-  /** Call this when the members or the leader have changed. */
+  /** Call this whenever the membership or the leader changes. */
   placeChanged(place: Transition): void {
     this.#leader = place.leader?.id;
     this.#moved.placeChanged(place);
@@ -169,7 +187,10 @@ export class Peers implements Transport {
     for (const connection of this.#inbound.values()) connection.abortSnapshotBefore(place.term);
   }
 
-  /** Stops reading from all peers until `resumeReading`. Used when too many bytes wait for the disk or for the databases. */
+  /**
+   * Stops reading from all peers until `resumeReading`. This provides backpressure when too much
+   * data is queued for the disk or the state machine.
+   */
   pauseReading(): void {
     this.#paused = true;
     for (const connection of this.#inbound.values()) connection.pause();
@@ -180,7 +201,7 @@ export class Peers implements Transport {
     for (const connection of this.#inbound.values()) connection.resume();
   }
 
-  /** The connections with each peer that this server has, or had. */
+  /** Returns the connection state of every current or former peer. */
   status(): PeerStatus[] {
     const ids = new Set([...this.#links.keys(), ...this.#inbound.keys()]);
     return [...ids].map((id) => {
@@ -228,7 +249,9 @@ export class Peers implements Transport {
     this.#links.delete(oldest[0]);
   }
 
-  /** Reads the messages of a member. Answers go to `address`, where the member has proved to be. */
+  /**
+   * Starts reading a member's messages. Responses are sent to `address`, which has been verified.
+   */
   #admit(
     { stream, sender: { comparesPages, id, isWitness }, leftover }: Newcomer,
     address: string,
@@ -240,9 +263,9 @@ export class Peers implements Transport {
     if (older !== undefined) {
       older.destroy();
       this.#inbound.delete(id);
-      this.#links.get(id)?.suspect();
+      this.#links.get(id)?.reconnectIfStale();
     }
-    this.#links.get(id)?.hurry();
+    this.#links.get(id)?.skipBackoff();
     const sender = { id, address, ...(isWitness && { isWitness }) };
     const connection = new PeerConnection(stream, sender, this.#connectionParts(), (error) => {
       const wasNewest = this.#inbound.get(id) === connection;
@@ -280,13 +303,14 @@ export class Peers implements Transport {
         if (!this.#closed) this.#linkTo(to).send(answer);
       },
       ownPages: this.#ownPages,
-      gathering: () => this.#limitUnfinished(),
+      onLargeMessage: () => this.#limitUnfinished(),
     };
   }
 
   /**
-   * Closes connections while incomplete messages take too much memory: the one with the longest message first, but never the
-   * leader's. Only leaders need to send long messages.
+   * Closes connections until their partially received messages fit in the memory limit, starting
+   * with the connection that buffers the most. The leader's connection is exempt, since only
+   * leaders need to send large messages.
    */
   #limitUnfinished(): void {
     const held = [...this.#inbound.values()].sort((a, b) => b.unfinishedBytes - a.unfinishedBytes);
@@ -295,7 +319,7 @@ export class Peers implements Transport {
       if (bytes <= this.#deps.limits.unfinishedBytes) return;
       if (connection.sender.id === this.#leader) continue;
       bytes -= connection.unfinishedBytes;
-      connection.fail(new Error('incomplete messages take too much memory'));
+      connection.fail(new Error('incomplete messages are using too much memory'));
     }
   }
 

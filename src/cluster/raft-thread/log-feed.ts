@@ -10,7 +10,10 @@ import { type Remote, service } from '../../threads/remote.ts';
 import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, packEntries, unpackEntries } from './packed-entries.ts';
 
-/** `RemoteLog` describes the methods. */
+/**
+ * The calls that the Raft thread serves for readers of its log. The methods of the same names in
+ * `RemoteLog` document them.
+ */
 interface LogService {
   read(from: Index, maxBytes: number): Promise<Parcel<PackedRange>>;
   openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly data: LentSnapshot } | undefined>;
@@ -22,14 +25,17 @@ type PackedRange = Omit<CommittedRange, 'entries'> & {
 
 const logService = service<LogService>('log');
 
-/** Lets another thread read the committed log and the snapshots, until the port is closed. It costs nothing as long as nobody asks. */
+/**
+ * Lets another thread read the committed log and the snapshots until the port is closed. This costs
+ * nothing while there are no requests.
+ */
 export function serveLog(port: MessagePort, driver: Driver): void {
   const channel = new Channel(port, nodeClock);
   port.on('close', () => channel.close(new Error('the reader of the log has ended')));
   channel.serve(logService, {
     async read(from, maxBytes) {
       const range = await driver.committed(from, maxBytes);
-      if (range === undefined) throw new Error('this server still reads its log');
+      if (range === undefined) throw new Error('this server is still loading its log');
       const applied = range.entries?.map((entry) => ({ entry, ticket: undefined }));
       const packed = applied && packEntries(applied);
       return new Parcel(
@@ -45,7 +51,7 @@ export function serveLog(port: MessagePort, driver: Driver): void {
   });
 }
 
-/** The other end of `serveLog`. */
+/** The client side of `serveLog`. */
 export class RemoteLog {
   readonly #channel: Channel;
   readonly #log: Remote<LogService>;
@@ -55,13 +61,19 @@ export class RemoteLog {
     this.#log = this.#channel.remote(logService);
   }
 
-  /** See `committedFrom`. Rejects as long as Raft has not started. */
+  /**
+   * Reads committed entries starting at `from` (see `committedFrom`). Rejects if Raft has not
+   * started yet.
+   */
   async read(from: Index, maxBytes: number): Promise<CommittedRange> {
     const { entries, ...range } = await this.#log.call('read', from, maxBytes);
     return { ...range, entries: entries && unpackEntries(entries).map(({ entry }) => entry) };
   }
 
-  /** Opens the newest snapshot on the disk. The caller releases it. Undefined: there is none. */
+  /**
+   * Opens the latest snapshot on disk, or returns undefined if there is none. The caller must
+   * release it.
+   */
   async openSnapshot(): Promise<Snapshot | undefined> {
     const snapshot = await this.#log.call('openSnapshot');
     return snapshot && { meta: snapshot.meta, data: borrowSnapshot(this.#channel, snapshot.data) };

@@ -1,34 +1,39 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ThreadActivity } from '../../native/operating-system.ts';
 
-/** The dependencies of `MainThreadWatch`. */
 export interface MainThreadWatchDependencies {
   readonly clock: Clock;
-  /** The main thread hangs when it has not answered for this time. */
+  /** The main thread counts as hung after this long without a response. */
   readonly limitMs: number;
-  /** Only a leader that hangs does harm: the other servers replace no leader whose Raft thread works. */
+  /**
+   * Returns whether this server is the leader. A hang is only harmful on the leader, because the
+   * other servers will not replace a leader whose Raft thread is still running.
+   */
   readonly leads: () => boolean;
-  /** Asks the main thread for an answer. */
+  /** Pings the main thread. */
   readonly ask: (answered: () => void) => void;
   readonly activity: () => ThreadActivity;
-  /** Called once, when the main thread hangs. */
+  /** Called once, when the main thread is found to be hung. */
   readonly hangs: () => void;
 }
 
-/** How often the watch looks in the time of the limit. */
-const looks = 10;
+/** How many times the main thread is checked within the hang timeout (`limitMs`). */
+const checksPerLimit = 10;
 
 /**
- * The part of the time that counts while the main thread sleeps. It may wait for another thread, which gets little processor time on a
- * busy host.
+ * While the OS reports the main thread as sleeping rather than running, only this fraction of the
+ * elapsed time counts toward the hang timeout (`limitMs`). The thread gets this extra time because,
+ * on a busy host, it may be waiting for another thread that is starved of CPU.
  */
 const sleepingShare = 1 / 5;
 
 /**
- * Notices that the main thread of a leader hangs. Long statements run on other threads, so that only a bug can be the reason.
+ * A watchdog that detects a hung main thread on the leader. Long statements run on other threads,
+ * so a hang can only be caused by a bug.
  *
- * Only time in which the main thread could have answered counts: when it has used the processor, or has slept. A busy host, a
- * suspended machine or a stopped process is no reason to end the server.
+ * Only time in which the main thread could have responded is counted, that is, time spent on the
+ * CPU or asleep. A busy host, a suspended machine or a stopped process is no reason to kill the
+ * server.
  */
 export class MainThreadWatch {
   readonly #deps: MainThreadWatchDependencies;
@@ -40,7 +45,7 @@ export class MainThreadWatch {
 
   constructor(deps: MainThreadWatchDependencies) {
     this.#deps = deps;
-    this.#everyMs = deps.limitMs / looks;
+    this.#everyMs = deps.limitMs / checksPerLimit;
     this.#wait();
   }
 
@@ -49,7 +54,7 @@ export class MainThreadWatch {
   }
 
   #wait(): void {
-    this.#timer = this.#deps.clock.after(this.#everyMs, () => this.#look());
+    this.#timer = this.#deps.clock.after(this.#everyMs, () => this.#check());
   }
 
   #ask(): void {
@@ -59,7 +64,7 @@ export class MainThreadWatch {
     });
   }
 
-  #look(): void {
+  #check(): void {
     const { activity, hangs, leads, limitMs } = this.#deps;
     if (!leads() || !this.#awaitsAnswer) {
       this.#silentMs = 0;
@@ -68,7 +73,8 @@ export class MainThreadWatch {
     } else {
       const now = activity();
       const ranMs = now.processorMs - (this.#before ?? now).processorMs;
-      // However much time has passed, one look counts for no more than the time between two.
+      // Add to the time for which the main thread has been unresponsive. One check adds at most the
+      // check interval, even if the check itself was delayed for much longer.
       this.#silentMs += now.sleeps ? this.#everyMs * sleepingShare : Math.min(ranMs, this.#everyMs);
       this.#before = now;
       if (this.#silentMs >= limitMs) {

@@ -26,30 +26,34 @@ import {
 import { SharedLease } from './shared-lease.ts';
 import { ThreadRequests } from './thread-requests.ts';
 
-/** How Raft runs. */
 export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease'>;
 
-/** The dependencies of `RaftThread`. */
 export interface RaftThreadDependencies {
   readonly machine: CheckpointedMachine;
-  /** Called after the machine has heard of a transition. */
+  /** Called after the state machine has been notified of a transition. */
   readonly onTransition?: (transition: Transition) => void;
   readonly logger: Logger;
-  /** The disk, the machine or the thread has failed: the process must stop. Called at most once, and not by `start`. */
+  /**
+   * Called when the disk, the state machine or the thread has failed, and the process must exit. It
+   * is called at most once, and not for failures during `start`.
+   */
   readonly fatal: (error: Error) => void;
 }
 
-/** How long requests wait for a lost page. */
+/**
+ * How long requests wait for a database page that is unreadable on the local disk to be fetched
+ * from another server.
+ */
 const rescueMs = 1000;
 
 /**
- * Runs Raft on a thread of its own. A long SQL statement on the main thread does not keep Raft from answering the other
- * servers in time.
+ * Runs Raft on a dedicated thread, so that a long SQL statement on the main thread cannot keep it
+ * from responding to other servers in time.
  */
 export class RaftThread {
-  /** What sessions ask Raft. */
+  /** The sessions' interface to Raft. */
   readonly consensus: RaftConsensus;
-  /** Where the state machine proposes transactions. */
+  /** The state machine's interface for proposing transactions. */
   readonly proposer: Proposer;
   readonly #deps: RaftThreadDependencies;
   readonly #worker: Worker;
@@ -60,7 +64,7 @@ export class RaftThread {
   #isStarting = false;
   #isStopping = false;
 
-  /** The same as `new RaftThread` and `begin`. */
+  /** Shorthand for `new RaftThread` followed by `begin`. */
   static async start(
     options: RaftThreadOptions,
     deps: RaftThreadDependencies,
@@ -75,7 +79,10 @@ export class RaftThread {
     }
   }
 
-  /** Starts the thread. Raft takes no part, and reads no file, until `begin`. */
+  /**
+   * Starts the thread. Raft neither participates in the cluster nor reads any files until `begin`
+   * is called.
+   */
   constructor(options: RaftThreadOptions, deps: RaftThreadDependencies) {
     this.#deps = deps;
     const lease = new SharedLease(nodeClock);
@@ -105,42 +112,48 @@ export class RaftThread {
   }
 
   /**
-   * Hands over a connection whose other end sent CONNECT: the Raft thread uses it from now on. The caller has removed its
-   * own listeners. @param leftover bytes that were read behind CONNECT
+   * Hands the Raft thread a connection on which a peer has sent CONNECT. The caller must have
+   * removed its own listeners.
+   * @param leftover bytes already read after CONNECT
    */
   adoptPeer(socket: Socket, sender: Introduction, leftover: Buffer): void {
-    // The session of a TLS connection cannot change threads.
+    // An established TLS session cannot be moved between threads, so its bytes are relayed instead.
     if (!('encrypted' in socket) && this.#move(socket, leftover, sender)) return;
     const relayed = lendSocket(this.#channel, socket);
     this.#thread.tell('adoptRelayed', relayed, new Uint8Array(leftover), sender);
   }
 
   /**
-   * Hands over a connection of another server that speaks TLS. `first` are the bytes that were read from it. Returns false when it
-   * cannot move to the Raft thread: then the caller keeps it.
+   * Hands the Raft thread a peer connection that starts with a TLS handshake. `first` holds the
+   * bytes already read. Returns false if the socket cannot be moved, in which case the caller keeps
+   * it.
    */
   adoptTls(socket: Socket, first: Buffer): boolean {
     return this.#move(socket, first, undefined);
   }
 
-  /** Tells the name of its cluster to other servers, and refuses those of other clusters. Call it before `begin`, if possible. */
+  /**
+   * Starts announcing the cluster name to peers, and rejecting peers from other clusters. Call it
+   * before `begin` if possible.
+   */
   useCluster(name: string): void {
     this.#thread.tell('useCluster', name);
   }
 
-  /** Changes the certificates, and who may connect as a server. */
+  /** Updates the certificates and the set of names that may connect as a server. */
   useTls(tls: PeerTlsOptions): void {
     this.#thread.tell('useTls', tls);
   }
 
-  /** What Raft knows of this server and of the others. Rejects when the thread has ended. */
+  /** Returns Raft's view of this server and its peers. Rejects if the thread has exited. */
   status(): Promise<RaftThreadStatus> {
     return this.#thread.call('status');
   }
 
   /**
-   * A page of the checkpoint is lost. Asks the other servers for the one with this checksum, and waits: nobody can go on without it.
-   * Undefined: nobody has it, or nobody has answered within a second.
+   * Fetches a page from the other servers because the copy in the local checkpoint file is
+   * unreadable. The page is identified by its checksum. The call blocks, since nothing can proceed
+   * without the page. Returns undefined if no server has the page or none responds within a second.
    */
   rescue(checksum: number): Uint8Array | undefined {
     if (!this.#channel.isOpen || this.#isStopping) return undefined;
@@ -154,31 +167,38 @@ export class RaftThread {
     return page;
   }
 
-  /** See `DiskRaftStore.repair`. Rejects when the thread ends before. */
+  /**
+   * Repairs corruption that was found in the data directory. `page` holds the correct contents of a
+   * corrupt page, or is undefined if no server has them. Rejects if the Raft thread exits first.
+   */
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired> {
     return this.#thread.call('repair', damage, page);
   }
 
-  /** Changes which lines of the log the thread sends. */
+  /** Sets the minimum level of the log messages that the thread forwards. */
   setLogLevel(level: string): void {
     this.#thread.tell('setLogLevel', level);
   }
 
-  /** See `Driver.wantSnapshot`. */
+  /** Requests a snapshot ahead of schedule (see `Driver.wantSnapshot`). */
   wantSnapshot(): void {
     this.#thread.tell('wantSnapshot');
   }
 
-  /** See `keepCompiledCode`. */
+  /** Makes the Raft thread save its V8 code cache, to speed up the next startup. */
   keepCompiledCode(): void {
     this.#thread.tell('keepCompiledCode');
   }
 
-  /** Ends the thread after its disk writes. Requests that wait fail: hand over leadership before (`transfer`). */
+  /**
+   * Stops the thread once its disk writes have completed. Pending requests fail, so hand over
+   * leadership first (see `transfer`).
+   */
   async stop(): Promise<void> {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    // The call fails when the thread has failed, which `fatal` or `begin` reports.
+    // Ignore a rejection. It can only mean that the Raft thread has failed, and that failure is
+    // reported separately, through the `fatal` callback or as a rejection of `begin`.
     await this.#thread.call('stop').catch(() => {});
     this.#channel.close(new Error('Raft has stopped'));
     this.#descriptors.close();
@@ -187,13 +207,14 @@ export class RaftThread {
   }
 
   /**
-   * Resolves when the log is loaded and the newest snapshot is restored into the machine. Rejects when the data directory is
-   * damaged: with an error whose `name` is StorageError.
+   * Resolves once the log is loaded and the state machine has been restored from the latest
+   * snapshot. If the data directory is corrupt, rejects with an error whose `name` is StorageError.
    */
   async begin(): Promise<void> {
     this.#isStarting = true;
     const started = this.#thread.call('start');
-    // The caller compiles SQLite next, which keeps this thread busy.
+    // Send the queued `start` call to the Raft thread now, because the caller is about to keep the
+    // main thread busy compiling SQLite's WebAssembly.
     this.#channel.flush();
     await started;
     this.#isStarting = false;
@@ -201,11 +222,14 @@ export class RaftThread {
     this.#descriptors.close();
     this.#deps.logger.warn(
       {},
-      'connections of other servers cannot change threads here: the main thread relays their bytes',
+      'cannot move peer connections to the Raft thread: the main thread will relay them',
     );
   }
 
-  /** Returns false when the socket cannot move to the Raft thread. @param read the bytes that were read from it, and not used */
+  /**
+   * Moves a socket to the Raft thread, and returns false if that is not possible.
+   * @param read the bytes already read from the socket but not consumed
+   */
   #move(socket: Socket, read: Buffer, sender: Introduction | undefined): boolean {
     const number = ++this.#lastSocket;
     const unread = this.#descriptors.send(number, socket);
@@ -214,7 +238,10 @@ export class RaftThread {
     return true;
   }
 
-  /** Nothing comes from the thread any more. During the start `begin` reports the error. */
+  /**
+   * Closes the channel to the Raft thread after a failure, and calls the `fatal` callback. During
+   * startup the callback is skipped, because `begin` rejects with the error instead.
+   */
   #fail(error: Error): void {
     if (!this.#channel.isOpen) return;
     this.#channel.close(error);

@@ -1,4 +1,3 @@
-import { writeSync } from 'node:fs';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
@@ -15,6 +14,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-warnings.ts';
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
+import { killProcess, standardError } from '../../runtime/process/standard-streams.ts';
 import { watchTurns } from '../../runtime/process/turn-watch.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
@@ -47,10 +47,12 @@ import { ThreadLogger } from './thread-logger.ts';
 
 type CreateTls = (events: PeerTlsEvents) => PeerTls;
 
-/** How often a server whose main thread hangs checks whether it has handed over leadership. */
+/**
+ * How often a server with a hung main thread checks whether its leadership transfer has completed.
+ */
 const HANDOVER_CHECK_MS = 20;
 
-/** The Raft thread: runs Raft, and serves the main thread. */
+/** The Raft thread, which runs Raft and serves the main thread's requests. */
 class RaftWorker implements RaftThreadService {
   readonly #channel: Channel;
   readonly #main: Remote<MainThreadService>;
@@ -58,7 +60,7 @@ class RaftWorker implements RaftThreadService {
   readonly #logger: ThreadLogger;
   readonly #turns = watchTurns();
   readonly #descriptors: DescriptorReceiver;
-  /** Undefined: the servers speak with each other in plain text. */
+  /** Undefined if the servers communicate in plaintext. */
   readonly #tls: PeerTls | undefined;
   readonly #store: DiskRaftStore;
   readonly #note: CommitNote;
@@ -66,7 +68,7 @@ class RaftWorker implements RaftThreadService {
   readonly #logPort: MessagePort | undefined;
   readonly #watch: MainThreadWatch | undefined;
 
-  /** @param createTls undefined when there are no certificates */
+  /** @param createTls undefined if no certificates are configured */
   constructor(parent: MessagePort, data: RaftThreadData, createTls: CreateTls | undefined) {
     const channel = new Channel(parent, nodeClock);
     this.#channel = channel;
@@ -197,14 +199,20 @@ class RaftWorker implements RaftThreadService {
     } catch (error) {
       this.#fatal(error);
     }
+    // Flush the buffered trace lines now, because the main thread is about to terminate this
+    // thread.
+    standardError.close();
   }
 
-  /** See `Driver.rest`. */
+  /** Tells Raft that this server is mostly idle, so that the log can free its cached entries. */
   rest(): void {
     this.#node.driver.rest();
   }
 
-  /** A server that is alone meets no other history. */
+  /**
+   * Records the latest committed entry, which is used to detect a diverged history after a restart.
+   * A single-server cluster skips this, since it has no other server to diverge from.
+   */
   #applied({ index, term }: EntryName): void {
     const members = this.#node.driver.transition?.configuration.servers.length ?? 0;
     if (members > 1) this.#note.committed({ index, term });
@@ -214,38 +222,46 @@ class RaftWorker implements RaftThreadService {
     return this.#node.driver.transition?.state === 'leader';
   }
 
-  /** Hands over leadership, and ends the process. The service manager starts it again. */
+  /**
+   * Hands over leadership and kills the process, leaving it to the service manager to restart it.
+   */
   #mainThreadHangs(limitMs: number): void {
     const { driver } = this.#node;
-    // The main thread writes the log, and cannot do it now.
-    writeSync(
-      2,
-      `dqlited: the main thread has not answered for ${limitMs} ms, which is a bug. This server hands over leadership, and ends.\n`,
+    // Write directly to stderr, because logging goes through the hung main thread.
+    standardError.write(
+      `dqlited: the main thread has not answered for ${limitMs} ms, which is a bug. This server is transferring leadership and exiting.\n`,
     );
     driver.request({ type: 'transfer', ticket: 0 as Ticket, to: undefined });
     const endAt = nodeClock.now() + limitMs / 5;
     const end = (): void => {
       if (this.#leads() && nodeClock.now() < endAt) nodeClock.after(HANDOVER_CHECK_MS, end);
-      else process.kill(process.pid, 'SIGKILL');
+      else killProcess();
     };
     end();
   }
 
-  /** The main thread closes the channel: so a call that has failed rejects there with this error. */
+  /**
+   * Reports a fatal error to the main thread. The main thread then closes the channel, which makes
+   * its pending calls reject with this error.
+   */
   #fatal(error: unknown): void {
     this.#main.tellNow('fatal', packError(error));
   }
 }
 
-/** The main thread sends the data when it has read its settings. Meanwhile this thread has loaded its program. */
+/**
+ * Waits for the startup data, which the main thread sends once it has read its settings. This
+ * thread loads its code in the meantime.
+ */
 async function run(parent: MessagePort, { data: port }: RaftProgramData): Promise<void> {
   keepNodeWarnings();
-  // The snapshots need it before the log can be read. Who waits for it gets the error.
+  // Start loading the hash library early, because the snapshots cannot be read without it. Any
+  // error surfaces later, in the code that awaits it.
   loadHashing().catch(() => {});
   const data = await new Promise<RaftThreadData>((resolve) => port.once('message', resolve));
   port.close();
   const { tls } = data;
-  // Loaded only when it is needed, because it takes time and memory.
+  // Loaded lazily, to save startup time and memory.
   const loaded = tls === undefined ? undefined : await import('../peers/peer-tls.ts');
   const createTls = tls && loaded && ((events: PeerTlsEvents) => new loaded.PeerTls(tls, events));
   const worker = new RaftWorker(parent, data, createTls);

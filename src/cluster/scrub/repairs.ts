@@ -2,21 +2,23 @@ import { basename } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 
-/** The dependencies of `Repairs`. */
 export interface RepairsDependencies {
-  /** Asks for the right content of a page. Undefined: nobody has it. */
+  /** Fetches an intact copy of a page, or resolves to undefined if no member has one. */
   readonly findPage: (page: StoredPage) => Promise<Uint8Array | undefined>;
-  /** See `DiskRaftStore.repair`. */
+  /**
+   * Repairs corruption in the data directory, using `page` as the correct contents if a page is
+   * corrupt (see `DiskRaftStore.repair`).
+   */
   readonly repair: (damage: Damage, page: Uint8Array | undefined) => Promise<Repaired>;
   readonly logger: Logger;
 }
 
-/** A bad disk could fill the log: after so many lines only the numbers are reported. */
+/** A failing disk could flood the log, so after this many messages only the counts are reported. */
 const mostLines = 100;
 
-/** Repairs what the disk has lost, while the server runs. */
+/** Repairs disk corruption while the server is running. */
 export class Repairs {
-  /** Damaged places that were found since the start of the server. */
+  /** The number of corrupt locations found since startup. */
   found = 0;
   readonly #deps: RepairsDependencies;
   readonly #known = new Set<string>();
@@ -25,7 +27,10 @@ export class Repairs {
     this.#deps = deps;
   }
 
-  /** Repairs one place. A part of the work may follow later: a new snapshot, or the next checkpoint. */
+  /**
+   * Repairs one location. Some of the work may be deferred to a new snapshot or the next
+   * checkpoint.
+   */
   async repair(damage: Damage): Promise<void> {
     const { findPage, logger, repair } = this.#deps;
     const { kind, offset, path, what } = damage;
@@ -36,12 +41,12 @@ export class Repairs {
     const repaired = await repair(damage, content);
     if (this.found > mostLines) return;
     const fields = { file: basename(path), offset, what, outcome: outcomes[repaired] };
-    logger.warn(fields, 'the disk has damaged a file');
+    logger.warn(fields, 'a file is corrupt on disk');
   }
 }
 
 const outcomes: { readonly [K in Repaired]: string } = {
   mended: 'repaired',
   unneeded: 'not needed any more',
-  replacing: 'a new snapshot takes its place',
+  replacing: 'a new snapshot replaces it',
 };

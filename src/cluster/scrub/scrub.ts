@@ -6,7 +6,7 @@ import { Channel } from '../../threads/channel.ts';
 import type { Repairs } from './repairs.ts';
 import { scrubService } from './scrub-service.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/** The worker's entry point: TypeScript when running from source, and the bundle otherwise. */
 const ENTRY = new URL(
   import.meta.url.endsWith('.ts') ? './scrub-worker.ts' : './scrub-worker.js',
   import.meta.url,
@@ -14,26 +14,33 @@ const ENTRY = new URL(
 
 const hour = 3_600_000;
 const hurryMs = 5000;
-/** After a repair the files are read again soon, to see whether it has helped. */
+/** After a repair, the files are rescanned soon to verify that it worked. */
 const againMs = 60_000;
-/** How often that happens without an end of the damage. One damaged segment may need two new snapshots. */
+/**
+ * The maximum number of consecutive rescans while corruption persists. One corrupt segment may take
+ * two new snapshots to replace.
+ */
 const mostRepeats = 5;
-/** The thread reads on while fewer damaged places wait for their repair. */
+/** The scan pauses once this many corrupt locations are waiting to be repaired. */
 const mostWaiting = 1000;
 
-/** The dependencies of `Scrub`. */
 export interface ScrubDependencies {
   readonly directory: string;
-  /** How often all files are read. 0: never. */
+  /** The interval between full scans. 0 disables scrubbing. */
   readonly intervalMs: number;
   readonly repairs: Repairs;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Reads the data directory now and then, on a thread that lives only so long, and has repaired what is damaged. */
+/**
+ * Periodically scans the data directory for corruption on a temporary thread, and triggers repairs.
+ */
 export class Scrub {
-  /** Pages that came from other servers while requests waited. */
+  /**
+   * The number of corrupt pages that a request ran into, and that had to be fetched from another
+   * server while the request waited.
+   */
   rescued = 0;
   readonly #deps: ScrubDependencies;
   #isReading = false;
@@ -52,8 +59,8 @@ export class Scrub {
     if (intervalMs > 0) this.#readIn(Math.min(intervalMs, hour));
   }
 
-  /** A request needed a page that the disk has lost. There may be more: reads all files soon. */
-  hurry(): void {
+  /** Schedules an early scan, because a request has hit a corrupt page and there may be more. */
+  scanSoon(): void {
     this.rescued++;
     if (this.#deps.intervalMs === 0 || this.#isReading) return;
     this.#timer?.cancel();
@@ -83,18 +90,21 @@ export class Scrub {
       const { damages, readBytes } = await this.#readAll();
       this.#endedMs = performance.now();
       const seconds = Math.round((this.#endedMs - beganAt) / 1000);
-      logger.info({ damages, readBytes, seconds }, 'the files of this server were checked');
+      logger.info({ damages, readBytes, seconds }, 'scrub of the data directory finished');
       this.#repeats = damages === 0 ? 0 : this.#repeats + 1;
     } catch (error) {
       if (this.#stopped) return;
-      logger.warn({ err: error }, 'the files of this server could not be checked');
+      logger.warn({ err: error }, 'scrub of the data directory failed');
     }
     this.#isReading = false;
     const isAgain = this.#repeats > 0 && this.#repeats <= mostRepeats;
     this.#readIn(isAgain ? Math.min(againMs, intervalMs) : intervalMs);
   }
 
-  /** Resolves when everything was read, and what is damaged was repaired as far as possible. */
+  /**
+   * Resolves once everything has been scanned, and any corruption has been repaired as far as
+   * possible.
+   */
   async #readAll(): Promise<{ damages: number; readBytes: number }> {
     const { clock, directory, repairs } = this.#deps;
     const worker = new Worker(ENTRY, { name: 'scrub' });

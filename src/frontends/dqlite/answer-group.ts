@@ -1,29 +1,35 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/** When the oldest answer of a group has waited for this time, the next answer ends the group. */
+/**
+ * The maximum delay for a batched response. If the oldest buffered response has waited this long
+ * when another one is added, the batch is sent.
+ */
 const longestWaitMs = 0.5;
 
-/** A longer answer leaves at once: its write is a small part of its work. */
+/**
+ * Larger responses are sent immediately, since the system call is only a small part of their cost.
+ */
 const mostBytes = 2048;
 
 const resolved = Promise.resolve();
 
-/** A connection with an answer that waits. */
+/** A connection that can hold back a response. */
 export interface GroupMember {
-  /** Sends the answer that waits, if there still is one. */
+  /** Sends the buffered response, if there still is one. */
   sendWaiting(): void;
 }
 
 /**
- * Sends short answers to different clients together, after the requests that arrived together are served. A write runs much code of the
- * kernel, and often wakes the client. The next request would then find the caches of the processor cold. See
+ * Batches small responses to different clients and sends them once all requests that arrived
+ * together have been served. A socket write runs a lot of kernel code and often wakes the client,
+ * so writing after each request would leave the CPU caches cold for the next one. See
  * docs/design/front-ends.md.
  */
-export class AnswerGroup {
+export class ResponseBatcher {
   readonly #clock: Clock;
   #members: GroupMember[] = [];
-  /** The connection that had the last answer. */
+  /** The connection that produced the previous response. */
   #last: GroupMember | undefined;
   #beganAt = 0 as Instant;
 
@@ -32,11 +38,13 @@ export class AnswerGroup {
   }
 
   /**
-   * A connection has an answer. False: it must send the answer now. True: it must keep the answer until `sendWaiting` is called, which happens
-   * before the event loop goes on.
+   * Offers a connection's response for batching. If this returns false, the connection must send
+   * the response now. Otherwise it must buffer the response until `sendWaiting` is called, which
+   * happens before control returns to the event loop.
    */
   add(member: GroupMember, sizeBytes: number): boolean {
-    // A client that is alone gains nothing.
+    // Batching gains nothing if only one client is active, which is assumed when two consecutive
+    // responses go to the same connection.
     const isAlone = member === this.#last;
     this.#last = member;
     const isFirst = this.#members.length === 0;
@@ -55,11 +63,12 @@ export class AnswerGroup {
 
   #begin(): void {
     this.#beganAt = this.#clock.now();
-    // Cheaper than `queueMicrotask`, which makes an object for Node's async hooks.
+    // Send the batch in a microtask. A resolved promise is cheaper than `queueMicrotask`, which
+    // allocates an object for Node's async hooks.
     void resolved.then(this.send);
   }
 
-  /** Sends all answers that wait. */
+  /** Flushes all buffered responses. */
   readonly send = (): void => {
     const members = this.#members;
     if (members.length === 0) return;

@@ -1,42 +1,42 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/** The dependencies of `BusyPoll`. */
 export interface BusyPollDependencies {
   readonly clock: Clock;
-  /** How long the event loop stays awake after an answer. 0: never. */
+  /** How long the event loop keeps polling after a response. 0 disables busy polling. */
   readonly limitMs: number;
-  /** Whether clients wait for work of other threads or servers, which may need the processor. */
-  readonly othersWork: () => boolean;
+  /** Returns true if clients are waiting on other threads or servers, which may need the CPU. */
+  readonly hasBackgroundWork: () => boolean;
 }
 
 /**
- * Keeps the event loop awake for a moment after an answer. A client often sends its next request at once, and to fall asleep
- * and wake up takes longer than to answer a small request. The loop stays awake only if the last request came within
- * `limitMs`: an idle server sleeps.
+ * Keeps the event loop spinning briefly after a response. Clients often send their next request
+ * right away, and putting the thread to sleep and waking it again takes longer than serving a small
+ * request. The loop spins only if the last request arrived within `limitMs` of the response before
+ * it, so an idle server still sleeps.
  */
 export class BusyPoll {
   readonly #deps: BusyPollDependencies;
   readonly #turn = (): void => this.#turned();
-  /** The next turn of the event loop comes without waiting for events. */
+  /** Whether the next event loop iteration is already scheduled, so that the loop won't block. */
   #turning = false;
-  /** The time of the last answer. Undefined when a request has arrived since. */
+  /** When the last response was sent. Undefined if a request has arrived since. */
   #answeredAt: Instant | undefined;
-  /** The last request arrived within `limitMs` after an answer. */
+  /** Whether the last request arrived within `limitMs` of the preceding response. */
   #quick = false;
 
   constructor(deps: BusyPollDependencies) {
     this.#deps = deps;
   }
 
-  /** A client gets an answer. */
+  /** Records that a response was sent. */
   answered(): void {
     if (this.#deps.limitMs === 0) return;
     this.#answeredAt = this.#deps.clock.now();
     if (!this.#turning) this.#turned();
   }
 
-  /** A client sends a request. */
+  /** Records that a request has arrived. */
   asked(): void {
     if (this.#answeredAt === undefined) return;
     this.#quick = this.#isRecent(this.#answeredAt);
@@ -44,9 +44,9 @@ export class BusyPoll {
   }
 
   #turned(): void {
-    const { clock, othersWork } = this.#deps;
-    // When a request has arrived, the loop may sleep. The answer to the request keeps it awake again.
-    this.#turning = this.#quick && !othersWork() && this.#isRecent(this.#answeredAt);
+    const { clock, hasBackgroundWork } = this.#deps;
+    // Stop spinning once a request has arrived. Polling resumes when the response to it is sent.
+    this.#turning = this.#quick && !hasBackgroundWork() && this.#isRecent(this.#answeredAt);
     if (this.#turning) clock.nextTurn(this.#turn);
   }
 

@@ -10,15 +10,18 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { responses } from '../../protocol/responses.ts';
 import { Writer } from '../../protocol/words.ts';
 import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
-import type { Reading, StartReading } from '../../runtime/sockets/reading.ts';
+import { type Reading, releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import { TlsWriter } from '../../runtime/sockets/tls-writes.ts';
-import type { AnswerGroup, GroupMember } from './answer-group.ts';
+import type { GroupMember, ResponseBatcher } from './answer-group.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
+import type { AcceptedHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
 import { type SpokenProtocol, spokenProtocol } from './spoken-protocol.ts';
 
-/** Takes over a connection that comes from another server. `rest` are the bytes that have arrived after CONNECT. */
+/**
+ * Takes over a connection from another server. `rest` holds the bytes that arrived after CONNECT.
+ */
 export type AdoptPeer = (
   socket: Socket,
   server: RequestOf<'connect'>,
@@ -27,7 +30,9 @@ export type AdoptPeer = (
 ) => void;
 
 /**
- * Takes over a connection that does not speak dqlite's protocol. The socket is paused, and lacks the first bytes. Returns undefined when this server does not count the connection as one of a client.
+ * Takes over a connection that doesn't speak the dqlite protocol. The socket is paused, and `first`
+ * has already been read from it. Returns the object that now represents the connection, or
+ * undefined if it is no longer a client connection, for example because it came from a peer.
  */
 export type SpeaksOther = (
   socket: Socket,
@@ -36,27 +41,35 @@ export type SpeaksOther = (
   first: Buffer,
 ) => Accepted | undefined;
 
-/** The dependencies that all client connections share. */
+/** The dependencies shared by all client connections. */
 export interface ClientConnectionDependencies {
   readonly gateway: Gateway;
-  /** Says who a client is, when it has sent its first bytes. */
+  /** Identifies a client. Called when its first bytes arrive. */
   readonly identify: (origin: ClientOrigin) => Identity;
   readonly adoptPeer: AdoptPeer;
-  /** Why a client may not speak dqlite's protocol on its connection. Undefined: it may. */
+  /**
+   * Returns the error for a client that may not use the dqlite protocol on this connection, or
+   * undefined if it may.
+   */
   readonly refusalOf: (origin: ClientOrigin) => DqliteError | undefined;
+  /** Starts serving HTTP. Returns undefined if `speaksOther` must reject the client. */
+  readonly speaksHttp: (reading: Reading, origin: ClientOrigin) => AcceptedHttp | undefined;
   readonly speaksOther: SpeaksOther;
   readonly startReading: StartReading;
   readonly busyPoll: Pick<BusyPoll, 'asked' | 'answered'>;
-  readonly answerGroup: AnswerGroup;
+  readonly answerGroup: ResponseBatcher;
   readonly logger: Logger;
 }
 
-/** How long a client has to read its last answers. Requests that arrive in this time are dropped. */
+/**
+ * How long a closing connection lingers so that the client can read its last responses. Requests
+ * that arrive meanwhile are discarded.
+ */
 const LAST_ANSWERS_MS = 10_000;
 
 /**
- * One accepted connection. Carries bytes between a socket and the session of the client. The session begins with the first
- * bytes, if they are dqlite's protocol.
+ * An accepted connection, which moves bytes between a socket and the client's session. The session
+ * is created when the first bytes turn out to be the dqlite protocol.
  */
 export class ClientConnection implements Accepted, GroupMember, Output {
   readonly #deps: ClientConnectionDependencies;
@@ -65,26 +78,37 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   readonly #busyPoll: ClientConnectionDependencies['busyPoll'];
   /** Undefined until the client has sent something. */
   #requests: RequestLoop | undefined;
-  /** The connection does not speak dqlite's protocol, and goes on as this one. */
+  /**
+   * If the client turned out to speak TLS or HTTP, the connection object that took over its socket.
+   */
   #successor: Accepted | undefined;
+  /** Set if the client speaks HTTP. This object then only passes on the data that arrives. */
+  #http: AcceptedHttp | undefined;
   #refused = false;
   #listening = true;
   readonly #writer: ConnectionWriter;
-  /** An answer that leaves together with those to other clients. */
+  /** A response held back by the `ResponseBatcher`. */
   #waiting: Uint8Array | undefined;
   #receivedCount = 0;
-  /** The identity of a client that came without rights. It keeps its connection, to log in. */
+  /**
+   * The identity of a client that connected without any permissions. Its connection stays open so
+   * that it can log in.
+   */
   #stranger: Identity | undefined;
   #wasShutOut = false;
   readonly #onClose = (): void => this.#requests?.close();
 
-  /** @param accepted a socket that was accepted with `pauseOnConnect`. Use `socket` instead of it after this call. */
+  /**
+   * @param accepted a socket that was accepted with `pauseOnConnect`. After this call, use
+   * `this.socket` instead.
+   */
   constructor(accepted: Socket, origin: ClientOrigin, deps: ClientConnectionDependencies) {
     const { busyPoll, logger, startReading } = deps;
     this.#deps = deps;
     this.#origin = origin;
     this.#busyPoll = busyPoll;
     this.#reading = startReading(accepted, (bytes) => {
+      if (this.#http !== undefined) return this.#http.receive(bytes);
       this.#receivedCount++;
       busyPoll.asked();
       const requests = this.#requests ?? this.#begin(bytes);
@@ -93,7 +117,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     const { socket } = this.#reading;
     const drained = (): void => this.#requests?.drained();
     this.#writer = TlsWriter.for(this.#reading, drained) ?? new SocketWriter(socket, drained);
-    // Clients often leave with a reset or a broken pipe. `close` follows.
+    // Clients often disconnect with a reset or a broken pipe. A `close` event follows.
     socket.on('error', (error) => logger.debug({ err: error }, 'client connection failed'));
     socket.on('close', this.#onClose);
   }
@@ -103,17 +127,19 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     return this.#origin.address;
   }
 
-  /** The socket of the connection. */
   get socket(): Socket {
     return this.#reading.socket;
   }
 
-  /** How far the client has come. */
+  /**
+   * How far the client has progressed. When the listener is full, it evicts the least advanced
+   * connections first.
+   */
   get stage(): ClientStage {
-    return (this.#successor ?? this.#requests)?.stage ?? 'silent';
+    return (this.#http ?? this.#successor ?? this.#requests)?.stage ?? 'silent';
   }
 
-  /** How many times bytes have arrived. */
+  /** The number of chunks received so far. */
   get receivedCount(): number {
     return this.#receivedCount;
   }
@@ -141,7 +167,8 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   readNow(): Buffer | undefined {
-    // A long statement blocks the event loop. The answers to other clients must not wait for its end.
+    // The event loop is blocked by a long statement whenever this method is called, so flush the
+    // batched responses of other clients instead of making them wait for it.
     this.#deps.answerGroup.send();
     return this.#reading.readNow();
   }
@@ -154,8 +181,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     if (this.#listening) this.#reading.resume();
   }
 
-  /** Reads no more requests. Requests that were read before are answered. */
+  /** Stops reading requests. Requests that have already been read still get a response. */
   stopReading(): void {
+    // The HTTP server drains its own connections.
+    if (this.#http !== undefined) return;
     this.#listening = false;
     this.#reading.pause();
   }
@@ -163,13 +192,14 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   close(): void {
     this.sendWaiting();
     const { socket } = this.#reading;
-    // With TLS, bytes wait for a turn of the event loop even if the client reads.
+    // Drop a client that has unsent output, since it has stopped reading. TLS connections are
+    // exempt, because their output is always buffered for one event loop iteration.
     if (this.bufferedBytes > 0 && this.#origin.tls === undefined) {
       socket.destroy();
       return;
     }
-    // Reads on until the client closes. If unread bytes were left at the end, the kernel would send a reset, and the client
-    // could not read its last answers.
+    // Keep reading until the client closes. Closing with unread input would make the kernel send a
+    // reset, and the client would lose its last responses.
     this.#writer.end();
     this.resumeReading();
     const timer = setTimeout(() => socket.destroy(), LAST_ANSWERS_MS);
@@ -177,8 +207,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   /**
-   * Ends the session of a client whose token, password or entry in the access file has ended, and
-   * with it the transaction. Call it every second. A running request gets one more period to finish.
+   * Closes the session and rolls back its transaction if the client's token, password or access
+   * file entry is no longer valid. Must be called every second. If a request is in flight, the
+   * session is not closed until the following call, which gives that request about a second to
+   * finish.
    */
   checkCredential(): void {
     const session = this.#requests?.session;
@@ -189,7 +221,8 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     if (!this.#wasShutOut || (task.busy && !wasShutOut)) return;
     const error = shutOutError(identity);
     session.login.audit('refused', { reason: error.message });
-    // In the middle of a request the error would claim that nothing was executed.
+    // Don't send the error while a request is in flight, because the client would wrongly conclude
+    // that the request was not executed.
     session.end(task.busy ? undefined : error);
   }
 
@@ -197,7 +230,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     this.#deps.adoptPeer(this.#release(), peer, rest, this.#origin);
   }
 
-  /** The first bytes have arrived. Undefined: the client is refused, or the connection has a new owner. */
+  /**
+   * Detects the protocol from the first bytes and starts the session. Returns undefined if the
+   * client is rejected or the connection was handed off.
+   */
   #begin(first: Buffer): RequestLoop | undefined {
     if (this.#refused) return undefined;
     const protocol = spokenProtocol(first);
@@ -210,7 +246,9 @@ export class ClientConnection implements Accepted, GroupMember, Output {
       this.#requests.session.trace?.connected(this.client);
       return this.#requests;
     }
-    this.#successor = this.#deps.speaksOther(this.#release(), protocol, this.#origin, first);
+    if (protocol === 'http') this.#http = this.#deps.speaksHttp(this.#reading, this.#origin);
+    if (this.#http !== undefined) this.#http.receive(first);
+    else this.#successor = this.#deps.speaksOther(this.#release(), protocol, this.#origin, first);
     return undefined;
   }
 
@@ -222,14 +260,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     this.close();
   }
 
-  /** Returns the connection as a paused socket for another owner. */
+  /** Detaches the socket and returns it, paused, for a new owner. */
   #release(): Socket {
     this.sendWaiting();
-    const before = this.#reading.socket;
-    before.removeAllListeners('data').removeAllListeners('drain').off('close', this.#onClose);
-    const socket = this.#reading.handOver();
-    // An `error` event without a listener would end the process. The new owner adds its listeners later.
-    socket.on('error', () => {});
-    return socket;
+    this.#reading.socket.off('close', this.#onClose);
+    return releaseSocket(this.#reading);
   }
 }

@@ -1,25 +1,24 @@
 import type { Socket } from 'node:net';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import { AnswerGroup } from './answer-group.ts';
+import { ResponseBatcher } from './answer-group.ts';
 import { ClientConnection, type ClientConnectionDependencies } from './client-connection.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import { OtherProtocols, type OtherProtocolsDependencies } from './other-protocols.ts';
 
-/** How often `ClientConnections` checks whether clients are still busy. */
+/** How often to poll for busy clients during shutdown. */
 const POLL_MS = 10;
-/** Clients count as quiet when they have sent nothing for this time. */
+/** Clients are considered quiet once they have sent nothing for this long. */
 const QUIET_MS = 100;
-/** How often the credentials of clients are checked between their requests. */
+/** How often the credentials of connected clients are rechecked. */
 const CREDENTIAL_CHECK_MS = 1000;
 
-/** The dependencies of `ClientConnections`. */
 export type ClientConnectionsDependencies = Omit<
   ClientConnectionDependencies,
-  'answerGroup' | 'refusalOf' | 'speaksOther'
+  'answerGroup' | 'refusalOf' | 'speaksHttp' | 'speaksOther'
 > &
   Omit<OtherProtocolsDependencies, 'accept'>;
 
-/** The open connections of this server, and what happens to them when the server stops. */
+/** Tracks this server's open connections, and drains them on shutdown. */
 export class ClientConnections {
   readonly #deps: ClientConnectionDependencies;
   readonly #open = new Set<ClientConnection>();
@@ -30,11 +29,13 @@ export class ClientConnections {
     const others = new OtherProtocols({ ...deps, accept });
     this.#deps = {
       ...deps,
-      answerGroup: new AnswerGroup(nodeClock),
+      answerGroup: new ResponseBatcher(nodeClock),
       refusalOf: (origin) => others.refusalOf(origin),
+      speaksHttp: (reading, origin) => others.serveHttp(reading, origin),
       speaksOther: (...connection) => others.serve(...connection),
     };
-    // Otherwise a certificate is the only credential, and `TlsAcceptor` watches that.
+    // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
+    // monitors those.
     if (deps.hasUsers)
       this.#timer = setInterval(() => this.#checkCredentials(), CREDENTIAL_CHECK_MS).unref();
   }
@@ -47,7 +48,9 @@ export class ClientConnections {
     return connection;
   }
 
-  /** Resolves when all clients have their answers and send nothing more, or at `deadline`. */
+  /**
+   * Resolves when no request is in flight and all clients have stopped sending, or at `deadline`.
+   */
   async untilQuiet(deadline: number): Promise<void> {
     let receivedCount = -1;
     let activeAt = 0;
@@ -61,7 +64,9 @@ export class ClientConnections {
     }, deadline);
   }
 
-  /** Reads no more requests. Resolves when all requests that were read are answered, or at `deadline`. */
+  /**
+   * Stops reading requests. Resolves when those already read have been answered, or at `deadline`.
+   */
   async finishRequests(deadline: number): Promise<void> {
     clearInterval(this.#timer);
     for (const connection of this.#open) connection.stopReading();
@@ -77,7 +82,7 @@ export class ClientConnections {
   }
 }
 
-/** @param deadline an instant of `performance.now` */
+/** @param deadline a `performance.now` timestamp */
 async function until(condition: () => boolean, deadline: number): Promise<void> {
   while (!condition() && performance.now() < deadline) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

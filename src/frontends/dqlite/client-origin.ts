@@ -1,19 +1,30 @@
 import type { Socket } from 'node:net';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 
-/** What the server knows of the program at the other end of a connection, before that program has said anything. */
+/** What the server knows about the remote end of a connection before receiving any request. */
 export interface ClientOrigin {
-  /** For messages: `10.0.0.7:43210`, `a unix socket` or `this process`. */
+  /**
+   * The client's address as shown in messages: `10.0.0.7:43210`, `a unix socket` or `this process`.
+   */
   readonly address: string;
-  /** The program runs on this machine: it came through the loopback interface or a unix socket. */
+  /**
+   * The IP address of a TCP client. Prefer it to the socket's `remoteAddress`, which may be
+   * undefined after a reset, even though a request can still be read.
+   */
+  readonly ip?: string;
+  /** Whether the client connected over loopback or a unix socket. */
   readonly isLocal: boolean;
-  /** `thread`: the program has started this server on a thread of its own. */
+  /** `thread` means that the client is the application in which this server is embedded. */
   readonly transport: 'tcp' | 'unix' | 'thread';
-  /** Undefined for a connection in plain text, and for one with the certificate of --http-tls-cert. */
+  /**
+   * The client's TLS details. Undefined for a plaintext connection, and for an HTTPS connection
+   * that is served with the --http-tls-cert certificate, since that handshake doesn't identify the
+   * client.
+   */
   readonly tls: TlsClient | undefined;
 }
 
-/** The application that has started this server in itself. */
+/** The origin of the application in which this server is embedded. */
 export const ownApplication: ClientOrigin = {
   address: 'this process',
   isLocal: true,
@@ -21,13 +32,14 @@ export const ownApplication: ClientOrigin = {
   tls: undefined,
 };
 
-/** What is known of the other end of a connection that was just accepted. */
+/** Returns the origin of a newly accepted connection. */
 export function originOf({ remoteAddress, remotePort }: Socket): ClientOrigin {
   if (remoteAddress === undefined) {
     return { address: 'a unix socket', isLocal: true, transport: 'unix', tls: undefined };
   }
   return {
     address: `${remoteAddress}:${remotePort}`,
+    ip: remoteAddress,
     isLocal: /^(::ffff:)?127\.|^::1$/.test(remoteAddress),
     transport: 'tcp',
     tls: undefined,

@@ -1,11 +1,16 @@
 import type { Socket } from 'node:net';
 import type { Audit } from '../../operations/observe/audit.ts';
+import { releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
+import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
 import { spokenProtocol } from './spoken-protocol.ts';
 
-/** `TlsAcceptor` with the certificate of the cluster, or `HttpTls`, which knows nothing of the client. */
+/**
+ * Performs the TLS handshake. Implemented by `TlsAcceptor`, which uses the cluster's certificate,
+ * and by `HttpTls`, which doesn't identify the client.
+ */
 interface Acceptor {
   accept(
     socket: Socket,
@@ -14,50 +19,76 @@ interface Acceptor {
   ): Socket;
 }
 
-/** What the address of --http works with. */
 export interface HttpPortDependencies {
-  /** Undefined: there is no certificate for this address. */
+  /** Undefined if this address has no certificate. */
   readonly acceptor: Acceptor | undefined;
-  readonly onHttp: (socket: Socket, origin: ClientOrigin) => Accepted;
+  readonly onHttp: ServeHttp;
+  readonly startReading: StartReading;
+  /** See `Listener.add`. */
+  readonly replaced: (connection: Accepted, before?: Accepted) => void;
   readonly audit: Pick<Audit, 'record'>;
 }
 
 /**
- * Serves a connection to the address of --http, which speaks HTTP and nothing else. A server with a certificate also speaks HTTPS
- * there: the first byte tells what the client wants.
+ * Serves a connection to the --http address, which speaks only HTTP. If the server has a
+ * certificate, the same port also speaks HTTPS, which is detected from the first byte.
  */
-export function acceptHttp(
-  socket: Socket,
-  { acceptor, audit, onHttp }: HttpPortDependencies,
-): Accepted {
-  const origin = originOf(socket);
-  if (acceptor === undefined) return onHttp(socket, origin);
-  let connection: Accepted | undefined;
-  // Clients often leave with a reset. `close` follows.
-  socket.on('error', () => {});
-  socket.once('data', (first: Buffer) => {
-    socket.pause();
-    socket.unshift(first);
-    if (spokenProtocol(first) !== 'tls') {
-      connection = onHttp(socket, origin);
+export function acceptHttp(accepted: Socket, deps: HttpPortDependencies): Accepted {
+  const { acceptor, onHttp, replaced, startReading } = deps;
+  const origin = originOf(accepted);
+  if (acceptor === undefined) return startHttp(accepted, origin, deps);
+  let http: AcceptedHttp | undefined;
+  const reading = startReading(accepted, (bytes) => {
+    if (http === undefined && spokenProtocol(bytes) === 'tls') {
+      const socket = releaseSocket(reading);
+      socket.unshift(bytes);
+      replaced(startHttps(socket, origin, acceptor, deps), waiting);
       return;
     }
-    const secure = acceptor.accept(
-      socket,
-      (_, client) => {
-        connection = onHttp(secure, { ...origin, tls: client });
-      },
-      ({ message }) => {
-        const reason = `the TLS handshake failed: ${message}`;
-        audit.record('refused', { client: origin.address, reason });
-      },
-    );
+    http ??= onHttp(reading, origin, replaced);
+    http.receive(bytes);
   });
-  socket.resume();
+  reading.socket.on('error', ignore);
+  const waiting = acceptedAs(reading.socket, () => http);
+  return waiting;
+}
+
+/** Clients often disconnect with a reset. A `close` event follows the error. */
+function ignore(): void {}
+
+function startHttp(socket: Socket, origin: ClientOrigin, deps: HttpPortDependencies): Accepted {
+  const reading = deps.startReading(socket, (bytes) => http.receive(bytes));
+  reading.socket.on('error', ignore);
+  const http = deps.onHttp(reading, origin, deps.replaced);
+  return http;
+}
+
+function startHttps(
+  socket: Socket,
+  origin: ClientOrigin,
+  acceptor: Acceptor,
+  deps: HttpPortDependencies,
+): Accepted {
+  let http: Accepted | undefined;
+  const secure = acceptor.accept(
+    socket,
+    (_, client) => {
+      http = startHttp(secure, { ...origin, tls: client }, deps);
+    },
+    ({ message }) => {
+      const reason = `the TLS handshake failed: ${message}`;
+      deps.audit.record('refused', { client: origin.address, reason });
+    },
+  );
+  return acceptedAs(secure, () => http);
+}
+
+/** Returns the listener's entry for a connection whose protocol may not have started yet. */
+function acceptedAs(socket: Socket, started: () => Accepted | undefined): Accepted {
   return {
     socket,
     get stage() {
-      return connection?.stage ?? 'silent';
+      return started()?.stage ?? 'silent';
     },
   };
 }

@@ -4,40 +4,46 @@ import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
 import { listenOn } from '../../native/endpoints.ts';
-import { seldom } from '../../operations/observe/warnings.ts';
+import { rateLimited } from '../../operations/observe/warnings.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 
 /**
- * After this time without traffic the kernel checks the connection. It closes one to a lost host after about two minutes.
+ * The idle time before TCP keepalive probes start. A connection to a dead host is closed after
+ * about two minutes.
  */
 const KEEP_ALIVE_DELAY_MS = 30_000;
-/** How long clients have to read their last answers when the server stops. */
+/** How long clients have to read their last responses during shutdown. */
 const CLOSE_TIMEOUT_MS = 1000;
-/** How many connections may wait in the kernel to be accepted. The kernel also applies net.core.somaxconn. */
+/** The listen backlog. The kernel caps it at net.core.somaxconn. */
 const BACKLOG = 4096;
 
 /**
- * How many connections without a database may be open beyond `maxConnections`. Other servers and operators need them. A
- * client on such a connection gets an error when it opens a database.
+ * Extra connections allowed beyond `maxConnections`, so that peers and operators can still get in.
+ * A client on such a connection gets an error if it opens a database.
  */
 const CONNECTIONS_BEYOND = 64;
 
-/** An accepted connection, as the listener needs it. */
+/** The listener's view of an accepted connection. */
 export interface Accepted {
   readonly socket: Socket;
-  /** How far its client has come. */
+  /**
+   * How far the client has progressed. When the listener is full, it evicts the least advanced
+   * connections first.
+   */
   readonly stage: ClientStage;
 }
 
-/** The dependencies of `Listener`. */
 export interface ListenerDependencies {
   readonly maxConnections: number;
-  /** Knows the addresses whose connections are closed at once. */
+  /** Tracks the IP addresses that are locked out. Connections from them are closed immediately. */
   readonly lockout: { isLocked(ip: string): boolean };
   readonly logger: Logger;
 }
 
-/** Accepts connections of clients and of other servers. Closes the least needed connection when there are too many. */
+/**
+ * Accepts connections from clients and peers. When there are too many, it evicts the least
+ * important one.
+ */
 export class Listener {
   #onConnection: ((accepted: Socket) => Accepted) | undefined;
   readonly #deps: ListenerDependencies;
@@ -45,11 +51,12 @@ export class Listener {
   #isUnixSocket = false;
   readonly #sockets = new Set<Socket>();
   /**
-   * Connections that may be closed to make room, the oldest first. A client may have reached a later stage since its
-   * connection was added: `#closeOldest` checks it.
+   * The connections that may be evicted, oldest first, grouped by how far the client had progressed
+   * (see `ClientStage`). A client may have progressed further since it was added, so `#closeOldest`
+   * rechecks its stage.
    */
   readonly #closable = { silent: new Set<Accepted>(), asking: new Set<Accepted>() };
-  readonly #warn = seldom((message: string, fields: Record<string, unknown>) => {
+  readonly #warn = rateLimited((message: string, fields: Record<string, unknown>) => {
     this.#deps.logger.warn({ ...fields, connections: this.connectionCount }, message);
   });
 
@@ -64,18 +71,24 @@ export class Listener {
     this.#server.on('connection', (socket) => this.#accepted(socket));
   }
 
-  /** How many connections are open. */
+  /** The number of open connections. */
   get connectionCount(): number {
     return this.#sockets.size;
   }
 
-  /** Listens on an address, and calls `onConnection` with each new socket, which is paused. @throws StartFailure */
+  /**
+   * Listens on an address, and passes each new socket, paused, to `onConnection`.
+   * @throws StartFailure
+   */
   serve(address: string, onConnection: (accepted: Socket) => Accepted): Promise<void> {
     this.#onConnection = onConnection;
     return this.open(address);
   }
 
-  /** Holds an address, unless it does already. Until `serve`, new connections are closed. @throws StartFailure */
+  /**
+   * Binds the address, if not already bound. New connections are closed until `serve` is called.
+   * @throws StartFailure
+   */
   async open(address: string): Promise<void> {
     if (this.#server.listening) return;
     const endpoint = parseAddress(address);
@@ -86,19 +99,23 @@ export class Listener {
     } catch (error) {
       throw listenFailure(address, error as Error);
     }
-    // The process has no file descriptor left for this connection. Closes another connection, so that the next one works.
+    // An error on the listening socket means that the process has run out of file descriptors.
+    // Evict a connection so that the next accept succeeds.
     this.#server.on('error', (error) => {
       this.#warn('cannot accept a connection', { err: error });
       if (!this.#closeOldest('silent')) this.#closeOldest('asking');
     });
   }
 
-  /** Accepts no more connections. Open connections stay open. */
+  /** Stops accepting connections. Existing ones stay open. */
   stopAccepting(): void {
     this.#server.close();
   }
 
-  /** Closes all connections. Clients have a second to read what was written to them. Resolves when all are closed. */
+  /**
+   * Closes all connections, giving clients a second to read pending output. Resolves when all are
+   * closed.
+   */
   async closeConnections(): Promise<void> {
     for (const socket of this.#sockets) socket.end();
     const sockets = [...this.#sockets];
@@ -115,7 +132,8 @@ export class Listener {
       accepted.destroy();
       return;
     }
-    // The client has left already. Its bytes can still be read, but they must not count as those of a unix socket.
+    // Drop a TCP client that has already disconnected. Its bytes are still readable, but its socket
+    // has no remote address, so it would be mistaken for a local client on a unix socket.
     const hasLeft = remoteAddress === undefined && !this.#isUnixSocket;
     if (this.#onConnection === undefined || hasLeft || !this.#hasCapacity()) {
       accepted.destroy();
@@ -125,8 +143,8 @@ export class Listener {
   }
 
   /**
-   * Counts a connection whose socket has replaced that of an accepted connection, and closes it like the others. `before` is the
-   * same connection as it was added earlier.
+   * Tracks a connection so that it counts toward the limit and is closed on shutdown. If the
+   * connection has moved to a new socket, `before` is its previous entry.
    */
   add(connection: Accepted, before?: Accepted): void {
     const { socket } = connection;
@@ -139,7 +157,8 @@ export class Listener {
     if (socket.destroyed) return;
     this.#sockets.add(socket);
     silent.add(connection);
-    // The session has ended. The client may still read its last answers, unless another connection needs the room.
+    // Once its session has ended, a connection stays open only to deliver its last responses, so it
+    // may be evicted.
     socket.once('finish', () => silent.add(connection));
     socket.once('close', () => {
       this.#sockets.delete(socket);
@@ -148,7 +167,7 @@ export class Listener {
     });
   }
 
-  /** Whether another connection may be opened. Closes an old connection for it if necessary. */
+  /** Returns true if there is room for another connection, evicting an old one if necessary. */
   #hasCapacity(): boolean {
     const beyond = this.#sockets.size - this.#deps.maxConnections;
     if (beyond < 0) return true;
@@ -158,7 +177,7 @@ export class Listener {
     );
   }
 
-  /** Closes the oldest connection whose client is at this stage. Returns false when there is no such connection. */
+  /** Closes the oldest connection in the given stage. Returns false if there is none. */
   #closeOldest(stage: 'silent' | 'asking'): boolean {
     const closable = this.#closable[stage];
     for (const connection of closable) {

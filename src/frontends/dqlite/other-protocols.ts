@@ -2,49 +2,59 @@ import type { Socket } from 'node:net';
 import { networkOf } from '../../base/address.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Audit } from '../../operations/observe/audit.ts';
-import { HandshakePlaces, type Place } from '../../security/tls/handshake-places.ts';
+import type { Reading } from '../../runtime/sockets/reading.ts';
+import { type HandshakeSlot, HandshakeSlots } from '../../security/tls/handshake-places.ts';
 import { isFromServer, noCertificate } from '../../security/tls/peer-protocol.ts';
 import type { ServerTls } from '../../security/tls/server-tls.ts';
 import type { ClientOrigin } from './client-origin.ts';
+import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
 import type { SpokenProtocol } from './spoken-protocol.ts';
 
-/** The dependencies of `OtherProtocols`. */
 export interface OtherProtocolsDependencies {
-  /** Clients without a certificate may log in with a password or a token. */
+  /** Whether clients without a certificate can log in with a password or a token. */
   readonly hasUsers: boolean;
-  /** Undefined: this server has no certificate. */
+  /** Undefined if this server has no certificate. */
   readonly tls: ServerTls | undefined;
-  /** See `HandshakePlaces`. */
+  /** See `HandshakeSlots`. */
   readonly maxHandshakes: number;
-  /** Hands a TLS connection of another server to the Raft thread: see `RaftThread.adoptTls`. */
+  /** Hands a peer's TLS connection to the Raft thread. See `RaftThread.adoptTls`. */
   readonly adoptTls: (socket: Socket, first: Buffer) => boolean;
-  /** Serves a connection that speaks HTTP. The socket is paused, and has all bytes. Undefined: such connections are closed. */
-  readonly onHttp: ((socket: Socket, origin: ClientOrigin) => Accepted) | undefined;
-  /** Serves a connection whose TLS handshake is over. It may speak dqlite's protocol or HTTP. */
+  /** If undefined, HTTP connections are closed. */
+  readonly onHttp: ServeHttp | undefined;
+  /** Serves a connection after its TLS handshake. It may speak the dqlite protocol or HTTP. */
   readonly accept: (socket: Socket, origin: ClientOrigin) => Accepted;
-  /** Called with each connection that goes on with another socket, and with what it was before: see `Listener.add`. */
+  /**
+   * Called when a connection continues on a different socket, along with its previous entry. See
+   * `Listener.add`.
+   */
   readonly replaced: (connection: Accepted, before?: Accepted) => void;
   readonly audit: Pick<Audit, 'record'>;
 }
 
-/** The TLS alert `handshake_failure`. Without it clients would only see that the connection ends. */
+/** The TLS alert `handshake_failure`. Without it, clients would see only a closed connection. */
 const noTls = Buffer.from([0x15, 3, 3, 0, 2, 2, 40]);
 
 const onlyHttps =
   'HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\nThis port speaks only TLS: use https://\n';
 
-/** Serves connections that do not begin with dqlite's protocol. Also decides which clients need TLS and a certificate. */
+/**
+ * Serves connections that start with TLS or HTTP rather than the dqlite protocol. It also decides
+ * which clients must use TLS and a certificate.
+ */
 export class OtherProtocols {
   readonly #deps: OtherProtocolsDependencies;
-  readonly #places: HandshakePlaces;
+  readonly #places: HandshakeSlots;
 
   constructor(deps: OtherProtocolsDependencies) {
     this.#deps = deps;
-    this.#places = new HandshakePlaces(deps.maxHandshakes);
+    this.#places = new HandshakeSlots(deps.maxHandshakes);
   }
 
-  /** Why a client may not speak dqlite's protocol on its connection. Undefined: it may. */
+  /**
+   * Returns the error for a client that may not use the dqlite protocol on this connection, or
+   * undefined if it may.
+   */
   refusalOf({ address, tls: client, transport }: ClientOrigin): DqliteError | undefined {
     const { tls } = this.#deps;
     if (tls === undefined || client?.certificate !== undefined) return undefined;
@@ -66,26 +76,31 @@ export class OtherProtocols {
     origin: ClientOrigin,
     first: Buffer,
   ): Accepted | undefined {
-    const connection =
-      protocol === 'tls'
-        ? this.#startTls(socket, origin, first)
-        : this.#startHttp(socket, origin, first);
+    if (protocol === 'http') {
+      this.#refuseHttp(socket, origin);
+      return undefined;
+    }
+    const connection = this.#startTls(socket, origin, first);
     if (connection !== undefined) this.#deps.replaced(connection);
     return connection;
   }
 
-  #startHttp(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
-    const { onHttp, tls } = this.#deps;
-    if (tls?.required === true && origin.tls === undefined && origin.transport !== 'thread') {
+  /** Starts serving HTTP. Returns undefined if this connection may not use it. */
+  serveHttp(reading: Reading, origin: ClientOrigin): AcceptedHttp | undefined {
+    const { onHttp, replaced } = this.#deps;
+    return this.#lacksTls(origin) ? undefined : onHttp?.(reading, origin, replaced);
+  }
+
+  #lacksTls({ tls, transport }: ClientOrigin): boolean {
+    return this.#deps.tls?.required === true && tls === undefined && transport !== 'thread';
+  }
+
+  #refuseHttp(socket: Socket, origin: ClientOrigin): void {
+    if (this.#lacksTls(origin)) {
       this.#refuse(socket, origin, 'it speaks HTTP without TLS', onlyHttps);
-      return undefined;
+    } else {
+      this.#refuse(socket, origin, 'it speaks HTTP, which --no-http switches off on this port');
     }
-    if (onHttp !== undefined) {
-      socket.unshift(first);
-      return onHttp(socket, origin);
-    }
-    this.#refuse(socket, origin, 'it speaks HTTP, which --no-http switches off on this port');
-    return undefined;
   }
 
   #startTls(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
@@ -98,7 +113,8 @@ export class OtherProtocols {
       this.#refuse(socket, origin, 'it speaks TLS within TLS');
       return undefined;
     }
-    // Servers do not wait for clients that come from the same address.
+    // Peers get their own handshake slots, so that they don't queue behind clients from the same
+    // address.
     const group = `${isFromServer(first) ? 'server' : 'client'} ${networkOf(origin.address)}`;
     let secured: Accepted | undefined;
     const waiting: Accepted = {
@@ -114,13 +130,16 @@ export class OtherProtocols {
     return waiting;
   }
 
-  /** Undefined: the connection comes from another server, and the Raft thread has it now. */
+  /**
+   * Starts the TLS handshake. Returns undefined if the connection is from a peer and was handed to
+   * the Raft thread.
+   */
   #shakeHands(
     { acceptor }: ServerTls,
     socket: Socket,
     origin: ClientOrigin,
     first: Buffer,
-    place: Place,
+    place: HandshakeSlot,
   ): Accepted | undefined {
     const { accept, adoptTls, audit } = this.#deps;
     if (isFromServer(first) && adoptTls(socket, first)) {
@@ -130,7 +149,8 @@ export class OtherProtocols {
     socket.unshift(first);
     let connection: Accepted | undefined;
     let startedAt = 0;
-    // Node begins the handshake between these two calls.
+    // Measure how long Node takes to start the handshake, which it does between these two
+    // `nextTick` callbacks.
     process.nextTick(() => {
       startedAt = performance.now();
     });
@@ -156,14 +176,15 @@ export class OtherProtocols {
 
   #refuse(socket: Socket, { address }: ClientOrigin, reason: string, answer?: string | Buffer) {
     this.#deps.audit.record('refused', { client: address, reason });
-    // The bytes that have arrived are read. Otherwise the kernel would send a reset, and the client might not get the answer.
+    // Drain the input first. Otherwise the kernel would send a reset, and the client might not
+    // receive the response.
     socket.resume();
     if (answer === undefined) socket.destroy();
     else socket.end(answer, () => socket.destroy());
   }
 }
 
-/** The short form of the messages of OpenSSL. */
+/** Returns the short form of an OpenSSL error message. */
 function reasonOf(error: Error & { reason?: string }): string {
   return error.reason ?? error.message;
 }

@@ -5,7 +5,10 @@ import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
 
-/** The page runs its own scripts, and talks to this server only. */
+/**
+ * The web console's Content-Security-Policy. It allows the page to run only its own scripts and to
+ * connect only to this server.
+ */
 const contentPolicy = [
   "default-src 'none'",
   "script-src 'self'",
@@ -22,14 +25,15 @@ const types: { readonly [ending: string]: string } = {
   css: 'text/css; charset=utf-8',
 };
 
-/** In a checkout a server may start before the console is built. */
+/** In a source checkout, a server can start before the console has been built. */
 const notBuilt = `<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="1">
-<title>dqlited</title><p>The console is being built. This page shows it as soon as it is there.\n`;
+<title>dqlited</title><p>The console is being built. This page will reload when it is ready.\n`;
 
-/** The console: one page with its script and its style. */
+/** Serves the console, a single page with a script and a style sheet. */
 export function consoleRoutes(): readonly Route[] {
   return [
-    // The page itself shows no data. What it asks for is checked.
+    // The page contains no data of its own. The API requests that it makes are authorized
+    // individually.
     { method: 'GET', path: '/', needs: 'login', handle: answerPage },
     { method: 'GET', path: '/console/:file', needs: 'login', handle: answerFile },
   ];
@@ -42,7 +46,7 @@ function answerPage(exchange: Exchange): void {
   exchange.send(page, 'text/html; charset=utf-8', folder === undefined ? 503 : 200);
 }
 
-/** The name of a file changes with its content, so browsers may keep it. */
+/** File names change with their contents, so browsers can cache them indefinitely. */
 function answerFile(exchange: Exchange): void {
   const { names, request, response } = exchange;
   const { file = '' } = names;
@@ -59,7 +63,10 @@ function answerFile(exchange: Exchange): void {
   exchange.send(takesGzip ? packed : gunzipSync(packed), type);
 }
 
-/** Where the console is. In a checkout this file is deeper in the tree than in dist/js/. */
+/**
+ * Locates the directory with the built web console. Two relative paths are tried, because this
+ * module is nested more deeply in the source tree than in the compiled dist/js/.
+ */
 function builtFolder(): string | undefined {
   return ['../..', '../../..']
     .map((above) => join(import.meta.dirname, above, 'packages/console/dist'))

@@ -19,9 +19,8 @@ import { checkedName } from './named-database.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
 
-/** The dependencies of the routes for whole databases. */
 export interface DatabaseRoutesDependencies {
-  /** Of this server. */
+  /** The address of this server. */
   readonly address: string;
   readonly audit: Pick<Audit, 'record'>;
   /** Connects to other servers. */
@@ -30,10 +29,16 @@ export interface DatabaseRoutesDependencies {
   readonly links: Links;
 }
 
-/** As for `dqlited database`. The work also ends when the client leaves. */
+/**
+ * The timeout for creating, copying or dropping a database, the same as in the `dqlited database`
+ * command. The operation is also aborted if the client disconnects.
+ */
 const TIMEOUT_MS = 3_600_000;
 
-/** Creates, copies and drops databases, at the paths of libSQL's admin API. The work is that of `dqlited database`. */
+/**
+ * Creates, copies and drops databases, using the paths of libSQL's admin API. It shares its
+ * implementation with `dqlited database`.
+ */
 export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
   const change = (
     kind: string,
@@ -43,7 +48,7 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
   ): Route => ({
     method,
     path: `/v1/namespaces/:name${path}`,
-    leavesName: true,
+    allowsDatabaseName: true,
     needs: 'admin',
     async handle(exchange) {
       const { names } = exchange;
@@ -65,11 +70,14 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
   ];
 }
 
-/** Both routes answer with all settings of the database. The leader tells its auditor of a change. */
+/**
+ * Returns the routes that read and change a database's settings. Both respond with the complete
+ * settings. Changes are audited on the leader.
+ */
 function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
   const place = {
     path: '/v1/namespaces/:name/settings',
-    leavesName: true,
+    allowsDatabaseName: true,
     needs: 'admin',
   } as const;
   const show = async (exchange: Exchange): Promise<void> => {
@@ -92,7 +100,7 @@ function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
   ];
 }
 
-/** Tells the auditor who has changed a database. */
+/** Records in the audit trail who changed a database. */
 export function recordChange(
   { identity, sender }: Exchange,
   { audit }: DatabaseRoutesDependencies,
@@ -102,7 +110,10 @@ export function recordChange(
   audit.record('database changed', { ...who, ...change });
 }
 
-/** Calls `work` with the databases as the client may use them. @throws HttpError */
+/**
+ * Calls `work` with a `Databases` object that acts with the client's permissions.
+ * @throws HttpError
+ */
 export async function withDatabases<T>(
   exchange: Exchange,
   deps: DatabaseRoutesDependencies,
@@ -126,7 +137,11 @@ async function bodyOf(exchange: Exchange): Promise<ReturnType<typeof fieldsOf>> 
   return fieldsOf((await parseJson(body, exchange.memory)) ?? {}, 'the body');
 }
 
-/** libSQL's server has options such as `dump_url` and `jwt_key`. To ignore one would report success for something that did not happen. */
+/**
+ * Rejects the request if its body sets any option. libSQL's own server accepts options such as
+ * `dump_url` and `jwt_key`, which dqlited does not implement. Ignoring one would report success for
+ * something that didn't happen.
+ */
 async function refuseOptions(exchange: Exchange): Promise<void> {
   const options = await bodyOf(exchange);
   const given = Object.keys(options).find(
@@ -135,7 +150,7 @@ async function refuseOptions(exchange: Exchange): Promise<void> {
   if (given !== undefined) throw malformed(`dqlited has no option ${shown(given)}: send {}`);
 }
 
-/** Works with the rights of the client, on whichever server leads. */
+/** Returns a `Databases` object that acts on the current leader with the client's permissions. */
 function databasesFor(
   { identity }: Exchange,
   signal: AbortSignal,

@@ -1,25 +1,28 @@
 import { checkExists } from '../../admin/check-exists.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { noParameters } from '../../protocol/parameters.ts';
-import { giveWay } from '../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { ClientSession } from '../../sessions/client-session.ts';
 import { noReader } from '../../sessions/wire-session.ts';
 import { type DatabaseRoutesDependencies, withDatabases } from './database-routes.ts';
 import type { Exchange } from './exchange.ts';
-import { belowDatabases, type LibsqlDependencies, openingOf } from './libsql/libsql-routes.ts';
+import { type LibsqlDependencies, mountUnderDatabases, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
 import { AnswerSize } from './sql/answer-size.ts';
 import { whileConnected } from './sql/while-connected.ts';
-import { untilRead } from './until-read.ts';
+import { untilDrained } from './until-read.ts';
 
 type DumpDependencies = LibsqlDependencies & DatabaseRoutesDependencies;
 
-/** A database as a script of SQL, which shows one moment. After a failure the connection is cut, and the script lacks its COMMIT. */
+/**
+ * Serves a consistent snapshot of a database as an SQL script. On failure the connection is
+ * aborted, and the script lacks its final COMMIT.
+ */
 export function dumpRoutes(deps: DumpDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => answerDump(exchange, deps);
-  return belowDatabases<Route>([
-    { method: 'GET', path: '/dump', leavesName: true, needs: 'login', handle },
+  return mountUnderDatabases<Route>([
+    { method: 'GET', path: '/dump', allowsDatabaseName: true, needs: 'login', handle },
   ]);
 }
 
@@ -44,8 +47,8 @@ async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<v
       withDatabases(exchange, deps, (databases) => checkExists(databases, opening.database)),
     async write(piece) {
       if (!response.headersSent) response.setHeader('content-type', 'text/plain; charset=utf-8');
-      if (!response.write(piece)) await untilRead(response);
-      await giveWay(piece.length);
+      if (!response.write(piece)) await untilDrained(response);
+      await yieldIfSliceExpired(piece.length);
     },
   };
   try {
@@ -55,7 +58,10 @@ async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<v
     });
     response.end();
   } catch (error) {
-    throw failureOf(error);
+    const failure = failureOf(error);
+    // Opening a missing database would create it, which a read-only client may not do.
+    if (failure.code === 'SQLITE_READONLY') await source.checkEmpty();
+    throw failure;
   } finally {
     session.close();
   }

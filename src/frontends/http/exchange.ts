@@ -1,45 +1,47 @@
-import type { IncomingMessage } from 'node:http';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
-import { giveWay } from '../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
-import { readBody } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
 import type { Sender } from './login.ts';
+import type { RequestHead } from './request-head.ts';
+import type { RoundTrip } from './round-trip.ts';
 import type { SafeResponse } from './safe-response.ts';
-import { endTogether } from './together.ts';
-import { untilRead } from './until-read.ts';
+import { untilDrained } from './until-read.ts';
 
-/** The texts in a path, by the names that the route gives them. */
+/** The path parameters of a request, keyed by their names in the route. */
 export type Names = { readonly [name: string]: string | undefined };
 
 const noParameters = new URLSearchParams();
 
-/** The longest body of a request that has no SQL. Some of these requests need no login. */
+/** The body size limit for requests without SQL. It is small because some of them need no login. */
 const shortBody = { bytes: 64 * 1024, setting: 'this route' };
 
-/** One request and its answer, as handlers of routes use them. */
+/** A request and its response, as seen by a route handler. */
 export class Exchange {
-  readonly request: IncomingMessage;
-  readonly response: SafeResponse;
-  /** The segments of the path that the route names. */
+  readonly request: RequestHead;
+  readonly trip: RoundTrip;
+  /** The path parameters. */
   readonly names: Names;
-  /** The name and the rights of the client. */
+  /** The client's name and permissions. */
   readonly identity: Identity;
-  /** Undefined: the route needs no login. */
+  /** Undefined if the route needs no login. */
   readonly sender: Sender | undefined;
-  /** Counts the body, what is made from it, and the answer. It is freed when the handler has ended. */
+  /**
+   * The memory account for the request body, everything derived from it, and the response. It is
+   * released when the handler completes.
+   */
   readonly memory: HeldMemory;
   readonly #maxBodyBytes: number;
   #query: URLSearchParams | undefined;
 
   constructor(
-    deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response' | 'sender'>,
+    deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'sender' | 'trip'>,
     maxBodyBytes: number,
   ) {
-    this.request = deps.request;
-    this.response = deps.response;
+    this.request = deps.trip.request;
+    this.trip = deps.trip;
     this.names = deps.names;
     this.identity = deps.identity;
     this.sender = deps.sender;
@@ -47,7 +49,15 @@ export class Exchange {
     this.#maxBodyBytes = maxBodyBytes;
   }
 
-  /** The parameters behind the question mark of the URL. */
+  /**
+   * The response stream. Its `req` is the request stream. Accessing it moves the request off the
+   * fast path, so use `trip` where that is enough.
+   */
+  get response(): SafeResponse {
+    return this.trip.response;
+  }
+
+  /** The parameters in the URL's query string. */
   get query(): URLSearchParams {
     const { url = '' } = this.request;
     const start = url.indexOf('?');
@@ -56,25 +66,34 @@ export class Exchange {
     return this.#query;
   }
 
-  /** The whole body of the request: see `inUtf8`. @throws HttpError when it is too large, or when the client has left */
+  /**
+   * Reads the whole request body as UTF-8 (see `inUtf8`).
+   * @throws HttpError if the body is too large or the client disconnects
+   */
   async body(
     limit = { bytes: this.#maxBodyBytes, setting: '--max-message-size' },
   ): Promise<Buffer> {
     const { memory, request } = this;
-    return inUtf8(await readBody(request, limit, memory), request.headers, memory);
+    return inUtf8(await this.trip.readBody(limit, memory), request.headers, memory);
   }
 
-  /** A body without SQL, as text. @throws HttpError */
+  /**
+   * Reads a short, non-SQL body as a string.
+   * @throws HttpError
+   */
   async shortText(): Promise<string> {
     return String(await this.body(shortBody));
   }
 
-  /** A body without SQL, as the value of its JSON. @throws HttpError */
+  /**
+   * Reads a short, non-SQL body as JSON.
+   * @throws HttpError
+   */
   async shortJson(): Promise<unknown> {
     return parseJson(await this.body(shortBody), this.memory);
   }
 
-  /** Answers with a value as JSON. Integers that do not fit into a number become texts. */
+  /** Responds with JSON. Bigints outside the safe integer range are sent as strings. */
   json(value: unknown, status = 200): void {
     const replacer = (_key: string, field: unknown): unknown => {
       if (typeof field !== 'bigint') return field;
@@ -83,15 +102,15 @@ export class Exchange {
     this.send(`${JSON.stringify(value, replacer)}\n`, 'application/json', status);
   }
 
-  /** Answers with a complete body. */
+  /** Responds with a complete body. */
   send(body: string | Uint8Array, type: string, status = 200): void {
-    const { response } = this;
-    const length = Buffer.byteLength(body);
-    response.writeHead(status, { 'content-type': type, 'content-length': length });
-    endTogether(response, body, length === body.length ? 'latin1' : 'utf8');
+    this.trip.send(body, type, status);
   }
 
-  /** Answers with a text of any length. A long one leaves as fast as the client reads it: wait for the promise. */
+  /**
+   * Responds with text of any length. Long text is streamed with backpressure, so the caller must
+   * await the result.
+   */
   sendText(text: Text, type: string): Promise<void> | void {
     return typeof text === 'string' ? this.send(text, type) : this.#sendPieces(text, type);
   }
@@ -100,8 +119,8 @@ export class Exchange {
     const { response } = this;
     response.writeHead(200, { 'content-type': type });
     const write = async (piece: string): Promise<void> => {
-      if (!response.write(piece)) await untilRead(response);
-      await giveWay(piece.length);
+      if (!response.write(piece)) await untilDrained(response);
+      await yieldIfSliceExpired(piece.length);
     };
     await writeText({ write }, pieces);
     response.end();

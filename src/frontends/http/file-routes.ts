@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { DqliteError, Failure } from '../../base/errors.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
-import { giveWay } from '../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { type SqliteFile, withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { type DatabaseRoutesDependencies, recordChange, withDatabases } from './database-routes.ts';
 import type { Exchange } from './exchange.ts';
@@ -14,17 +14,21 @@ import { HttpError, malformed } from './http-error.ts';
 import { checkedName } from './named-database.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { untilRead } from './until-read.ts';
+import { untilDrained } from './until-read.ts';
 
 export interface FileRoutesDependencies extends DatabaseRoutesDependencies {
   /** The value of --max-temporary-size. */
   readonly maxFileBytes: number;
 }
 
-/** A database as an SQLite file. The work is that of `dqlited dump` and `dqlited import`. */
+/**
+ * Downloads and uploads a database as an SQLite file. It shares its implementation with
+ * `dqlited dump` and `dqlited import`.
+ */
 export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
-  const place = { path: '/v1/namespaces/:name/file', leavesName: true } as const;
-  // Each import takes room on the disk, a thread, and a large cache for SQLite's check.
+  const place = { path: '/v1/namespaces/:name/file', allowsDatabaseName: true } as const;
+  // Allow one import at a time, because each needs disk space, a thread, and a large cache for
+  // SQLite's integrity check.
   let isImporting = false;
   const importOne = async (exchange: Exchange): Promise<void> => {
     if (isImporting)
@@ -43,7 +47,11 @@ export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
   ];
 }
 
-/** The answer has no length, so that a failure behind the last page still cuts it visibly. */
+/**
+ * Streams a database file to the client with chunked encoding. With a Content-Length, the response
+ * would look complete after the last page. Without one, the server can still signal a late failure
+ * by aborting the connection.
+ */
 async function download(exchange: Exchange, deps: FileRoutesDependencies): Promise<void> {
   const { identity, names, response } = exchange;
   const name = checkedName(names.name ?? '');
@@ -54,8 +62,8 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
     try {
       for await (const chunk of databases.file(name)) {
         if (!response.headersSent) response.setHeader('content-type', 'application/vnd.sqlite3');
-        if (!response.write(chunk)) await untilRead(response);
-        await giveWay(chunk.length);
+        if (!response.write(chunk)) await untilDrained(response);
+        await yieldIfSliceExpired(chunk.length);
       }
     } catch (error) {
       throw error instanceof Failure ? new HttpError(503, 'BUSY', error.message) : error;
@@ -64,13 +72,13 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
   response.end();
 }
 
-/** Returns the warnings that `dqlited import` would print. */
+/** Imports the uploaded file, and returns the warnings that `dqlited import` would print. */
 async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Promise<string[]> {
   const { names, request } = exchange;
   const database = checkedName(names.name ?? '');
   const onlyNew = request.headers['if-none-match'] === '*';
   let warnings: string[] = [];
-  await withUpload(request, deps.maxFileBytes, (path) =>
+  await withUpload(exchange.response.req, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
       withSoundFile(path, signal, (file) => {
         warnings = file.warnings(database);
@@ -82,7 +90,10 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
   return warnings;
 }
 
-/** Calls `work` with the path of a temporary file that has the body. @throws HttpError */
+/**
+ * Saves the request body to a temporary file, and calls `work` with its path.
+ * @throws HttpError
+ */
 async function withUpload(
   request: IncomingMessage,
   maxBytes: number,
@@ -101,7 +112,8 @@ async function withUpload(
   const folder = await mkdtemp(join(tmpdir(), 'dqlited-import-')).catch(notStored);
   try {
     const path = join(folder, 'file');
-    // A full disk must leave the connection open for the answer.
+    // Keep the request alive if writing the file fails, for example on a full disk. Destroying it
+    // would close the connection before the error response could be sent.
     const body = request.iterator({ destroyOnReturn: false });
     await pipeline(body, createWriteStream(path)).catch(notStored);
     await work(path);
@@ -110,7 +122,11 @@ async function withUpload(
   }
 }
 
-/** The check ends before the load begins, which holds the write lock. A refused file is the client's mistake. */
+/**
+ * Opens an uploaded SQLite file, runs its integrity check to completion, and only then calls
+ * `work`. The check comes first because `work` holds the database's write lock. A file that fails
+ * the check is reported as the client's error.
+ */
 async function withSoundFile(
   path: string,
   signal: AbortSignal,

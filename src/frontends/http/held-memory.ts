@@ -5,24 +5,34 @@ import {
 } from '../../gateway/sessions/client-memory.ts';
 import { HttpError } from './http-error.ts';
 
-/** The memory that the server holds for one request or one stream. It counts against `--max-client-memory`. */
+/**
+ * Accounts for the memory held by one request or stream, which counts against
+ * `--max-client-memory`.
+ */
 export class HeldMemory implements MemoryHolder {
   readonly memory: MemoryShare;
-  /** Called when all clients together hold too much, and this one the most. Work that takes memory all the time ends by itself. */
+  /**
+   * Called when clients exceed their combined memory limit and this holder is evicted because it
+   * holds the most. Code that keeps allocating does not need this callback, because its next call
+   * to `take` throws.
+   */
   onEviction: (() => void) | undefined;
   readonly #all: ClientMemory;
   readonly #uncountedBytes: number;
   #bytes = 0;
   #isEvicted = false;
 
-  /** @param uncountedBytes up to this much is not counted, which saves time for short requests */
+  /**
+   * @param uncountedBytes as long as this holder's total stays within this size, it is not counted
+   * against the client memory limit, which keeps small requests cheap
+   */
   constructor(all: ClientMemory, uncountedBytes = 0) {
     this.memory = new MemoryShare(all);
     this.#all = all;
     this.#uncountedBytes = uncountedBytes;
   }
 
-  /** @throws HttpError when the memory is used up, and no other client holds more */
+  /** @throws HttpError if memory is exhausted and no other client holds more */
   take(bytes: number): void {
     if (this.#isEvicted) throw memoryUsedUp();
     const wanted = this.#bytes + bytes;
@@ -35,7 +45,7 @@ export class HeldMemory implements MemoryHolder {
     this.#bytes = wanted;
   }
 
-  /** Gives back some of the memory, or all. */
+  /** Releases `bytes` of the held memory, or all of it by default. */
   free(bytes = this.#bytes): void {
     this.#bytes = Math.max(0, this.#bytes - bytes);
     if (this.memory.heldBytes === 0) return;
@@ -43,14 +53,17 @@ export class HeldMemory implements MemoryHolder {
     if (this.#bytes === 0) this.#all.delete(this);
   }
 
-  giveWay(): void {
+  freeMemory(): void {
     this.free();
     this.#isEvicted = true;
     this.onEviction?.();
   }
 }
 
-/** Other clients need the memory at present. */
+/**
+ * Returns the error for a request that is rejected or evicted because other clients need the
+ * memory.
+ */
 export function memoryUsedUp(): HttpError {
   const message =
     'the memory for clients is used up, and this one holds the most of it: try again, or see --max-client-memory';

@@ -4,15 +4,24 @@ import type { Logger } from '../../base/logger.ts';
 import { stranger } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
-import { type ClientOrigin, originOf } from '../dqlite/client-origin.ts';
+import type { ClientOrigin } from '../dqlite/client-origin.ts';
+import type { HttpClient, HttpInput } from '../dqlite/http-client.ts';
+import { onDroppedInput } from './dropped-input.ts';
 import { Exchange } from './exchange.ts';
+import { FastConnection, type FastPathHost } from './fast-path/fast-connection.ts';
+import { loadLlhttp, RequestParser } from './fast-path/request-parser.ts';
 import { HeldMemory } from './held-memory.ts';
 import { HttpError, withErrorField } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
+import { isParseError } from './malformed-request.ts';
 import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
+import type { RequestHead } from './request-head.ts';
+import { announceClose, RequestQueue } from './request-queue.ts';
 import { RequestWatch } from './request-watch.ts';
-import { type Match, type Place, type Route, Router } from './route.ts';
+import { RoundTrip } from './round-trip.ts';
+import { type Match, type Route, type RoutePattern, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
+import { HEAD_MS, KEEP_ALIVE_MS } from './timeouts.ts';
 import {
   refuseUpgrade,
   type Upgraded,
@@ -20,7 +29,6 @@ import {
   type UpgradeRoute,
 } from './upgrade.ts';
 
-/** The dependencies of `HttpServer`. */
 export interface HttpServerDependencies {
   readonly routes: readonly Route[];
   readonly upgrades: readonly UpgradeRoute[];
@@ -32,41 +40,50 @@ export interface HttpServerDependencies {
   readonly logger: Logger;
 }
 
-/** An idle connection is closed after this time. Clients learn it from the header `Keep-Alive`. */
-const KEEP_ALIVE_MS = 60_000;
-/** How long the head of a request may take to arrive. */
-const HEAD_MS = 90_000;
-/** How often connections are checked for timeouts, and for the end of their credentials. */
+/** How often connections are checked for timeouts and expired credentials. */
 const CHECK_MS = 1000;
-/** A request may take this much memory without counting, as its connection does. */
+/** The amount of memory that a request may use before it counts against the client memory limit. */
 const UNCOUNTED_BYTES = 8 * 1024;
-/** How often `finishRequests` looks whether all requests are answered. */
+/** How often `finishRequests` polls for requests in flight. */
 const POLL_MS = 10;
 
-/** How long the rest of a refused body is discarded before the connection closes. */
+/** How long to discard the rest of a rejected body before closing the connection. */
 const LINGER_MS = 1000;
 
-/** The statuses with which a client is turned away, whatever its request says. */
+/** The status codes with which a request can be rejected before its body is read. */
 const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
-/** `/`, `/NAME` and `/db/NAME`. */
+/** Matches the paths of the plain SQL API: `/`, `/NAME` and `/db/NAME`. */
 const sqlPath = /^\/(db\/)?[^/?]*\/?(\?|$)/;
 
 interface Connection {
   readonly origin: ClientOrigin;
-  /** When the last answer ended, or the connection began. */
-  since: number;
-  /** The requests whose answers are not complete yet. A client that pipelines has several. */
-  readonly requests: Set<RequestWatch>;
+  readonly requests: RequestQueue;
   webSocket: Upgraded | undefined;
 }
 
-/** The HTTP server. It does not listen: it gets its sockets from others. */
+/** The HTTP server. It doesn't listen on a port itself, but is handed accepted sockets. */
 export class HttpServer {
   readonly #deps: HttpServerDependencies;
   readonly #server: Server<typeof IncomingMessage, typeof SafeResponse>;
   readonly #router: Router;
   readonly #upgrades: Router<UpgradeRoute>;
   readonly #connections = new Map<Socket, Connection>();
+  readonly #llhttp = loadLlhttp();
+  readonly #fastConnections = new Set<FastConnection>();
+  readonly #fastPathHost: FastPathHost = {
+    takes: (head) => !this.#stopping && this.#isFast(head),
+    serve: (trip, origin) => void this.#serve(trip, origin),
+    accept: (socket, origin, since) => this.accept(socket, origin, since),
+    replay: (socket, bytes, trip) => {
+      this.#replayed = trip;
+      socket.emit('data', bytes);
+      this.#replayed = undefined;
+    },
+    isBusy: (socket) => this.#isBusy(socket),
+    forget: (connection) => this.#fastConnections.delete(connection),
+  };
+  /** The request of the fast path that `node:http` is parsing again. */
+  #replayed: RoundTrip | undefined;
   readonly #timer: NodeJS.Timeout;
   #stopping = false;
 
@@ -77,87 +94,152 @@ export class HttpServer {
     this.#server = createServer({
       IncomingMessage: UpgradeOnlyToWebSocket as typeof IncomingMessage,
       keepAliveTimeout: KEEP_ALIVE_MS,
+      // Node's own check would bypass the `RequestQueue`. See `#start`.
+      requireHostHeader: false,
       ServerResponse: SafeResponse,
     });
-    // Otherwise Node drops the requests of a client that has closed its side: see `accept`.
+    // Keep serving a client that has half-closed its connection after sending its request. By
+    // default, Node drops the requests of such a client. See `RequestQueue`.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    this.#server.on('request', (request, response) => void this.#serve(request, response));
-    this.#server.on('upgrade', (request, _socket, head) => this.#upgrade(request, head));
+    this.#server.on('request', (_request, response) => this.#onRequest(response, true));
+    this.#server.on('checkExpectation', (_request, response) => this.#onRequest(response, false));
+    this.#server.on('upgrade', (request, _socket, head) => this.#onUpgrade(request, head));
+    this.#server.on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {
+      const connection = this.#connections.get(socket as Socket);
+      if (connection !== undefined && isParseError(code)) connection.requests.addParseError(code);
+      else socket.destroy();
+    });
+    if (this.#llhttp === undefined) {
+      deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
+    }
     this.#timer = setInterval(() => this.#checkConnections(), CHECK_MS).unref();
   }
 
-  /** Serves a connection. Bytes that were read from it already must have been put back with `unshift`. */
-  accept(socket: Socket, origin: ClientOrigin): void {
-    const requests = new Set<RequestWatch>();
-    this.#connections.set(socket, {
-      origin,
-      since: performance.now(),
-      requests,
-      webSocket: undefined,
-    });
+  /** Serves a connection, on the fast path where possible. */
+  connect(input: HttpInput): HttpClient {
+    const parser = new RequestParser(this.#llhttp, input.reading.socket);
+    const connection = new FastConnection(input, parser, this.#fastPathHost);
+    this.#fastConnections.add(connection);
+    return connection;
+  }
+
+  /**
+   * Serves a connection with `node:http`. Any bytes already read from it must have been put back
+   * with `unshift`.
+   */
+  accept(socket: Socket, origin: ClientOrigin, since = performance.now()): void {
+    const requests = new RequestQueue(socket, since);
+    this.#connections.set(socket, { origin, requests, webSocket: undefined });
     socket.once('close', () => this.#connections.delete(socket));
     this.#server.emit('connection', socket);
     socket.allowHalfOpen = true;
-    socket.once('end', () => {
-      if (![...requests].some((request) => request.outlastsEndOfInput())) socket.end();
-    });
+    socket.once('end', () => requests.endInput());
+    onDroppedInput(socket, () => requests.addEnd());
     socket.resume();
   }
 
-  /** Whether a request of this connection is not answered yet, or it is the WebSocket of a client that has logged in. */
-  isBusy(socket: Socket): boolean {
+  /** Returns true if the connection has a request in flight, or is an authenticated WebSocket. */
+  #isBusy(socket: Socket): boolean {
     const connection = this.#connections.get(socket);
-    return (connection?.requests.size ?? 0) > 0 || connection?.webSocket?.isAdmitted === true;
+    return connection?.requests.current !== undefined || connection?.webSocket?.isAdmitted === true;
   }
 
-  /** Closes each connection after its present request. Resolves when all are answered, or at `deadline`. */
-  async finishRequests(deadline: number): Promise<void> {
+  /** Makes every response from now on the last of its connection. */
+  stopKeepAlive(): void {
     this.#stopping = true;
+    for (const connection of this.#fastConnections) connection.replay();
+    for (const { requests } of this.#connections.values()) {
+      if (requests.current !== undefined) announceClose(requests.current.response);
+    }
+  }
+
+  /**
+   * Closes each connection after its current request. Resolves when all requests have been
+   * answered, or at `deadline`.
+   */
+  async finishRequests(deadline: number): Promise<void> {
+    this.stopKeepAlive();
     for (const { webSocket } of this.#connections.values()) webSocket?.finish();
     const isBusy = ({ requests, webSocket }: Connection) =>
-      requests.size > 0 || webSocket?.isBusy === true;
-    while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
+      requests.current !== undefined || webSocket?.isBusy === true;
+    const hasWork = (): boolean =>
+      [...this.#connections.values()].some(isBusy) ||
+      [...this.#fastConnections].some(({ isSending }) => isSending);
+    while (hasWork() && performance.now() < deadline) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
     clearInterval(this.#timer);
     for (const socket of this.#connections.keys()) socket.end();
+    for (const connection of this.#fastConnections) connection.end();
   }
 
-  async #serve(request: IncomingMessage, response: SafeResponse): Promise<void> {
-    const watch = new RequestWatch(response);
-    const connection = this.#track(watch, response);
+  #isFast({ method = 'GET', url = '/' }: RequestHead): boolean {
+    const found = this.#router.find(method, pathOf(url));
+    return 'route' in found && found.route.isFast === true;
+  }
+
+  /** @param meetsExpectation false if the request has an `Expect` header with an unknown value */
+  #onRequest(response: SafeResponse, meetsExpectation: boolean): void {
+    const replayed = this.#replayed;
+    this.#replayed = undefined;
+    const connection = this.#connections.get(response.req.socket);
+    if (replayed !== undefined) this.#track(connection, replayed, response);
+    else
+      connection?.requests.add(response, () => this.#start(connection, response, meetsExpectation));
+  }
+
+  #start(connection: Connection, response: SafeResponse, meetsExpectation: boolean): void {
+    const request = response.req;
+    const trip = new RoundTrip(request);
+    this.#track(connection, trip, response);
+    if (request.httpVersion === '1.1' && request.headers.host === undefined) {
+      response.writeHead(400, { connection: 'close' }).end();
+    } else if (meetsExpectation) void this.#serve(trip, connection.origin);
+    else response.writeHead(417).end();
+  }
+
+  #track(connection: Connection | undefined, trip: RoundTrip, response: SafeResponse): void {
+    trip.attach(response);
+    connection?.requests.begin(new RequestWatch(trip));
+    if (this.#stopping) announceClose(response);
+  }
+
+  async #serve(trip: RoundTrip, origin: ClientOrigin): Promise<void> {
+    const { request } = trip;
     const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
     try {
       const { login, maxBodyBytes, site } = this.#deps;
       refuseForeignPages(request, site);
-      if (admitListedPage(request, response, site)) return;
+      if (admitListedPage(trip, site)) return;
       const { route, names } = find(this.#router, request);
-      const origin = connection?.origin ?? originOf(request.socket);
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
-      // A route without a login must not open databases.
+      // Routes that need no login run under an identity that cannot open databases.
       const identity = sender === undefined ? stranger : await login.identify(sender);
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }
-      if (sender !== undefined) watch.identity = identity;
-      await route.handle(
-        new Exchange({ request, response, names, identity, sender, memory }, maxBodyBytes),
-      );
+      if (sender !== undefined) trip.identity = identity;
+      await route.handle(new Exchange({ trip, names, identity, sender, memory }, maxBodyBytes));
     } catch (error) {
-      this.#fail(request, response, error);
+      this.#fail(trip, error);
     } finally {
       memory.free();
     }
   }
 
-  #upgrade(request: IncomingMessage, head: Buffer): void {
+  #onUpgrade(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request;
+    const connection = this.#connections.get(socket);
+    // Node removes its own error listener on upgrade. A `close` event follows any error.
+    socket.on('error', () => {});
+    if (connection === undefined) socket.destroy();
+    else connection.requests.addUpgrade(() => this.#upgrade(connection, request, head));
+  }
+
+  #upgrade(connection: Connection, request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
     const { login, site } = this.#deps;
-    const connection = this.#connections.get(socket);
-    // Node has taken its own listener away. `close` follows.
-    socket.on('error', () => {});
-    // The frames would be mixed with an answer that is under way.
-    if (connection === undefined || connection.requests.size > 0 || this.#stopping) {
+    if (this.#stopping) {
       socket.destroy();
       return;
     }
@@ -172,66 +254,63 @@ export class HttpServer {
     }
   }
 
-  #track(watch: RequestWatch, response: ServerResponse): Connection | undefined {
-    const connection = this.#connections.get(response.req.socket);
-    if (connection === undefined) return undefined;
-    connection.requests.add(watch);
-    response.once('close', () => {
-      connection.requests.delete(watch);
-      connection.since = performance.now();
-    });
-    if (this.#stopping) response.setHeader('connection', 'close');
-    return connection;
-  }
-
-  /** The error for the client. Logs an error that nobody expects. */
-  #told(request: IncomingMessage, error: unknown): HttpError {
+  /** Converts an error to the one that the client receives. Unexpected errors are logged. */
+  #told(request: RequestHead, error: unknown): HttpError {
     if (error instanceof HttpError) return error;
-    // The rest of the URL may have values of parameters.
+    // Don't log the query string, which may contain parameter values.
     const url = request.url?.split('?', 1)[0];
     this.#deps.logger.error({ err: error, url }, 'an HTTP request failed');
     return new HttpError(500, 'BUG', 'see the log of the server');
   }
 
-  #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
+  #fail(trip: RoundTrip, error: unknown): void {
+    const { request } = trip;
     const told = this.#told(request, error);
-    // A refused request was not read, so only its path tells whether it uses libSQL's first API.
-    // Other routes must not get the field: released subscribers take `error` for an object.
+    // Decide whether to add an `error` string to the response, which clients of libSQL's original
+    // HTTP API expect. A rejected request's body is never read, so only its method and path can
+    // show whether it may be for that API. Other routes must omit the field, because existing
+    // subscription clients expect `error` to be an object.
     const needsField =
       refusals.has(told.status) && request.method === 'POST' && sqlPath.test(request.url ?? '');
     const { status, code, details, message } = needsField ? withErrorField(told) : told;
-    if (response.headersSent) {
-      // The client must not take the start of the answer for the whole.
-      response.destroy();
+    if (trip.headersSent) {
+      // Abort the connection, so that the client doesn't mistake a partial response for a complete
+      // one.
+      trip.destroy();
       return;
     }
-    // The rest of the body may be too long to wait for.
-    if (!request.complete) response.setHeader('connection', 'close');
-    // Makes browsers ask for a name and a password.
-    if (status === 401) response.setHeader('www-authenticate', 'Basic realm="dqlited"');
+    // This makes browsers prompt for a user name and password.
+    if (status === 401) trip.addHeader('www-authenticate', 'Basic realm="dqlited"');
     const body = Buffer.from(`${JSON.stringify({ code, message, ...details })}\n`);
+    if (trip.isComplete) {
+      trip.send(body, 'application/json', status);
+      return;
+    }
+    const { response } = trip;
+    // The rest of the body may be too large to wait for.
+    response.setHeader('connection', 'close');
     response.writeHead(status, {
       'content-type': 'application/json',
       'content-length': body.length,
     });
-    if (request.complete) response.end(body);
-    else endLingering(response, body);
+    endLingering(response, body);
   }
 
   #checkConnections(): void {
     const now = performance.now();
     const { maxStalledQueryMs } = this.#deps.limits;
-    for (const [socket, { requests, since, webSocket }] of this.#connections) {
+    for (const connection of this.#fastConnections) connection.check(now);
+    for (const [socket, { requests, webSocket }] of this.#connections) {
+      const { current, since } = requests;
       if (webSocket !== undefined) webSocket.tick();
-      else if (requests.size === 0 && now - since > HEAD_MS) socket.destroy();
-      for (const request of requests) if (request.mustEnd(now, maxStalledQueryMs)) socket.destroy();
+      else if (current?.mustEnd(now, maxStalledQueryMs) ?? now - since > HEAD_MS) socket.destroy();
     }
   }
 }
 
 /**
- * Sends the whole answer at once, but closes a little later. Closing a socket with unread input
- * resets the connection, and a client or proxy that is still sending would never see the answer.
+ * Sends the whole response immediately, but delays closing. Closing a socket with unread input
+ * resets the connection, and a client or proxy that is still sending would never see the response.
  */
 function endLingering(response: ServerResponse, body: Buffer): void {
   const timer = setTimeout(() => response.end(), LINGER_MS).unref();
@@ -241,14 +320,19 @@ function endLingering(response: ServerResponse, body: Buffer): void {
 }
 
 /** @throws HttpError */
-function find<R extends Place>(
+function find<R extends RoutePattern>(
   router: Router<R>,
-  { method = 'GET', url = '/' }: IncomingMessage,
+  { method = 'GET', url = '/' }: RequestHead,
 ): Match<R> {
-  const path = url.split('?', 1)[0] as string;
+  const path = pathOf(url);
   const found = router.find(method, path);
   if ('route' in found) return found;
   if (found.length === 0) throw new HttpError(404, 'NOT_FOUND', `there is nothing at ${path}`);
   const message = `${path} takes ${found.join(' and ')}, not ${method}`;
   throw new HttpError(405, 'WRONG_METHOD', message);
+}
+
+function pathOf(url: string): string {
+  const end = url.indexOf('?');
+  return end < 0 ? url : url.slice(0, end);
 }

@@ -1,10 +1,9 @@
 import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
-import type { ClientOrigin } from '../dqlite/client-origin.ts';
-import type { Accepted } from '../dqlite/listener.ts';
+import type { AcceptedHttp, HttpClient, HttpInput, ServeHttp } from '../dqlite/http-client.ts';
 import type { HttpServer } from './http-server.ts';
 
-/** Gives connections that speak HTTP to the HTTP server. */
+/** Passes HTTP connections to the HTTP server, which it loads on demand. */
 export class LazyHttpServer {
   readonly #load: () => Promise<HttpServer>;
   readonly #logger: Logger;
@@ -16,40 +15,65 @@ export class LazyHttpServer {
     this.#logger = logger;
   }
 
-  /** Serves a connection, which is paused. Bytes that were read from it must have been put back with `unshift`. */
-  accept(socket: Socket, origin: ClientOrigin): Accepted {
-    if (this.#server === undefined) void this.#acceptLater(socket, origin);
-    else this.#server.accept(socket, origin);
-    const isBusy = (): boolean => this.#server?.isBusy(socket) === true;
-    return {
+  readonly accept: ServeHttp = (reading, origin, track) => {
+    const entryFor = (socket: Socket): AcceptedHttp => ({
       socket,
-      // An idle connection may be closed to make room: HTTP clients open another one.
+      // Report an idle connection as `silent`, which lets the listener evict it when there are too
+      // many connections. That is harmless, since HTTP clients simply reconnect.
       get stage() {
-        return isBusy() ? 'admitted' : 'silent';
+        return client.isBusy ? 'admitted' : 'silent';
       },
-    };
-  }
+      receive: (bytes) => client.receive(bytes),
+    });
+    const moved = (socket: Socket): void => track(entryFor(socket));
+    const input = { reading, origin, moved };
+    const client = this.#server?.connect(input) ?? this.#connectLater(input);
+    return entryFor(reading.socket);
+  };
 
   /**
-   * Loads the HTTP server, if that has not begun. Call it soon after the start, which it would delay: later an upgrade may have replaced the
-   * files.
+   * Loads the HTTP server's code, unless loading has already begun. Call this shortly after
+   * startup. Loading it any earlier would delay startup, and loading it much later could pick up
+   * mismatched files if the package has been upgraded on disk in the meantime.
    */
   load(): Promise<void> {
     this.#loading ??= this.#loadServer();
     return this.#loading;
   }
 
-  /** Resolves when all requests are answered, or at `deadline`. Then the connections are closed. */
+  /** Makes every response from now on the last of its connection. */
+  stopKeepAlive(): void {
+    this.#server?.stopKeepAlive();
+  }
+
+  /**
+   * Waits until all requests have been answered, or until `deadline`, and then closes the
+   * connections.
+   */
   async finishRequests(deadline: number): Promise<void> {
     await this.#server?.finishRequests(deadline);
   }
 
-  async #acceptLater(socket: Socket, origin: ClientOrigin): Promise<void> {
-    // Clients often leave with a reset. `close` follows.
-    socket.on('error', () => {});
-    await this.load();
-    if (this.#server === undefined) socket.destroy();
-    else if (!socket.destroyed) this.#server.accept(socket, origin);
+  /** Pauses a connection until the server is loaded. */
+  #connectLater(input: HttpInput): HttpClient {
+    const { reading } = input;
+    const { socket } = reading;
+    const early: Buffer[] = [];
+    let client: HttpClient | undefined;
+    socket.allowHalfOpen = true;
+    reading.pause();
+    void this.load().then(() => {
+      if (this.#server === undefined || socket.destroyed) return void socket.destroy();
+      client = this.#server.connect(input);
+      reading.resume();
+      if (early.length > 0) client.receive(Buffer.concat(early.splice(0)));
+    });
+    return {
+      get isBusy() {
+        return client?.isBusy === true;
+      },
+      receive: (bytes) => (client === undefined ? void early.push(bytes) : client.receive(bytes)),
+    };
   }
 
   async #loadServer(): Promise<void> {
@@ -58,7 +82,7 @@ export class LazyHttpServer {
       this.#logger.debug({}, 'HTTP is loaded');
     } catch (err) {
       const message =
-        'this server cannot speak HTTP, because an upgrade has replaced its files: restart it';
+        'this server cannot serve HTTP, because an upgrade has replaced its files: restart it';
       this.#logger.error({ err }, message);
     }
   }

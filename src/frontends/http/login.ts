@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage } from 'node:http';
 import { DqliteError } from '../../base/errors.ts';
 import { anybody, type Identity, isShutOut, type Login } from '../../gateway/ports/access.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
@@ -8,31 +7,35 @@ import { clientIn, type ForwardedClient } from './forwarded-client.ts';
 import { HttpError } from './http-error.ts';
 import { isEncrypted } from './origin.ts';
 import { TrustedProxies } from './proxies.ts';
+import type { RequestHead } from './request-head.ts';
 
-/** Where a request comes from. */
+/** Describes where a request came from. */
 export interface Sender {
   readonly origin: ClientOrigin;
-  /** Of the client, also behind a trusted proxy. */
+  /** The client's address, even if it is behind a trusted proxy. */
   readonly address: string;
-  /** The IP address of the client that a trusted proxy has named. */
+  /** The client's IP address as reported by a trusted proxy. */
   readonly forwardedFor: string | undefined;
-  /** The request must have a password or a token: its connection tells nothing of the client. */
+  /**
+   * Whether the request needs a password or token, because its connection doesn't identify the
+   * client.
+   */
   readonly mustLogIn: boolean;
-  /** The password or the token in the header `Authorization`. */
+  /** The password or token from the `Authorization` header. */
   readonly credential: string | undefined;
-  /** The client for which the sender claims to forward this request. */
+  /** The client on whose behalf the sender claims to be forwarding this request. */
   readonly actsFor: ForwardedClient | undefined;
 }
 
-/** Finds out who sends HTTP requests. */
+/** Authenticates HTTP requests. */
 export class HttpLogin {
   readonly #access: ClientAccess;
   readonly #proxies: TrustedProxies;
   readonly #requiresTls: boolean;
-  /** Clients that need no password, by their connections. */
+  /** Caches, per connection, the identities of clients that need no password. */
   readonly #known = new WeakMap<ClientOrigin, Identity>();
 
-  /** @param requiresTls the server has a certificate, and --tls is not `optional` */
+  /** @param requiresTls whether the server has a certificate and --tls is not `optional` */
   constructor(access: ClientAccess, proxies = new TrustedProxies(), requiresTls = false) {
     this.#requiresTls = requiresTls;
     this.#access = access;
@@ -40,12 +43,13 @@ export class HttpLogin {
   }
 
   /**
-   * Data and the cluster are shown only to programs on this machine, over TLS, or through a trusted proxy.
-   * @throws HttpError for other clients, and for those that are locked out
+   * Determines where a request came from. Data and cluster state are served only to local clients,
+   * over TLS, or through a trusted proxy.
+   * @throws HttpError for any other client, or one that is locked out
    */
-  senderOf(request: IncomingMessage, origin: ClientOrigin): Sender {
+  senderOf(request: RequestHead, origin: ClientOrigin): Sender {
     const { headers, socket } = request;
-    const isProxy = this.#proxies.has(socket.remoteAddress);
+    const isProxy = this.#proxies.has(origin.ip);
     if (!origin.isLocal && !isProxy && !isEncrypted(socket)) {
       const message = 'without TLS this server answers only to programs on its own machine';
       throw new HttpError(403, 'TLS_NEEDED', message);
@@ -55,12 +59,15 @@ export class HttpLogin {
       throw new HttpError(429, 'TOO_MANY_LOGINS', DqliteError.of('tooManyLogins').message);
     }
     const needsToken = this.#access.takesTokens && origin.transport !== 'thread';
-    // The certificate of a proxy is not that of its clients. The certificate of --http-tls-cert admits the whole internet.
+    // Decide whether the client needs a password or token. A client certificate normally suffices,
+    // but a proxy's certificate doesn't vouch for the clients behind it. A remote HTTPS connection
+    // that uses --http-tls-cert identifies no client, and may come from anyone on the internet.
     const mustLogIn =
       origin.tls?.certificate === undefined
         ? isProxy || needsToken || (!origin.isLocal && origin.tls === undefined)
         : isProxy && headers['x-forwarded-for'] !== undefined;
-    // The last colon of an address stands before its port.
+    // Append a dummy port to an IPv6 address, because the last colon is parsed as the port
+    // separator.
     const address = forwardedFor?.includes(':')
       ? `${forwardedFor}:0`
       : (forwardedFor ?? origin.address);
@@ -69,11 +76,12 @@ export class HttpLogin {
   }
 
   /**
-   * The sender of a request, by the password or the token in it, or else by the certificate of its connection.
-   * @throws HttpError when the client may do nothing
+   * Authenticates a request by its password or token, or else by its connection's certificate.
+   * @throws HttpError if the client has no permissions
    */
   async identify(sender: Sender, credential = sender.credential): Promise<Identity> {
-    // Without users and keys a client may send a credential that only other servers need.
+    // Ignore the credential if this server has no users or keys configured. The client may be
+    // sending it because other servers require it.
     const logsIn = credential !== undefined && this.#access.takesLogins;
     const identity = logsIn ? await this.#logIn(credential, sender) : this.#withoutLogin(sender);
     if (identity === undefined || isShutOut(identity)) throw this.#loginNeeded();
@@ -94,7 +102,9 @@ export class HttpLogin {
     const identity = this.#byConnection(sender);
     const { actsFor } = sender;
     if (identity === undefined || actsFor === undefined) return identity;
-    // A client that may do everything could as well connect as a server.
+    // Honor a claim to act for another client only if the sender has a server's permissions. A
+    // sender with unrestricted permissions qualifies too, since it could connect as a server
+    // anyway.
     const isServer = identity.rights?.speaksRaft ?? true;
     return isServer ? this.#access.identifyForwarded(actsFor) : identity;
   }
@@ -102,7 +112,8 @@ export class HttpLogin {
   #byConnection({ mustLogIn, origin }: Sender): Identity | undefined {
     if (mustLogIn) return undefined;
     const { tls, transport } = origin;
-    // The port of --http takes plain connections also where the main port refuses them.
+    // If TLS is required, don't grant access to a plaintext client. The check is needed here
+    // because the --http port accepts plaintext connections even when the main port rejects them.
     const mayBePlain = !this.#requiresTls || transport === 'thread';
     if (!this.#access.isRestricted && tls === undefined && mayBePlain) return anybody;
     if (!this.#access.isRestricted && tls?.certificate === undefined) {
@@ -130,7 +141,11 @@ export class HttpLogin {
   }
 }
 
-/** A password in a Bearer token may have spaces. Browsers send its letters as Latin-1, and curl as UTF-8. */
+/**
+ * Extracts the credential from an `Authorization` header. Clients may send `NAME:PASSWORD` as a
+ * Bearer token, so the credential can contain spaces and non-ASCII characters. Browsers encode
+ * those characters as Latin-1 and curl encodes them as UTF-8, so both are accepted.
+ */
 function credentialIn(authorization = ''): string | undefined {
   const text = /^(?:Basic|Bearer) +(\S.*)$/i.exec(authorization)?.[1];
   if (text === undefined) return undefined;
@@ -138,7 +153,10 @@ function credentialIn(authorization = ''): string | undefined {
   return isUtf8(bytes) ? bytes.toString() : text;
 }
 
-/** A credential is `NAME:PASSWORD`, the same in Base64, or a signed token, which has dots and no colon. */
+/**
+ * Parses a credential, which is `NAME:PASSWORD`, the base64 encoding of that, or a signed token. A
+ * token is recognized by having dots but no colon.
+ */
 function loginIn(credential: string): Login {
   const isBase64 = !credential.includes(':') && !credential.includes('.');
   const text = isBase64 ? Buffer.from(credential, 'base64').toString() : credential;

@@ -1,21 +1,22 @@
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { DqliteError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
-import type { Opening } from '../../sessions/idle-sessions.ts';
+import type { SessionTarget } from '../../sessions/idle-sessions.ts';
 import type { Names } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
 import { hostNameOf } from './origin.ts';
+import type { RequestHead } from './request-head.ts';
 
 /**
- * The database that a request names: by its path, else by a header, else by its host. Undefined: by none of them.
+ * Returns the database named by the request's path, header or host, in that order of precedence, or
+ * undefined if none names one.
  * @param byHost the value of --database-by-host
- * @throws HttpError for a name that could be taken for another one
+ * @throws HttpError if the name is ambiguous
  */
 export function namedDatabase(
-  request: IncomingMessage,
+  request: RequestHead,
   names: Names,
   byHost: boolean,
 ): string | undefined {
@@ -29,8 +30,8 @@ export function checkedName(name: string): string {
   throw malformed('the name of a database cannot be empty, or have a NUL character');
 }
 
-/** @throws HttpError when the client has a token for other databases */
-export function openingFor(identity: Identity, database: string): Opening {
+/** @throws HttpError if the client's token doesn't cover this database */
+export function openingFor(identity: Identity, database: string): SessionTarget {
   if (identity.proof === 'token' && identity.rights?.rightTo(nameOfText(database)) === undefined) {
     const { message } = DqliteError.refusal('mayNotOpen', identity.name, database);
     throw new HttpError(403, 'SQLITE_AUTH', message);
@@ -38,7 +39,7 @@ export function openingFor(identity: Identity, database: string): Opening {
   return { database, identity };
 }
 
-function inHeader(request: IncomingMessage): string | undefined {
+function inHeader(request: RequestHead): string | undefined {
   const { headers } = request;
   if ((headers['x-namespace'] ?? headers['x-namespace-bin']) === undefined) return undefined;
   const { 'x-namespace': texts = [], 'x-namespace-bin': encoded = [] } = request.headersDistinct;
@@ -52,7 +53,7 @@ function inHeader(request: IncomingMessage): string | undefined {
   throw malformed('the header x-namespace must have one name, in UTF-8');
 }
 
-function inHost(request: IncomingMessage): string | undefined {
+function inHost(request: RequestHead): string | undefined {
   const host = hostNameOf(request);
   return host.includes('.') && isIP(host) === 0 ? host.slice(0, host.indexOf('.')) : undefined;
 }

@@ -1,32 +1,35 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { HttpError } from './http-error.ts';
+import type { RequestHead } from './request-head.ts';
+import type { RoundTrip } from './round-trip.ts';
 
-/** Names that nobody can buy: only the own network gives them an address. */
+/**
+ * Matches names that cannot be registered publicly, and so resolve only within the local network.
+ */
 const privateName = /^([^.]+|.*\.(localhost|local|internal))$/i;
 
-/** The names under which users know this server, and the web pages that may use it. */
+/** The host names under which this server is known, and the web origins that may use it. */
 export interface Site {
-  /** In lower case. `*.example.com` stands for all names that end so. */
+  /** The host names, in lowercase. `*.example.com` matches every name with that suffix. */
   readonly hosts: readonly string[];
   readonly origins: readonly string[];
 }
 
-/** How long a browser may remember that a page can use this server. */
+/** How long a browser may cache the response to a CORS preflight. */
 const PREFLIGHT_SECONDS = 600;
 
 /**
- * Refuses requests that a web page of somebody else makes through the browser of a user. A browser reaches servers that the
- * author of the page does not reach, such as those on the user's own machine.
+ * Rejects requests that a third-party web page makes through a user's browser. The browser can
+ * reach servers that the page's author cannot, such as those on the user's own machine.
  *
- * There are two ways. A page can send a request to another server: the browser then names the page in `Origin` or
- * `Sec-Fetch-Site`. Or the author gives the name of the page the address of this server, for a moment ("DNS rebinding"): the
- * browser then takes both for the same server, and only `Host` tells the truth. A certificate would not fit that name, so
- * connections with TLS need no check of it.
+ * There are two attacks. In a cross-origin request, the browser identifies the page in `Origin` or
+ * `Sec-Fetch-Site`. In DNS rebinding, the author briefly points the page's own host name at this
+ * server, so the browser considers the request same-origin and only `Host` gives it away. TLS
+ * connections need no `Host` check, because the certificate wouldn't match that name.
  *
  * @throws HttpError
  */
-export function refuseForeignPages(request: IncomingMessage, site: Site): void {
+export function refuseForeignPages(request: RequestHead, site: Site): void {
   const { host = '', origin } = request.headers;
   const fromElsewhere =
     origin === undefined
@@ -50,18 +53,19 @@ export function refuseForeignPages(request: IncomingMessage, site: Site): void {
   }
 }
 
-/** Lets a page of --http-origin read the answer (CORS). True: the request was a preflight, and is answered. */
-export function admitListedPage(
-  { headers, method }: IncomingMessage,
-  response: ServerResponse,
-  site: Site,
-): boolean {
+/**
+ * Adds the CORS headers for an origin listed in --http-origin. Returns true if the request was a
+ * preflight and has been answered.
+ */
+export function admitListedPage(trip: RoundTrip, site: Site): boolean {
+  const { headers, method } = trip.request;
   const { origin, 'access-control-request-headers': wanted } = headers;
   if (origin === undefined || !site.origins.includes(origin)) return false;
-  response.setHeader('access-control-allow-origin', origin);
-  response.setHeader('access-control-expose-headers', '*');
-  response.setHeader('vary', 'origin');
+  trip.addHeader('access-control-allow-origin', origin);
+  trip.addHeader('access-control-expose-headers', '*');
+  trip.addHeader('vary', 'origin');
   if (method !== 'OPTIONS') return false;
+  const { response } = trip;
   response.setHeader('access-control-allow-methods', 'GET, POST, PUT, DELETE');
   if (wanted !== undefined) response.setHeader('access-control-allow-headers', wanted);
   response.setHeader('access-control-max-age', PREFLIGHT_SECONDS);
@@ -69,15 +73,15 @@ export function admitListedPage(
   return true;
 }
 
-/** The name or the IP address in the header `Host`, in lower case. */
-export function hostNameOf({ headers: { host = '' } }: IncomingMessage): string {
+/** Returns the host name or IP address from the `Host` header, in lowercase. */
+export function hostNameOf({ headers: { host = '' } }: RequestHead): string {
   return host
     .replace(/\.?(:\d+)?$/, '')
     .replace(/^\[|\]$/g, '')
     .toLowerCase();
 }
 
-/** The connection has TLS. */
+/** Returns true if the socket uses TLS. */
 export function isEncrypted(socket: Socket): boolean {
   return 'encrypted' in socket && socket.encrypted === true;
 }
@@ -86,8 +90,8 @@ function sameHost(origin: string, host: string): boolean {
   return origin.slice(origin.indexOf('//') + 2).toLowerCase() === host.toLowerCase();
 }
 
-/** Another page caused the request, other than by a link that the user has followed. */
-function isCrossSite({ headers, method }: IncomingMessage): boolean {
+/** Returns true if another site triggered the request, unless the user simply followed a link. */
+function isCrossSite({ headers, method }: RequestHead): boolean {
   const site = headers['sec-fetch-site'];
   if (site !== 'cross-site' && site !== 'same-site') return false;
   const followsLink =

@@ -1,12 +1,12 @@
-import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
+import type { RequestHead } from './request-head.ts';
 
-/** The proxies of --trusted-proxy. */
+/** The proxies listed in --trusted-proxy. */
 export class TrustedProxies {
   readonly #networks = new BlockList();
   readonly #isEmpty: boolean;
 
-  /** @param networks IP addresses, with or without the length of a prefix */
+  /** @param networks IP addresses or CIDR ranges */
   constructor(networks: readonly string[] = []) {
     this.#isEmpty = networks.length === 0;
     for (const network of networks) {
@@ -21,15 +21,17 @@ export class TrustedProxies {
   }
 
   /**
-   * The IP address of the client that a trusted proxy has brought. Each proxy appends the address that it has seen to `X-Forwarded-For`,
-   * so the client may have invented everything before the last address that is no such proxy. Undefined: the header names none.
+   * Returns the IP address of the client behind a trusted proxy, or undefined if `X-Forwarded-For`
+   * names none. Each proxy appends the address from which it received the request, so the header is
+   * read from right to left, up to the first address that is not a trusted proxy. Anything further
+   * left may have been forged by the client.
    */
-  clientOf({ headers }: IncomingMessage): string | undefined {
+  clientOf({ headers }: RequestHead): string | undefined {
     let client: string | undefined;
     for (const hop of String(headers['x-forwarded-for'] ?? '')
       .split(',')
       .reverse()) {
-      // Some proxies add the port.
+      // Some proxies include the port.
       const ip = hop.trim().replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2');
       if (isIP(ip) === 0) break;
       client = ip;

@@ -1,73 +1,101 @@
 import type { ServerResponse } from 'node:http';
-import { type Identity, isShutOut } from '../../gateway/ports/access.ts';
+import { isShutOut } from '../../gateway/ports/access.ts';
+import { idleTimeMs, type RoundTrip } from './round-trip.ts';
 import { isSubscription } from './subscriptions/subscribe.ts';
 
-/** How long the body of a request may take to arrive. */
+/** The timeout for receiving a request body. */
 const BODY_MS = 300_000;
-/** A client that has logged in earns this much more time for each byte, so an import may have any size. */
+/**
+ * An authenticated client is allowed this much extra time per uploaded byte, so that imports of any
+ * size can finish.
+ */
 const MS_PER_UPLOADED_BYTE = 1000 / (64 * 1024);
 
-/** An end of input that follows the request within this time is a half-close. A later one means that the client has given up. */
+/**
+ * If the client closes its end of the connection within this time of sending a request, it is
+ * assumed to have half-closed and to be still waiting for the response. A later close means that it
+ * has given up.
+ */
 const HALF_CLOSE_MS = 20;
-/** A client that has half-closed may as well be gone. It loses its request when nothing could be sent for this long. */
+/**
+ * A client that seems to have half-closed its connection may in fact be gone, so its request is
+ * aborted if the server has sent it nothing for this long.
+ */
 const HALF_CLOSED_WAIT_MS = 2000;
 
-/** Decides when a request that is under way must lose its connection. */
+/** Decides when the connection of a request in flight must be closed. */
 export class RequestWatch {
-  /** Set once the client has logged in. */
-  identity: Identity | undefined;
-  readonly #response: ServerResponse;
-  readonly #beganAt = performance.now();
-  /** What the connection had received at the first check. */
+  readonly response: ServerResponse;
+  readonly #trip: RoundTrip;
+  /**
+   * The number of bytes that the connection had received when this request was first checked for
+   * timeouts. It is the baseline for measuring upload progress.
+   */
   #receivedBefore: number | undefined;
   #sentBytes = 0;
-  #sentAt = this.#beganAt;
+  #sentAt: number;
   #wasShutOut = false;
-  #arrivedAt = waitedMs();
   #isHalfClosed = false;
 
-  constructor(response: ServerResponse) {
-    this.#response = response;
-    response.req.on('end', () => {
-      this.#arrivedAt = waitedMs();
-    });
+  /** @param trip a request that is in `node:http` */
+  constructor(trip: RoundTrip) {
+    this.#trip = trip;
+    this.response = trip.response;
+    this.#sentAt = trip.beganAt;
   }
 
-  /** Call it when the client has closed its side. Returns whether it probably still waits for the answer. */
+  /** Called when a pipelined request arrives, because a half-close would follow that one. */
+  noteInput(): void {
+    this.#trip.arrivedAt = idleTimeMs();
+  }
+
+  /**
+   * Called when the client closes its end of the connection. Returns true if the client is probably
+   * still waiting for the response.
+   */
   outlastsEndOfInput(): boolean {
-    const isPrompt = waitedMs() - this.#arrivedAt < HALF_CLOSE_MS;
-    this.#isHalfClosed = isPrompt && !isSubscription(this.#response);
+    const isPrompt = idleTimeMs() - this.#trip.arrivedAt < HALF_CLOSE_MS;
+    this.#isHalfClosed = isPrompt && !isSubscription(this.response);
     return this.#isHalfClosed;
   }
 
   /**
-   * Call it every second.
+   * Returns true if the connection must be closed. Call it every second.
    * @param stallMs the value of --query-stall-timeout
    */
   mustEnd(now: number, stallMs: number): boolean {
-    // A subscription watches itself, and tells its client why it ends.
-    if (isSubscription(this.#response)) return this.#isHalfClosed;
+    // Subscriptions check their own credentials and stalls, so that they can tell the client why
+    // they are ending.
+    if (isSubscription(this.response)) return this.#isHalfClosed;
     return this.#isBodyLate(now) || this.#hasLostCredential() || this.#hasStalled(now, stallMs);
   }
 
   #isBodyLate(now: number): boolean {
-    const { complete, socket } = this.#response.req;
+    const { complete, socket } = this.response.req;
     if (complete) return false;
     this.#receivedBefore ??= socket.bytesRead;
-    const uploaded = this.identity === undefined ? 0 : socket.bytesRead - this.#receivedBefore;
-    return now - this.#beganAt > BODY_MS + uploaded * MS_PER_UPLOADED_BYTE;
+    const uploaded =
+      this.#trip.identity === undefined ? 0 : socket.bytesRead - this.#receivedBefore;
+    return now - this.#trip.beganAt > BODY_MS + uploaded * MS_PER_UPLOADED_BYTE;
   }
 
-  /** A request whose answer has not begun gets one more check, so that a short write is not left in doubt. */
+  /**
+   * Returns true if the request must end because the client's credential is no longer valid. If the
+   * response hasn't started, this returns true only at the following check, a second later, so that
+   * a short write can finish and report its outcome.
+   */
   #hasLostCredential(): boolean {
     const wasShutOut = this.#wasShutOut;
-    this.#wasShutOut = this.identity !== undefined && isShutOut(this.identity);
-    return this.#wasShutOut && (wasShutOut || this.#response.headersSent);
+    this.#wasShutOut = this.#trip.identity !== undefined && isShutOut(this.#trip.identity);
+    return this.#wasShutOut && (wasShutOut || this.response.headersSent);
   }
 
-  /** An answer that is still being made holds a session, old pages or memory until its client reads on. */
+  /**
+   * Detects a stalled reader. An unfinished response pins a session, old pages or memory until the
+   * client reads more.
+   */
   #hasStalled(now: number, stallMs: number): boolean {
-    const { req, writableEnded } = this.#response;
+    const { req, writableEnded } = this.response;
     const { bytesWritten, writableLength: unsent } = req.socket;
     const sentBytes = bytesWritten - unsent;
     const waitsForClient = unsent > 0;
@@ -77,9 +105,4 @@ export class RequestWatch {
     const limitMs = waitsForClient ? stallMs : HALF_CLOSED_WAIT_MS;
     return limitMs > 0 && now - this.#sentAt > limitMs;
   }
-}
-
-/** How long the event loop has waited for input. Unlike a clock, it stands still while the server is too busy to read. */
-function waitedMs(): number {
-  return performance.nodeTiming.idleTime;
 }

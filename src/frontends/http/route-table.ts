@@ -6,7 +6,7 @@ import { LiveQueries } from '../../live/live-queries.ts';
 import { largestResultBytes } from '../../live/live-query.ts';
 import type { Subscriptions } from '../../live/subscriptions.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
-import { seldom } from '../../operations/observe/warnings.ts';
+import { rateLimited } from '../../operations/observe/warnings.ts';
 import type { Config } from '../../operations/settings/config.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
@@ -34,13 +34,13 @@ import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
-/** The modules of the server that handlers of routes work with. */
+/** The server modules available to route handlers. */
 export interface ServerView {
   readonly access: ClientAccess;
   readonly config: Config;
   /** Connects to other servers. */
   readonly dial: Dial;
-  /** The certificates that `dial` presents. */
+  /** Returns the certificates that `dial` presents. */
   readonly credentials: () => object | undefined;
   readonly feeds: Feeds;
   readonly gateway: Gateway;
@@ -52,9 +52,9 @@ export interface ServerView {
 }
 
 /**
- * Everything that the server answers over HTTP. `Route` says what a row means, and how to add one. This module is loaded with
- * the first HTTP connection.
- * @param address of this server
+ * Builds the table of all HTTP routes. See `Route` for what a row means and how to add one. This
+ * module is loaded with the first HTTP connection.
+ * @param address the address of this server
  */
 export function routeTable(
   server: ServerView,
@@ -63,10 +63,10 @@ export function routeTable(
   const { config, credentials, dial, gateway, subscriptions } = server;
   const links = new Links({ gateway, dial, credentials, frontEnd: 'HTTP' });
   const sessions = createSessions(links, config.maxStatementSize);
-  const onNameless = seldom(() =>
+  const onNameless = rateLimited(() =>
     server.logger.warn(
       { database: defaultDatabase },
-      'a client of libSQL names no database: its URL must end with a slash, like http://HOST:PORT/NAME/',
+      'a libSQL client did not name a database: its URL must end with a slash, like http://HOST:PORT/NAME/',
     ),
   );
   const libsql: LibsqlDependencies = {
@@ -93,12 +93,14 @@ export function routeTable(
   });
   const forDatabases = { address, audit: server.access.audit, dial: server.dial, gateway, links };
   const forSql = [
-    ...plainRoutes({
-      sessions,
-      byHost: config.databaseByHost,
-      maxAnswerBytes: config.maxMessageSize,
-    }),
-    ...libsqlRoutes(libsql),
+    ...fast(
+      plainRoutes({
+        sessions,
+        byHost: config.databaseByHost,
+        maxAnswerBytes: config.maxMessageSize,
+      }),
+    ),
+    ...fast(libsqlRoutes(libsql)),
     ...dumpRoutes({ ...libsql, ...forDatabases }),
     ...databaseRoutes(forDatabases),
     ...fileRoutes({ ...forDatabases, maxFileBytes: config.maxTemporarySize }),
@@ -116,7 +118,7 @@ export function routeTable(
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),
-    ...serverRoutes(server.version),
+    ...fast(serverRoutes(server.version)),
     ...unlessWitness(forSql),
     ...unlessWitness(forSubscriptions).map(withRetryableErrorsAsEvents),
   ];
@@ -124,7 +126,11 @@ export function routeTable(
   return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
 }
 
-/** @throws HttpError for a result that no retry would make fit */
+function fast(routes: readonly Route[]): Route[] {
+  return routes.map((route) => ({ ...route, isFast: true }));
+}
+
+/** @throws HttpError if the result can never fit, so that retrying is pointless */
 function checkLiveResultSize(bytes: number, { maxLiveMemory, maxMessageSize }: Config): void {
   if (bytes > maxMessageSize) throw answerTooLarge(maxMessageSize);
   const limitBytes = largestResultBytes(maxLiveMemory);

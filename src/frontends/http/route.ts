@@ -1,39 +1,49 @@
 import type { Exchange, Names } from './exchange.ts';
 
-/** The methods that routes can have. HEAD is answered like GET, without the body. */
+/** The methods that a route can have. HEAD is handled like GET, without the body. */
 export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
 /**
- * One row of the table of routes: what the server does for a method and a path.
+ * One row of the route table, which maps a method and a path to a handler.
  *
- * To add one, write the handler in a file of its own, and add a row to `route-table.ts`. The server has then checked that
- * the request comes from no foreign web page, and that the client may do what the row needs. A handler answers with one of
- * the methods of `Exchange`, or throws an `HttpError`. Any other error that it throws is a bug: it is logged, and the client
- * gets the status 500.
+ * To add a route, write the handler in its own file and add a row to `route-table.ts`. Before
+ * calling the handler, the server checks that the request doesn't come from a third-party web page,
+ * and that the client has the required permissions. A handler responds through `Exchange` or throws
+ * an `HttpError`. Any other error is a bug: it is logged, and the client receives status 500.
  */
 export interface Route {
   readonly method: Method;
   /**
-   * The path, without a slash at its end. A segment that begins with a colon takes any text, which the handler finds in
-   * `Exchange.names`: `/api/members/:id` has `names.id`. The first fixed segment of a path is no name of a database any more:
-   * such a database is reached below `/db/NAME`.
+   * The path, without a trailing slash. A segment that starts with a colon is a parameter, which
+   * the handler finds in `Exchange.names`: `/api/members/:id` sets `names.id`. A literal first
+   * segment is reserved, so a database with that name is reachable only under `/db/NAME`.
    */
   readonly path: string;
-  /** A database may have the first segment of the path as its name all the same: no URL of a database looks like this route. */
-  readonly leavesName?: boolean;
   /**
-   * The rights that the client must have. `nothing`: anybody gets the answer, also from other machines and without TLS. So it must not
-   * tell anything of the data. `login`: a user of databases. `admin`: somebody who may change the cluster.
+   * Normally a route's literal first path segment is reserved, so `/NAME` cannot address a database
+   * of that name. If true, the segment is not reserved, because this route cannot be confused with
+   * a database's URL.
+   */
+  readonly allowsDatabaseName?: boolean;
+  /**
+   * The permission that the route requires. `nothing` means that anyone may call it, even remotely
+   * and without TLS, so it must not reveal any data. `login` requires a database user, and `admin`
+   * requires a user who may change the cluster.
    */
   readonly needs: 'nothing' | 'login' | 'admin';
+  /**
+   * If true, a request may start on the fast path (see `FastConnection`). This affects only speed.
+   * It suits routes that usually read a short body and respond with `Exchange.send`.
+   */
+  readonly isFast?: boolean;
   readonly handle: (exchange: Exchange) => void | Promise<void>;
 }
 
 /** The fields of a route that `Router` needs. */
-export type Place = Pick<Route, 'leavesName' | 'method' | 'path'>;
+export type RoutePattern = Pick<Route, 'allowsDatabaseName' | 'method' | 'path'>;
 
-/** A route that fits a path, and the texts of its segments that begin with a colon. */
-export interface Match<R extends Place = Route> {
+/** A matching route, with the values of its path parameters. */
+export interface Match<R extends RoutePattern = Route> {
   readonly route: R;
   readonly names: Names;
 }
@@ -43,31 +53,34 @@ interface Row<R> {
   readonly segments: readonly string[];
 }
 
-/** How many paths are remembered, and how long they may be. */
+/** Bounds on the number of cached paths and on the length of each. */
 const MAX_REMEMBERED = 1000;
 const MAX_REMEMBERED_LENGTH = 200;
 
 /** Finds the route for a request. */
-export class Router<R extends Place = Route> {
-  /** Rows by the number of segments of their path. */
+export class Router<R extends RoutePattern = Route> {
+  /** The rows, grouped by the number of segments in their path. */
   readonly #rows = new Map<number, Row<R>[]>();
-  /** The routes of recent requests, by method and path. Clients ask for few paths, many times. */
+  /** Caches matches by method and path, since clients request the same few paths over and over. */
   readonly #found = new Map<string, Match<R>>();
-  /** The first segments that no name of a database can have. */
+  /** The first segments that are reserved, and so cannot name a database. */
   readonly #taken = new Set<string>();
 
   constructor(routes: readonly R[]) {
     for (const route of routes) {
       const segments = segmentsOf(route.path);
       const [first = ''] = segments;
-      if (!first.startsWith(':') && route.leavesName !== true) this.#taken.add(first);
+      if (!first.startsWith(':') && route.allowsDatabaseName !== true) this.#taken.add(first);
       const rows = this.#rows.get(segments.length) ?? [];
       rows.push({ route, segments });
       this.#rows.set(segments.length, rows);
     }
   }
 
-  /** The route for a method and a path. Else the methods that the path has: none when there is no such path. */
+  /**
+   * Returns the route for a method and path. If there is none, returns the methods that the path
+   * does allow, or an empty list if the path is unknown.
+   */
   find(method: string, path: string): Match<R> | readonly Method[] {
     const request = `${method} ${path}`;
     const known = this.#found.get(request);
@@ -102,7 +115,8 @@ export class Router<R extends Place = Route> {
 }
 
 function segmentsOf(path: string): string[] {
-  // Some clients append their segment to a URL that ends with a slash, with another slash.
+  // Collapse double slashes, which some clients produce by appending to a URL with a trailing
+  // slash.
   return path
     .replace(/\/{2,}/g, '/')
     .replace(/\/$/, '')

@@ -2,27 +2,32 @@ import { type OutgoingHttpHeader, type OutgoingHttpHeaders, ServerResponse } fro
 
 type Headers = OutgoingHttpHeaders | OutgoingHttpHeader[];
 
-/** A handler may set others, for example for a page that runs scripts. */
-const safeHeaders = {
+/**
+ * The default security headers. A handler can override them, for example for a page that runs
+ * scripts.
+ */
+export const safeHeaders = {
   'cache-control': 'no-store',
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'cross-origin-resource-policy': 'same-origin',
   'x-content-type-options': 'nosniff',
 } as const;
 
-/** An answer whose headers tell browsers to keep it from other pages. */
+/** A response whose headers tell browsers to withhold it from other origins. */
 export class SafeResponse extends ServerResponse {
   #added: Readonly<Record<string, string>> | undefined;
 
-  /** Like `setHeader`, but as cheap as the headers of `writeHead`. For the path of every request. */
+  /**
+   * Like `setHeader`, but as cheap as passing the header to `writeHead`. Meant for the hot path.
+   */
   addHeader(name: string, value: string): void {
     this.#added = { ...this.#added, [name]: value };
   }
 
-  /** Node calls it, too, for answers without an explicit head. */
+  /** Node also calls this for responses with implicit headers. */
   override writeHead(status: number, reason?: string | Headers, headers?: Headers): this {
     const given = typeof reason === 'string' ? headers : reason;
-    // Node needs much less time for headers that come together.
+    // Node is much faster when all headers are passed at once.
     if (this.getHeaderNames().length === 0 && !Array.isArray(given)) {
       return super.writeHead(status, { ...safeHeaders, ...this.#added, ...given });
     }

@@ -1,13 +1,15 @@
-import type { ServerResponse } from 'node:http';
-
-/** More requests do not start at once: clients of dqlite's protocol are served between them. */
+/**
+ * The maximum number of HTTP requests that are started in one batch. The limit lets clients of the
+ * dqlite protocol be served between batches.
+ */
 const MAX_TOGETHER = 16;
 
 const starts: (() => void)[] = [];
 
 /**
- * Calls `start` together with those of other requests that have arrived in the same turn of the event loop. Each promise that it resolves
- * then goes on for all of them, one after the other. The processor has the code at hand, and needs much less time.
+ * Calls `start` in a batch with the other requests that arrived in the same event loop iteration.
+ * The requests then advance through each `await` in lockstep, which keeps the code in the CPU
+ * caches and is much faster.
  */
 export function startTogether(start: () => void): void {
   if (starts.length === 0) setImmediate(startAll);
@@ -20,7 +22,7 @@ function startAll(): void {
 }
 
 interface Ending {
-  readonly response: Pick<ServerResponse, 'end'>;
+  readonly response: { end(body: string | Uint8Array, encoding: BufferEncoding): unknown };
   readonly body: string | Uint8Array;
   readonly encoding: BufferEncoding;
 }
@@ -28,16 +30,16 @@ interface Ending {
 let endings: Ending[] = [];
 
 /**
- * Ends an answer together with others that are ready. The first answer wakes the program of the clients, which takes the kernel longer than
- * the answer itself. The next ones find it awake.
- * @param encoding of a text: `latin1` is faster, and right for a text with nothing but ASCII
+ * Ends a response in a batch with other responses that are ready. Waking the client process costs
+ * the kernel more than the write itself, and in a batch only the first response pays that cost.
+ * @param encoding the encoding of a string body. `latin1` is faster, and is correct for pure ASCII
  */
 export function endTogether(
   response: Ending['response'],
   body: string | Uint8Array,
   encoding: BufferEncoding,
 ): void {
-  // Node calls it when no promise has anything left to do.
+  // The callback runs once the microtask queue is empty.
   if (endings.length === 0) process.nextTick(endAll);
   endings.push({ response, body, encoding });
 }

@@ -1,10 +1,10 @@
 import type { Writable } from 'node:stream';
 
 /**
- * Resolves when the client has read what was written, or is gone, or the signal says that nobody should wait for it. Call it
- * when `write` has returned false.
+ * Resolves when the response has drained, the client has disconnected, or `signal` is aborted. Call
+ * it after `write` returns false.
  */
-export function untilRead(response: Writable, signal?: AbortSignal): Promise<void> {
+export function untilDrained(response: Writable, signal?: AbortSignal): Promise<void> {
   if (response.destroyed || signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
     const end = (): void => {

@@ -3,42 +3,53 @@ import type { Socket } from 'node:net';
 import type { Identity } from '../../gateway/ports/access.ts';
 import type { Names } from './exchange.ts';
 import type { HttpError } from './http-error.ts';
-import type { Place } from './route.ts';
+import type { RoutePattern } from './route.ts';
 
-/** A request for a WebSocket, from no foreign web page. The client has not logged in yet. */
+/**
+ * A WebSocket upgrade request that has passed the origin check. The client has not logged in yet.
+ */
 export interface Upgrade {
   readonly request: IncomingMessage;
   readonly socket: Socket;
-  /** The bytes that have followed the request. */
+  /** The bytes that arrived after the request. */
   readonly head: Buffer;
   readonly names: Names;
-  /** Without a credential, the request or its connection tell who the client is. @throws HttpError */
+  /**
+   * Authenticates the client. Without a credential, it falls back to the upgrade request or its
+   * connection.
+   * @throws HttpError
+   */
   readonly logIn: (credential: string | undefined) => Promise<Identity>;
 }
 
-/** A connection that has become a WebSocket. */
+/** A connection that has been upgraded to a WebSocket. */
 export interface Upgraded {
-  /** The client has logged in. */
+  /** Whether the client has logged in. */
   readonly isAdmitted: boolean;
-  /** Requests are under way. */
+  /** Whether any requests are in flight. */
   readonly isBusy: boolean;
   /** Called every second. */
   tick(): void;
-  /** The server stops: closes the connection as soon as no request is under way. */
+  /** Closes the connection as soon as no request is in flight. Called on shutdown. */
   finish(): void;
 }
 
-/** A path that takes WebSockets. */
-export interface UpgradeRoute extends Place {
-  /** Undefined: the handshake has failed, and the client is told. @throws HttpError */
+/** A route that accepts WebSockets. */
+export interface UpgradeRoute extends RoutePattern {
+  /**
+   * Returns undefined if the handshake failed and the client has been notified.
+   * @throws HttpError
+   */
   readonly accept: (upgrade: Upgrade) => Upgraded | undefined;
 }
 
 const wantsUpgrade = Symbol('wantsUpgrade');
 
 /**
- * Node takes a request away from the routes when its property `upgrade` is true. Java's client and `curl --http2` ask for an upgrade to
- * HTTP/2 with ordinary requests, and expect an ordinary answer. Node 20 has no option to choose.
+ * An `IncomingMessage` that reports an upgrade only for WebSockets. Node bypasses the request
+ * handler whenever `upgrade` is true, but Java's HTTP client and `curl --http2` offer an HTTP/2
+ * upgrade on ordinary requests and expect an ordinary response. Node 20 has no option for ignoring
+ * such offers.
  */
 export class UpgradeOnlyToWebSocket extends IncomingMessage {
   declare [wantsUpgrade]: boolean;
@@ -52,7 +63,12 @@ export class UpgradeOnlyToWebSocket extends IncomingMessage {
   }
 }
 
-/** Answers with an error, and closes the connection. */
+/** Returns true if the request offered an upgrade, but is served as an ordinary request. */
+export function isDeclinedUpgrade(request: IncomingMessage): boolean {
+  return request instanceof UpgradeOnlyToWebSocket && request[wantsUpgrade] && !request.upgrade;
+}
+
+/** Responds with an error and closes the connection. */
 export function refuseUpgrade(socket: Socket, { code, message, status }: HttpError): void {
   const body = `${JSON.stringify({ code, message })}\n`;
   const head = [

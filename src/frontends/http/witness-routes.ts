@@ -6,21 +6,24 @@ import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
 import type { UpgradeRoute } from './upgrade.ts';
 
-/** The dependencies of `redirectedRoutes`. */
 export interface WitnessDependencies {
   readonly gateway: Gateway;
-  /** The servers speak HTTP on the addresses that the cluster knows, and the host of a URL does not name its database. */
+  /**
+   * Whether a witness can redirect clients to the leader. That requires that the servers speak HTTP
+   * on their cluster addresses, and that the database is not selected by the URL's host name, which
+   * a redirect would change.
+   */
   readonly mayRedirect: boolean;
   /** How long clients wait for a leader. */
   readonly waitMs: number;
 }
 
-/** The pause before the leader is looked for again. */
+/** The delay between attempts to find the leader. */
 const PAUSE_MS = 50;
 
 const refusal = 'this server is a witness, and serves no clients';
 
-/** WebSockets on a witness: their clients follow no redirects. */
+/** Rejects WebSockets on a witness, because WebSocket clients don't follow redirects. */
 export function refusedUpgrades(routes: readonly UpgradeRoute[]): UpgradeRoute[] {
   const accept = (): never => {
     throw new HttpError(421, 'WITNESS', refusal);
@@ -28,15 +31,20 @@ export function refusedUpgrades(routes: readonly UpgradeRoute[]): UpgradeRoute[]
   return routes.map((route) => ({ ...route, accept }));
 }
 
-/** The routes for SQL on a witness: they send the client to the leader. Requests and answers do not pass the small memory of a witness. */
+/**
+ * Replaces the SQL routes on a witness with redirects to the leader, so that requests and responses
+ * don't pass through the witness's limited memory.
+ */
 export function redirectedRoutes(routes: readonly Route[], deps: WitnessDependencies): Route[] {
   const handle = (exchange: Exchange): Promise<void> => redirect(exchange, deps);
-  return routes.map((route) => (route.needs === 'nothing' ? route : { ...route, handle }));
+  return routes.map((route) =>
+    route.needs === 'nothing' ? route : { ...route, isFast: false, handle },
+  );
 }
 
 async function redirect({ request, response }: Exchange, deps: WitnessDependencies): Promise<void> {
-  // The client must be able to finish its request, or it may not read the answer.
-  request.resume();
+  // Drain the body, because a client that cannot finish its request may never read the response.
+  response.req.resume();
   const leader = await servingLeader(deps);
   if (leader === undefined)
     throw new HttpError(503, 'WITNESS', `${refusal}; no other server leads`);
@@ -49,7 +57,9 @@ async function redirect({ request, response }: Exchange, deps: WitnessDependenci
   throw new HttpError(307, 'WITNESS', message, { leader });
 }
 
-/** The address of the leader, unless that is a witness. Undefined: there is none in time. */
+/**
+ * Waits for a leader that is not a witness, and returns its address. Returns undefined on timeout.
+ */
 async function servingLeader({
   gateway,
   waitMs,
@@ -57,7 +67,8 @@ async function servingLeader({
   const { cluster, consensus } = gateway.shared;
   const deadline = performance.now() + waitMs;
   while (performance.now() < deadline) {
-    // Spares hear nothing from the leader, so they ask.
+    // If the leader is unknown, ask the other servers for it. That is the normal case for a spare,
+    // to which the leader sends no messages.
     const leader = consensus.latest.leader ?? (await cluster.findLeader());
     if (leader !== undefined && !leader.isWitness) return leader.address;
     await pause(PAUSE_MS);

@@ -5,9 +5,15 @@ import type { Steps } from '../waiting/task.ts';
 import type { Call } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 
-/* When a statement may begin: a write needs the write lock, and a read a proof that this server's data is new enough. */
+/*
+ * Admission control for statements. A write must hold the write lock, and a read must first
+ * establish that this server's data is fresh enough.
+ */
 
-/** Admits a statement that may run at once, as nearly all do. When false, call `admit`. */
+/**
+ * Checks, without waiting, whether a statement is allowed to run now, which is the common case. If
+ * this returns false, the caller must call `admit`, which waits until it is.
+ */
 export function tryAdmit(context: ExecutionContext, call: Call): boolean {
   const { conditions, connection, tally, transaction, writeAccess } = context;
   if ('text' in call) return conditions.proven || !mayBePlainRead(call.text);
@@ -19,23 +25,31 @@ export function tryAdmit(context: ExecutionContext, call: Call): boolean {
   return true;
 }
 
-/** Waits until the statement may run. @throws DqliteError `busy`, `notLeader`, `leadershipLost`, `diskFull`, `tooManyDatabases` */
+/**
+ * Waits until the statement is allowed to run.
+ * @throws DqliteError `busy`, `notLeader`, `leadershipLost`, `diskFull`, `tooManyDatabases`
+ */
 export function* admit(context: ExecutionContext, call: Call): Steps {
   const { conditions, connection, transaction, writeAccess } = context;
-  // Before a read connection is taken: other sessions need it while this one waits.
+  // Wait before borrowing a shared read connection, so that the connection stays available to other
+  // sessions during the wait.
   if ('text' in call) return yield* conditions.untilProven();
   const { statement } = call;
   if (isWrite(statement)) return yield* writeAccess.take();
-  const endsWrites = connection.writing && statement.columnCount === 0;
-  if (endsWrites) yield* writeAccess.untilHandedOver();
-  // A read sees what earlier statements of the same request wrote.
+  // A read must see the writes of earlier statements in the same request.
   if (!transaction.isOpen && !conditions.committed) yield* conditions.untilCommitted();
   if (!conditions.proven) yield* conditions.untilProven();
+  // The statement may be a COMMIT, which proposes the transaction to Raft as soon as it runs, so
+  // wait for any leadership transfer in progress to finish. This must be the last wait in this
+  // function, because a new transfer could begin during any later one.
+  if (connection.writing && statement.columnCount === 0) yield* writeAccess.untilHandedOver();
 }
 
 /**
- * The same for work that SQLite on the main thread knows nothing of, in a transaction that sees `version`, if it has chosen one.
- * @throws DqliteError as `admit`, and SQLite's "database is locked" when others have written since that version
+ * Like `admit`, waits until a statement is allowed to run, but for work that does not use the main
+ * thread's SQLite connection. `version` is the transaction's snapshot, if it has taken one.
+ * @throws DqliteError the errors of `admit`, and SQLite's "database is locked" if another session
+ * has written since `version`
  */
 export function* admitElsewhere(
   context: ExecutionContext,
@@ -43,7 +57,7 @@ export function* admitElsewhere(
   version: Version | undefined,
 ): Steps {
   const { conditions, connection, database, tally, writeAccess } = context;
-  // A client that may only read needs no lock: the thread refuses what writes.
+  // A read-only client does not need the write lock, because the SQL thread rejects its writes.
   if (mayWrite && connection.readOnlyFor === undefined) {
     tally.writes = true;
     yield* writeAccess.takeFor(version);

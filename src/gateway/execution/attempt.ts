@@ -1,19 +1,36 @@
-import type { ParameterCursor, ParameterSink, Parameters } from '../../protocol/parameters.ts';
+import { nowhere, type ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import type { SeenRows } from '../../protocol/row-digest.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 
-/** A statement of the session's own SQL connection, and where its parameters come from. */
+/**
+ * A statement prepared on the session's own SQL connection, together with the source of its
+ * parameters.
+ */
 export interface OwnCall {
   readonly statement: Statement;
   readonly cursor: ParameterCursor;
-  /** No other statement takes parameters from the cursor. */
+  /** True if this is the last statement to consume parameters from the cursor. */
   readonly isLast: boolean;
   readonly wantsRows: boolean;
+  /** Set if a concurrent transaction has reserved the statement's rowids. */
+  readonly reserved?: Reserved;
 }
 
-/** A text that a shared read connection may run, as a key of its cache. */
+/** An INSERT whose rowids have been reserved. */
+export interface Reserved {
+  /** The table's name, decoded as Latin-1. */
+  readonly table: string;
+  /** The client's statement and parameters. */
+  readonly original: BoundText;
+  /** The equivalent statement with explicit rowids, which runs in its place. */
+  readonly explicit: BoundText;
+  /** A query that returns a row if any of the rowids is in use. */
+  readonly usedIds: BoundText;
+}
+
+/** A query that may run on a shared read connection. `text` is its key in the statement cache. */
 export interface SharedCall {
   readonly text: string;
   readonly parameters: Parameters;
@@ -21,11 +38,17 @@ export interface SharedCall {
 
 export type Call = OwnCall | SharedCall;
 
-/** How a statement has ended. */
+/** The result of a completed statement. */
 export interface Answer {
-  /** The rows have left while they were made. Otherwise nothing has, and the handler answers when everything is committed. */
+  /**
+   * True if the rows were already streamed to the client. Otherwise nothing has been sent, and the
+   * handler responds once everything is committed.
+   */
   readonly isSent: boolean;
-  /** Whole messages. Undefined: the rows are sent, or not wanted, or the statement has no columns. */
+  /**
+   * The buffered rows, encoded as complete messages. Undefined if the rows were streamed or not
+   * requested, or if the statement has no columns.
+   */
   readonly rows: Uint8Array | undefined;
 }
 
@@ -33,51 +56,69 @@ export const sent = { kind: 'done', isSent: true, rows: undefined } as const;
 export const withoutRows = { kind: 'done', isSent: false, rows: undefined } as const;
 export const refused = { kind: 'refused' } as const;
 
-/** A statement that the main thread has given up, with all that a second run needs. */
+/** A statement that was aborted on the main thread, with everything needed to run it again. */
 export interface Stopped {
   readonly text: BoundText;
-  /** Undefined for a plain read outside of a transaction, whose result depends on none of them. */
+  /**
+   * The connection state that the statement started with. Undefined for a plain read outside a
+   * transaction, whose result does not depend on that state.
+   */
   readonly preconditions: Preconditions | undefined;
-  /** The rows that the client has already. Undefined: none. */
+  /** The rows already sent to the client, if any. */
   readonly sentRows: SeenRows | undefined;
-  /** The version that the open transaction sees, also when SQLite has rolled it back together with a stopped write. */
+  /**
+   * The snapshot of the open transaction. It is set even if interrupting a write made SQLite roll
+   * the transaction back.
+   */
   readonly version: Version | undefined;
 }
 
-/** The statement has stopped at a page that is not in memory. A write keeps its lock. */
+/**
+ * The statement was stopped because it needs a page that is not in memory. If the statement is a
+ * write, the session still holds the write lock.
+ */
 export interface PageFaultAttempt {
   readonly kind: 'pageFault';
   readonly stopped: Stopped;
   readonly slot: number;
 }
 
-/** The statement needs an SQL thread. A write keeps its lock. */
+/**
+ * The statement has to move to an SQL thread. If it is a write, the session still holds the write
+ * lock.
+ */
 export interface TooLongAttempt {
   readonly kind: 'tooLong';
   readonly stopped: Stopped;
-  /** The version of the rows that are sent. The receiver of the attempt unpins it. */
+  /**
+   * If some rows have already been sent, the database version that they were read from. The caller
+   * must unpin it.
+   */
   readonly pinned?: Version | undefined;
 }
 
-/** How a run on the main thread has ended. `refused`: the statement needs the session's own connection. Failures are thrown. */
+/**
+ * The outcome of an attempt to run a statement on the main thread. `refused` means that the
+ * statement cannot run on a shared read connection and needs the session's own connection. Errors
+ * are thrown, not returned.
+ */
 export type Attempt =
   ({ readonly kind: 'done' } & Answer) | typeof refused | PageFaultAttempt | TooLongAttempt;
 
-/** Whether the rows leave while they are made. Those of a write wait in memory until the write is committed. */
+/**
+ * Returns whether rows are streamed as they are produced. The rows of a write are instead buffered
+ * until it commits.
+ */
 export function streams(call: Call): boolean {
   if ('text' in call) return true;
   return call.wantsRows && !isWrite(call.statement) && call.statement.columnCount > 0;
 }
 
-const nowhere: ParameterSink = {
-  bindInteger() {},
-  bindFloat() {},
-  bindText() {},
-  bindBlob() {},
-  bindNull() {},
-};
-
-/** Checks and takes the parameters of a statement that runs elsewhere. @throws DqliteError as `ParameterCursor.bind` */
+/**
+ * Validates and consumes the parameters of a statement that will run on an SQL thread, and returns
+ * them with its SQL.
+ * @throws DqliteError the errors of `ParameterCursor.bind`
+ */
 export function textOf({ statement, cursor, isLast }: OwnCall): BoundText {
   cursor.bind(nowhere, statement.parameterCount, isLast);
   return { sql: statement.sql, ...cursor.bound };

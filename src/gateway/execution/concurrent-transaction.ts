@@ -17,27 +17,31 @@ import { readOnThread } from './thread-call.ts';
 import type { Control } from './transaction.ts';
 
 /**
- * What has to happen for a statement.
- * - `begin`: it begins a concurrent transaction.
- * - `lock`: the transaction takes the write lock first.
- * - `commit`: the same, and the transaction ends whatever happens.
- * - `run`: it runs as it is.
+ * How the executor must handle a statement.
+ * - `begin`: start a concurrent transaction.
+ * - `lock`: take the write lock before running the statement.
+ * - `reserve`: reserve the statement's rowids, or take the write lock if that is not possible.
+ * - `commit`: take the write lock, and end the transaction whatever the outcome.
+ * - `run`: run the statement with no extra steps.
  */
-export type Plan = 'begin' | 'lock' | 'commit' | 'run';
+export type Plan = 'begin' | 'lock' | 'reserve' | 'commit' | 'run';
 
 /**
- * How a transaction has come to the head. `moved`: it has kept its pages. `repeated`: it has run
- * again with the same answers. `needsThread`: an SQL thread has to replay it.
+ * How a concurrent transaction was rebased onto the head (the newest version of the database).
+ * - `moved`: no other transaction had changed the pages that it used, so its work was kept as is.
+ * - `repeated`: it was replayed and produced the same results.
+ * - `needsThread`: it still has to be replayed, on an SQL thread.
  */
-export type Arrival = 'moved' | 'repeated' | 'needsThread';
+export type RebaseResult = 'moved' | 'repeated' | 'needsThread';
 
 const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 /**
- * Plans and validates the concurrent transactions of one session. Such a transaction works on the
- * version that was committed at its first statement, without the write lock. When it takes the
- * lock, it becomes an ordinary transaction on the head, in which the client would have seen exactly
- * the same: so it is serializable at its commit.
+ * Plans and validates a session's concurrent transactions. A concurrent transaction runs without
+ * the write lock, and reads the version that was committed when its first statement ran. Once it
+ * takes the lock, it becomes an ordinary transaction on the head (the newest version), provided
+ * that the client would have seen exactly the same results there. Transactions are therefore
+ * serializable in commit order.
  */
 export class ConcurrentTransaction {
   readonly #context: ExecutionContext;
@@ -49,7 +53,7 @@ export class ConcurrentTransaction {
     this.#rowids = new ChosenRowids(context.connection);
   }
 
-  /** The statement that SQLite runs for every BEGIN of a concurrent transaction. */
+  /** The plain BEGIN that SQLite actually runs when a client starts a concurrent transaction. */
   get plainBegin(): Statement {
     this.#plainBegin ??= this.#context.connection.prepare(Buffer.from('BEGIN')).statement;
     assertSession(this.#plainBegin !== undefined, 'BEGIN is a statement');
@@ -61,23 +65,33 @@ export class ConcurrentTransaction {
     return this.#file().version();
   }
 
-  /** A long read can run by itself on an SQL thread, because the transaction has changed nothing. */
+  /**
+   * True if the transaction has made no changes. In that case a long read can be sent to an SQL
+   * thread without moving the whole transaction, which stays on the main thread.
+   */
   get readsAlone(): boolean {
     const { connection, transaction } = this.#context;
     return !transaction.replay.hasWritten && connection.transactionState('any') !== 'write';
   }
 
   /**
-   * Whether the transaction should take its snapshot to an SQL thread, as an ordinary one would,
-   * when a read makes it move. It has not written to the database, so it must neither wait for the
-   * lock nor conflict. If it can have the lock for free, that is better: a later write cannot fail.
+   * When a read forces this concurrent transaction onto an SQL thread, the transaction must either
+   * keep its snapshot, as an ordinary transaction would, or take the write lock. This is true if it
+   * should keep the snapshot.
+   *
+   * Holding the lock guarantees that a later write will not conflict. However, a transaction that
+   * has only read must never wait for the lock or fail with a conflict, so it takes the lock only
+   * if the lock is free and none of the pages that it read has changed.
    */
   get prefersSnapshot(): boolean {
     if (this.#file().changedPages !== undefined) return false;
     return !(this.#isUnchanged() && this.#context.writeAccess.isFree);
   }
 
-  /** The transaction will stay on its snapshot, which this returns. */
+  /**
+   * Ties the transaction to its current snapshot, so that it can no longer be rebased onto a newer
+   * version. Returns that snapshot.
+   */
   giveUpValidation(): Version {
     this.#context.transaction.replay.dropChecks();
     return this.snapshot;
@@ -88,7 +102,7 @@ export class ConcurrentTransaction {
     const { replay, state } = transaction;
     const action = control?.action;
     if (state.kind !== 'concurrent') {
-      return !transaction.isOpen && action === 'begin' && this.#isAsked(statement)
+      return !transaction.isOpen && action === 'begin' && this.#startsConcurrent(statement)
         ? 'begin'
         : 'run';
     }
@@ -100,16 +114,19 @@ export class ConcurrentTransaction {
       replay.dropChecks();
     }
     const isRead = !isWrite(statement) && !statement.analyzes;
-    // With a full record the read moves to a thread, and `prefersSnapshot` decides there.
+    // A read does not need the write lock, even if the buffer that records the transaction's
+    // statements for replay is full. A full buffer instead makes the transaction move to an SQL
+    // thread, and `prefersSnapshot` then decides whether it takes the lock.
     if (isRead && changedPages === undefined && sqlThreads !== undefined) return 'run';
     if (replay.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
     if (isRead || statement.writesTemporaryOnly === true) return 'run';
     if (!changesRows.has(mainKeyword(statement.sql))) return 'lock';
-    // All transactions on one version would get the same id, and all but one would lose.
-    return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'lock' : 'run';
+    // If SQLite chose the rowid without the write lock, concurrent transactions on the same snapshot
+    // would all get the same one, and all but one of them would conflict.
+    return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'reserve' : 'run';
   }
 
-  /** Sends the rows of a long read from an SQL thread. The transaction stays on the main thread. */
+  /** Streams a long read from an SQL thread while the transaction stays on the main thread. */
   *readOnThread(statement: Statement, stopped: Stopped): Steps {
     const { record, transaction } = this.#context;
     transaction.limitValidation('replayOnThread');
@@ -127,42 +144,55 @@ export class ConcurrentTransaction {
   }
 
   /**
-   * Takes the write lock, and brings the transaction to the head.
-   * @param mayStay false: the main thread has given up the present statement, so it need not replay anything
-   * @throws DqliteError "database is locked" after a conflict, and those of `WriteAccess.take`
+   * Takes the write lock and rebases the transaction onto the newest version of the database.
+   * @param mayStay whether the transaction may be replayed on the main thread. Pass false if the
+   * current statement has already been abandoned there, since it then has to run on an SQL thread
+   * anyway
+   * @throws DqliteError "database is locked" on a conflict, and the errors of `WriteAccess.take`
    */
-  *takeLock(mayStay: boolean): Steps<Arrival> {
+  *takeLock(mayStay: boolean): Steps<RebaseResult> {
     const { conditions, connection, database, sqlThreads, tally, transaction, writeAccess } =
       this.#context;
     tally.writes = true;
     try {
       yield* writeAccess.take();
     } catch (error) {
-      // The statement has begun: SQLite has rolled back a write with its transaction, and a read may have sent rows that nobody has noted.
+      // `mayStay` is false if the current statement had already started and was abandoned. The
+      // transaction then cannot continue: interrupting a write made SQLite roll the transaction
+      // back, and a read may have sent rows that were not recorded for replay.
       if (sessionSurvives(this.#context, error) && !mayStay) transaction.abort(error);
       throw error;
     }
     const { replay, state } = transaction;
     assertSession(state.kind === 'concurrent', 'a concurrent transaction is open');
-    // Also a conflict shows something of the head. The client's next attempt should see that version.
+    // Even a conflict error reveals something about the newest version of the database, which Raft
+    // may not have committed yet. Delay the response until that version is committed, so that the
+    // client's retry will read it.
     conditions.dependOn(database.headVersion);
+    const lostIn = this.#context.ids.lostIn();
+    if (lostIn !== undefined) throw this.conflict(lostIn);
     const isUnchanged = this.#isUnchanged();
     if (!isUnchanged && state.validation === 'none') throw this.conflict(undefined);
-    // An idle connection has chosen no version that could keep what SQL threads have read for the transaction.
+    // If all of the transaction's reads ran on SQL threads, this connection is idle and has no
+    // snapshot to carry over to the new version.
     const keepsWork = isUnchanged && !connection.autocommit && !connection.idle;
     transaction.serialize(keepsWork);
-    let arrival: Arrival = 'moved';
+    let arrival: RebaseResult = 'moved';
     if (!keepsWork) {
       if (isUnchanged) replay.dropChecks();
       const isShort = mayStay && (isUnchanged || state.validation === 'replay');
-      arrival = isShort ? this.#repeat() : 'needsThread';
+      arrival = isShort ? this.#context.ids.replay(() => this.#repeat()) : 'needsThread';
     }
     if (sqlThreads === undefined) replay.clear();
     else if (arrival !== 'needsThread') replay.dropChecks();
     return arrival;
   }
 
-  /** Aborts the transaction, and returns the error for the client. @param table of the statement whose answer has changed */
+  /**
+   * Aborts the transaction because of a conflict, and returns the error to send to the client.
+   * @param table the table used by the statement that gave a different result when it was replayed,
+   * if known
+   */
   conflict(table: string | undefined): DqliteError {
     const error = lockedSnapshot();
     this.#context.transaction.abort(error);
@@ -176,12 +206,15 @@ export class ConcurrentTransaction {
     return concurrent;
   }
 
-  #isAsked({ sql }: Statement): boolean {
+  #startsConcurrent({ sql }: Statement): boolean {
     const [, mode] = leadingTokens(sql, 2);
     return mode === 'CONCURRENT' || (mode !== 'EXCLUSIVE' && this.#context.convertsBegin());
   }
 
-  /** No page that the transaction has read or written is another one in the head. */
+  /**
+   * Returns true if none of the pages that the transaction read or wrote has changed since its
+   * snapshot.
+   */
   #isUnchanged(): boolean {
     const { connection, database } = this.#context;
     const { touched } = connection;
@@ -189,12 +222,17 @@ export class ConcurrentTransaction {
     return touched.firstChangedIn(database.store, database.head, this.snapshot.number) === 0;
   }
 
-  /** Runs all statements again on the head, as long as that is short. */
-  #repeat(): Arrival {
+  /**
+   * Replays the transaction on the newest version, and gives up if that takes too long for the main
+   * thread.
+   */
+  #repeat(): RebaseResult {
     const { connection, format, repeated, running, sqlThreads, transaction } = this.#context;
     const { texts } = transaction.replay;
     const canMove = sqlThreads !== undefined;
-    // This connection cannot return to the settings that the first statements had. That of a thread is new.
+    // The connection's settings have changed since the transaction's first statement, and cannot be
+    // reverted for a replay on this connection. An SQL thread can replay with the original
+    // settings, because it uses a fresh connection.
     if (lasting(texts[0]?.preconditions.settings) !== lasting(connection.settings)) {
       if (canMove) return 'needsThread';
       throw this.conflict(undefined);
@@ -204,7 +242,7 @@ export class ConcurrentTransaction {
     let failure: DqliteError | undefined;
     let drift = 0n;
     running.start(canMove);
-    connection.leavesForPages = canMove;
+    connection.interruptsOnPageFault = canMove;
     try {
       for (const text of texts) {
         if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
@@ -217,15 +255,16 @@ export class ConcurrentTransaction {
       failure = error;
     } finally {
       running.stop();
-      connection.takeAbsentSlot();
-      connection.leavesForPages = false;
+      connection.takeFaultedSlot();
+      connection.interruptsOnPageFault = false;
       connection.confined = false;
       connection.releaseSeed();
       connection.setCounts(counts);
     }
     if (failure === undefined) return 'repeated';
     if (failure.code === 'notRepeated') throw this.conflict(present?.table);
-    // A thread has more time, waits for the disk, and has other limits.
+    // The replay may still succeed on an SQL thread, where it has more time, can block on disk
+    // reads, and is subject to different limits.
     if (canMove) return 'needsThread';
     transaction.abort(failure);
     throw failure;

@@ -13,40 +13,55 @@ import type { RunningTime } from '../statements/running-time.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { Commits } from '../writes/commits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
+import type { ReservedIds } from './reserved-ids.ts';
 import type { Transaction } from './transaction.ts';
 import type { TransactionRecord } from './transaction-record.ts';
 
-/** The client whose statements an executor runs: the way to wait for something, and to send rows. */
+/**
+ * The executor's view of a client session, through which it suspends the request and sends rows.
+ */
 export interface Requester {
   readonly task: Task;
-  /** `interrupted`: the client has sent an INTERRUPT. */
+  /** `interrupted` is set once the client has sent an INTERRUPT. */
   readonly input: { readonly interrupted: boolean };
   readonly answers: { readonly writer: Writer; send(bytes: Uint8Array): boolean };
-  /** `ranBytes`: how many bytes of the script under way have run. Undefined: the request is no script. */
+  /**
+   * `ranBytes` is how many bytes of the request's SQL text have been executed so far. It is
+   * undefined unless the request is a script (a sequence of statements).
+   */
   readonly replies: { ranBytes: number | undefined };
-  /** Stops the statement that runs on an SQL thread. Undefined: none does. */
+  /** Interrupts the statement that is running on an SQL thread. Undefined if there is none. */
   onInterrupt: (() => void) | undefined;
-  /** Lets other sessions run. When leadership is lost meanwhile, the request fails with `ifLost`. */
+  /**
+   * Yields to other sessions. If leadership is lost in the meantime, the request fails with
+   * `ifLost`.
+   */
   letOthersRun(ifLost: ErrorName): Steps;
-  /** Sends the rows that are written, lets other sessions run, and waits for a client that reads slowly. */
+  /**
+   * Flushes the buffered rows, yields to other sessions, and waits if the client is applying
+   * backpressure.
+   */
   sendSlice(ifLost: 'interrupted' | undefined): Steps;
 }
 
-/** The counts of the request under way, for metrics and logs. */
+/** Counters for the current request, used in metrics and logs. */
 export interface Tally {
   rowsSent: number;
-  /** The request has a statement that may write. */
+  /** True if the request contains a statement that may write. */
   writes: boolean;
 }
 
-/** One session's access to its database. The classes of this folder share it. */
+/**
+ * Everything that a session needs to run statements on its database. The classes in this directory
+ * share it.
+ */
 export interface ExecutionContext {
   readonly requester: Requester;
   readonly clock: Clock;
   readonly limits: SessionLimits;
-  /** Undefined: the main thread runs all statements to their end. */
+  /** If undefined, every statement runs to completion on the main thread. */
   readonly sqlThreads: SqlThreads | undefined;
-  /** See `LongStatement.client`. */
+  /** Identifies the client to the SQL thread pool. See `LongStatement.client`. */
   readonly client: string;
   readonly format: RowFormat;
   readonly database: Database;
@@ -58,20 +73,33 @@ export interface ExecutionContext {
   readonly running: RunningTime;
   readonly transaction: Transaction;
   readonly record: TransactionRecord;
-  /** The compiled statements with which concurrent transactions run again. */
+  /** Cached prepared statements for replaying concurrent transactions, and for reserved ids. */
   readonly repeated: KeptStatements;
+  readonly ids: ReservedIds;
   readonly tally: Tally;
-  /** The session is losing its database: with the leadership, with the engine, or because it ends. */
+  /**
+   * Returns true if the session is about to close its database, because leadership was lost, the
+   * engine failed, or the session itself is closing.
+   */
   readonly isLost: () => boolean;
-  /** The database has the setting that makes BEGIN and BEGIN IMMEDIATE concurrent. */
+  /**
+   * Returns true if the database is configured to treat BEGIN and BEGIN IMMEDIATE as BEGIN
+   * CONCURRENT.
+   */
   readonly convertsBegin: () => boolean;
-  /** A concurrent transaction has lost. `table` has one character for each byte, and is empty when it is unknown. */
+  /**
+   * Called when a concurrent transaction fails with a conflict. `table` is the name of the table on
+   * which the conflict occurred, decoded as Latin-1, or an empty string if the table is unknown.
+   */
   readonly onConflict: (table: string) => void;
-  /** Hears of each statement that ends on the main thread, before it is reset. */
+  /** Called for each statement that finishes on the main thread, before the statement is reset. */
   readonly onRan: ((statement: Statement | undefined) => void) | undefined;
 }
 
-/** Whether the session keeps its database after this error. Otherwise the client has to open it again. */
+/**
+ * Returns whether the session's database stays open after this error. If not, the client has to
+ * reopen it.
+ */
 export function sessionSurvives(
   { isLost }: ExecutionContext,
   error: unknown,

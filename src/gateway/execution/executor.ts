@@ -28,37 +28,39 @@ import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';
 import type { Control } from './transaction.ts';
 
-/** `run`: the statement runs in this request. `describe`: the client is told about it. */
+/** Why a statement is compiled: to `run` it in this request, or to `describe` it to the client. */
 export type Purpose = 'run' | 'describe';
 
-/** How a read has begun that `readAtOnce` has not answered. */
+/** The state of a read that `readAtOnce` started but did not complete. */
 export type BegunRead = Attempt | PausedRead;
 
 /**
- * Decides where the statements of one session run. Each begins on the main thread: a plain read on
- * a shared read connection, the others on the session's own. One that stops at a page begins again
- * when the page has come. One that takes too long runs again on an SQL thread; its explicit
- * transaction moves with it, and stays there until it ends. A concurrent transaction runs here
- * until it needs the write lock.
+ * Decides where each statement of a session runs. Every statement starts on the main thread: plain
+ * reads on a shared read connection, everything else on the session's own connection. A statement
+ * that hits a page fault restarts once the page is loaded. A statement that runs too long restarts
+ * on an SQL thread; an explicit transaction moves with it and stays there until it ends. A
+ * concurrent transaction runs on the main thread until it needs the write lock.
  *
  * Every statement that can affect a transaction passes through `#statement`.
  */
 export class Executor {
   readonly #context: ExecutionContext;
-  readonly #here: MainThread;
+  readonly #mainThread: MainThread;
   readonly #reads: StreamedReads;
   readonly #concurrent: ConcurrentTransaction;
 
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
-    this.#here = new MainThread(context);
-    this.#reads = new StreamedReads(context, this.#here, readers, engine);
+    this.#mainThread = new MainThread(context);
+    this.#reads = new StreamedReads(context, this.#mainThread, readers, engine);
     this.#concurrent = new ConcurrentTransaction(context);
   }
 
   /**
-   * Begins a plain read on a read connection when it can run now. Nearly all reads are answered here: a generator for each of
-   * them would cost a tenth of their time. Give every other result to `queryText`. Undefined: nothing has begun.
+   * Starts a plain read on a shared read connection, or returns undefined if the read would have to
+   * wait. Nearly all reads complete on this fast path. It is an ordinary function because a
+   * generator's overhead would account for a tenth of such a read's running time. If the read did
+   * not complete, pass the result to `queryText` to finish it.
    */
   readAtOnce(text: string, parameters: Parameters): BegunRead | undefined {
     const { conditions, transaction } = this.#context;
@@ -67,8 +69,10 @@ export class Executor {
   }
 
   /**
-   * Answers a query that needs no statement of the session's own connection. Undefined: it needs one, so call `run`.
-   * @param text the key of `sql` in the caches of read connections. Undefined: no read connection may run it
+   * Runs a query without preparing it on the session's own connection. Returns undefined if that is
+   * not possible, in which case the caller must use `run`.
+   * @param text the query's statement cache key, or undefined if the query must not run on a shared
+   * read connection
    */
   *queryText(
     sqlOf: () => Uint8Array,
@@ -84,18 +88,20 @@ export class Executor {
       return yield* this.#statement(transactionControlOf(sql), steps);
     }
     if (text === undefined || transaction.state.kind !== 'none') return undefined;
-    return yield* this.#place({ text, parameters }, begun);
+    return yield* this.#runToCompletion({ text, parameters }, begun);
   }
 
-  /** Runs a statement that `compile` has returned. */
+  /** Runs a statement returned by `compile`. */
   run(call: OwnCall): Steps<Answer> {
     const control = controlOf(call.statement);
     return this.#statement(control, this.#run(call, control));
   }
 
   /**
-   * Runs the statement at `offset`, or several when the transaction is on an SQL thread. Returns where the next one begins.
-   * @param dispose gets the compiled statement afterwards, and whether it was the whole text
+   * Runs the statement at `offset`, and returns the offset of the next one. If the transaction is
+   * on an SQL thread, this may run several statements.
+   * @param dispose called afterwards with the compiled statement and a flag that says whether it
+   * spanned all of `sql`
    */
   *runNext(
     sql: Uint8Array,
@@ -120,22 +126,31 @@ export class Executor {
     return tail;
   }
 
-  /** Whether the first statement from `offset` on is compiled on an SQL thread: it is long, or its transaction is there. */
+  /**
+   * Returns whether the statement at `offset` is compiled on an SQL thread, either because it is
+   * long or because its transaction is already there.
+   */
   compilesElsewhere(sql: Uint8Array, offset: number): boolean {
     const { limits, sqlThreads } = this.#context;
     if (this.#context.transaction.thread() !== undefined) return true;
     if (sqlThreads === undefined || !isLongerThan(sql, offset, limits.maxTextBytesHere))
       return false;
-    // Only comments can make a BEGIN long, and it has to run on the session's own connection.
+    // Transaction control statements such as BEGIN must be compiled on the session's own
+    // connection, even if SQL comments make them exceed the length limit.
     return transactionControlOf(sql, offset) === undefined;
   }
 
-  /** Compiles the first statement from `offset` on. @throws DqliteError */
+  /**
+   * Compiles the statement at `offset`.
+   * @throws DqliteError
+   */
   *compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
     const { record, transaction } = this.#context;
     const { kind } = transaction.state;
     if (kind === 'aborted') transaction.admitCompile(transactionControlOf(sql, offset));
-    // This pragma acts while it is compiled, and needs the lock that a converted BEGIN IMMEDIATE has not taken.
+    // `PRAGMA delete_database` takes effect at compile time and needs the write lock. The client's
+    // BEGIN IMMEDIATE would normally have taken the lock, but not if the server converted it to
+    // BEGIN CONCURRENT.
     if (kind === 'concurrent' && pragmaOf(sql, offset)?.name === 'delete_database') {
       yield* this.#statement(undefined, this.#lockAtOnce(sql.subarray(offset)));
     }
@@ -148,19 +163,24 @@ export class Executor {
     }
   }
 
-  /** Replaces the content of the database, outside of a transaction. @param make is called with the write lock */
+  /**
+   * Replaces the contents of the database, outside any transaction.
+   * @param make returns the steps that publish the new contents. It is called while the write lock
+   * is held
+   */
   replaceContent(make: () => PublishSteps): Steps {
     return this.#statement(undefined, this.#replaceContent(make));
   }
 
-  /** Does the work of one statement, and reports its end to the transaction. */
+  /** Runs the steps of one statement and reports the outcome to the transaction. */
   *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
     const { running, transaction } = this.#context;
     let result: Result;
     try {
       result = yield* steps;
     } catch (error) {
-      // Any other error ends the session, the engine or the process, and the transaction with it.
+      // Only a DqliteError needs to be reported to the transaction. Any other error is fatal to the
+      // session, the engine or the process, and so ends the transaction anyway.
       if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
       throw error;
     }
@@ -173,9 +193,13 @@ export class Executor {
     const plan = this.#concurrent.planFor(call, control);
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
     if (plan === 'commit') return yield* this.#commitConcurrent(call);
-    if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
+    const reserved = plan === 'reserve' ? this.#context.ids.reserve(call) : undefined;
+    if (reserved !== undefined) {
+      return (yield* this.#runToCompletion({ ...call, reserved }, undefined)) ?? withoutRows;
+    }
+    if (plan !== 'run') yield* this.#takeLock(call.statement.sql);
     const thread = this.#context.transaction.thread();
-    if (thread === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
+    if (thread === undefined) return (yield* this.#runToCompletion(call, undefined)) ?? withoutRows;
     if (call.wantsRows) return yield* thread.query(textOf(call));
     yield* thread.execute(textOf(call));
     return withoutRows;
@@ -186,14 +210,19 @@ export class Executor {
     const isFirst = transaction.replay.texts.length <= 1;
     yield* this.#takeLock(sql);
     if (!isFirst || transaction.state.kind !== 'local') return;
-    // The client has seen nothing yet, so SQLite's transaction can begin again, with its own lock.
+    // The transaction has run nothing but its BEGIN, so the client has not seen any results. It is
+    // therefore safe to restart it with BEGIN EXCLUSIVE, which takes SQLite's own lock in addition
+    // to the server's write lock.
     for (const text of ['ROLLBACK', 'BEGIN EXCLUSIVE']) {
       transaction.replay.clear();
       const { statement } = connection.prepare(Buffer.from(text));
       assertSession(statement !== undefined, `${text} is a statement`);
       const cursor = new ParameterCursor(noParameters);
       try {
-        yield* this.#place({ statement, cursor, isLast: true, wantsRows: false }, undefined);
+        yield* this.#runToCompletion(
+          { statement, cursor, isLast: true, wantsRows: false },
+          undefined,
+        );
       } finally {
         statement.finalize();
       }
@@ -212,7 +241,10 @@ export class Executor {
     return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
   }
 
-  /** Returns undefined if the statement expands so much that an SQL thread has to compile it. */
+  /**
+   * Compiles a statement on the main thread. Returns undefined if the statement turns out to be too
+   * large to compile there, in which case an SQL thread has to compile it.
+   */
   #compileHere(sql: Uint8Array, offset: number, purpose: Purpose): Prepared | undefined {
     const { connection, sqlThreads } = this.#context;
     if (purpose === 'describe') this.#reads.catchUp();
@@ -220,7 +252,8 @@ export class Executor {
       sqlThreads === undefined
         ? connection.prepare(sql, offset)
         : connection.prepareBriefly(sql, offset);
-    // The answer of a run does not depend on the schema that the compiler saw: SQLite compares it with that of the version it reads.
+    // A statement that is about to run does not depend on the schema version seen at compile time,
+    // because SQLite rechecks the schema when the statement starts.
     if (purpose === 'run') connection.takeDependency();
     return prepared;
   }
@@ -231,8 +264,11 @@ export class Executor {
     yield* this.#context.commits.publish(make());
   }
 
-  /** Finds the place where a statement reaches its end. Undefined: a read connection has refused it. */
-  *#place(first: Call, begun: BegunRead | undefined): Steps<Answer | undefined> {
+  /**
+   * Runs a statement to completion, retrying after page faults and moving it to an SQL thread if
+   * necessary. Returns undefined if the statement cannot run on a shared read connection.
+   */
+  *#runToCompletion(first: Call, begun: BegunRead | undefined): Steps<Answer | undefined> {
     const context = this.#context;
     const isStream = streams(first);
     let call = first;
@@ -242,7 +278,7 @@ export class Executor {
         if (!tryAdmit(context, call)) yield* admit(context, call);
         const mayFault = faults?.mayFault ?? true;
         if (isStream || 'text' in call) attempt = this.#reads.attempt(call, mayFault);
-        else attempt = this.#here.attempt(call, mayFault);
+        else attempt = this.#mainThread.attempt(call, mayFault);
       }
       if (attempt.kind === 'paused') attempt = yield* this.#reads.finish(attempt);
       if (attempt.kind === 'done') return attempt;
@@ -250,13 +286,14 @@ export class Executor {
       if (attempt.kind === 'tooLong') return yield* this.#move(call, attempt);
       faults ??= new PageFaults(context);
       if (!(yield* faults.fetch(attempt.slot))) return yield* this.#move(call, attempt);
-      // The first attempt has taken the statement's parameters from those of the request.
+      // The first attempt has already consumed this statement's parameters from the request, so
+      // give the retry a new cursor over the parameters that the attempt saved.
       if ('cursor' in call)
         call = { ...call, cursor: new ParameterCursor(attempt.stopped.text), isLast: true };
     }
   }
 
-  /** Runs a statement on an SQL thread that the main thread has given up. */
+  /** Restarts a statement on an SQL thread after the main thread has abandoned it. */
   *#move(call: Call, { stopped, pinned }: Omit<TooLongAttempt, 'kind'>): Steps<Answer> {
     const context = this.#context;
     const { kind } = context.transaction.state;
@@ -279,7 +316,10 @@ export class Executor {
     }
   }
 
-  /** Describes the first statement of a text on an SQL thread. An open transaction may be there afterwards. */
+  /**
+   * Compiles the first statement of `sql` on an SQL thread, without running it, and returns its
+   * description. This may move an open transaction to that thread.
+   */
   *#inspect(sql: Uint8Array): Steps<Done> {
     const context = this.#context;
     const { connection, transaction } = context;
@@ -303,12 +343,12 @@ export class Executor {
 
   *#beginConcurrent(call: OwnCall): Steps<Answer> {
     const context = this.#context;
-    // Everything that can fail comes first, so that a refused BEGIN leaves no transaction behind.
+    // Do everything that can fail first, so that a failed BEGIN does not leave a transaction open.
     const statement = this.#concurrent.plainBegin;
     const begin = { ...call, statement, cursor: new ParameterCursor(textOf(call)), isLast: true };
     if (!tryAdmit(context, begin)) yield* admit(context, begin);
     context.transaction.beginConcurrent();
-    return (yield* this.#place(begin, undefined)) ?? withoutRows;
+    return (yield* this.#runToCompletion(begin, undefined)) ?? withoutRows;
   }
 
   *#commitConcurrent(call: OwnCall): Steps<Answer> {
@@ -319,14 +359,19 @@ export class Executor {
       yield* this.#takeLock(call.statement.sql);
       return yield* this.#run(call, { action: 'commit' });
     } catch (error) {
-      // A foreign key that held on the snapshot is violated because of another transaction.
+      // If the foreign key constraints held in the transaction's own snapshot but fail at COMMIT,
+      // another transaction must have caused the violation, so report it as a conflict.
       const isConflict =
         sessionSurvives(this.#context, error) && isFailedConstraint(error) && !wasViolated;
       throw isConflict ? this.#concurrent.conflict(table) : error;
     }
   }
 
-  /** Makes the concurrent transaction an ordinary one, here or on an SQL thread. @param sql the statement that comes next */
+  /**
+   * Takes the write lock, which turns the concurrent transaction into an ordinary one. The
+   * transaction may move to an SQL thread in the process.
+   * @param sql the statement that will run next
+   */
   *#takeLock(sql: Uint8Array): Steps {
     if ((yield* this.#concurrent.takeLock(true)) !== 'needsThread') return;
     const moved = new MovedTransaction(this.#context);
@@ -349,7 +394,10 @@ export class Executor {
     return yield* this.#unlessConflict(moved, moved.resume(stopped, wanted));
   }
 
-  /** Waits for a thread that repeats work of a concurrent transaction on a newer version, where another answer is a conflict. */
+  /**
+   * Waits while an SQL thread replays a concurrent transaction on a newer version of the database.
+   * Any difference in the results is reported as a conflict.
+   */
   *#unlessConflict<Result>(moved: MovedTransaction, steps: Steps<Result>): Steps<Result> {
     try {
       return yield* steps;

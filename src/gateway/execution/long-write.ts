@@ -9,14 +9,23 @@ import type { ThreadAnswer, ThreadCall } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
 
 /*
- * A write that is too long for the main thread is optimistic: it first runs while others write, so that they do not wait for it. At its end
- * it takes the write lock. If others have changed a page that it has touched, it runs again, and may have to keep the lock while it runs.
+ * A write that is too long for the main thread runs optimistically. It starts without the write
+ * lock, so that it does not block other writers, and takes the lock when it finishes. If a page
+ * that it touched has changed in the meantime, it is retried, possibly holding the lock for the
+ * whole run.
  */
 
-/** How often a write runs without the lock when others make the database larger, which changes its first page. */
+/**
+ * How many times a long write is attempted optimistically (without the write lock) before it takes
+ * the lock. Another optimistic attempt is made only if the conflict was on page 1, which changes
+ * whenever another writer grows the database.
+ */
 const mostAttempts = 3;
 
-/** A write that takes longer gets the lock: sooner or later others would change a page that it needs. */
+/**
+ * How long a write may run optimistically, without the write lock, before it acquires the lock. The
+ * longer it runs, the more likely another writer is to change a page that it depends on.
+ */
 const longestOptimisticMs = 1000;
 
 interface Write {
@@ -25,7 +34,7 @@ interface Write {
   readonly wantsRows: boolean;
 }
 
-/** Runs a write on an SQL thread. It is no part of an explicit transaction, and the session has the write lock. */
+/** Runs an autocommit write on an SQL thread. The session must hold the write lock on entry. */
 export function* writeOnThread(
   context: ExecutionContext,
   stopped: Stopped,
@@ -57,12 +66,16 @@ function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): S
   const how = { kind: 'write', rows: wantsRows, isOptimistic, notesPages: isOptimistic } as const;
   return startOnThread(context, (state) => ({
     ...longStatement(context, stopped.text, context.database.head, how, stopped),
-    // The rollback of the stopped write has ended `defer_foreign_keys`.
+    // Use the settings that the statement started with, because rolling back the interrupted write
+    // has reset `defer_foreign_keys`.
     state: { ...state, settings: stopped.preconditions?.settings ?? state.settings },
   }));
 }
 
-/** Runs a write without the lock. When that was in vain, nothing has happened yet, and the result says what to do next. */
+/**
+ * Runs a write without holding the write lock. An attempt that conflicts has no effect, and the
+ * return value tells the caller whether to retry or to take the lock.
+ */
 function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'needs the lock'> {
   const { context } = write;
   const { database, tally, writeAccess } = context;
@@ -78,7 +91,8 @@ function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'nee
     if (changed !== 0) {
       written.spill?.close();
       tally.rowsSent = rowsSent;
-      // A session that writes to the same table will probably do it again.
+      // A conflict on any page other than page 1 is likely to recur, because the session that wrote
+      // to the same table will probably do so again.
       return changed === 1 ? 'again' : 'needs the lock';
     }
   }
@@ -86,7 +100,7 @@ function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'nee
   return answer;
 }
 
-/** Undefined: the write has taken long, and was stopped. */
+/** Waits for the result. Returns undefined if the write was interrupted for taking too long. */
 function* resultInTime(
   context: ExecutionContext,
   call: ThreadCall,
@@ -105,14 +119,19 @@ function* resultInTime(
   } finally {
     watch.cancel();
     running.interrupt();
-    // A failure may come from a row that is not committed yet.
+    // Even an error may have been caused by a row that is not committed yet, so the response must
+    // always wait until Raft has committed the database version that the write read.
     conditions.dependOn(running.version.number);
   }
 }
 
-/** Takes the lock for a write that runs for long, or stops it if it would have to run again anyway. */
+/**
+ * Monitors a write that runs without the write lock, and acquires the lock on its behalf once it
+ * has run for too long. If it is too late for that to save the write from being retried, this class
+ * interrupts the write instead.
+ */
 class LockWatch {
-  /** The write was stopped. */
+  /** True if the write was interrupted for running too long. */
   isLate = false;
   readonly #context: ExecutionContext;
   readonly #running: ThreadStatement;
@@ -121,22 +140,22 @@ class LockWatch {
   constructor(context: ExecutionContext, running: ThreadStatement) {
     this.#context = context;
     this.#running = running;
-    this.#timer = context.clock.after(longestOptimisticMs, () => this.#look());
+    this.#timer = context.clock.after(longestOptimisticMs, () => this.#check());
   }
 
   cancel(): void {
     this.#timer.cancel();
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, writeAccess } = this.#context;
     const { beganAt, running, version } = this.#running;
     if (!running) return;
     const now = clock.now();
-    // The time in which it waits for a thread does not count.
+    // Time spent waiting for a free thread does not count toward the limit.
     const leftMs = (beganAt ?? now) + longestOptimisticMs - now;
     if (leftMs > 0) {
-      this.#timer = clock.after(leftMs, () => this.#look());
+      this.#timer = clock.after(leftMs, () => this.#check());
       return;
     }
     if (writeAccess.tryTakeEarly(version)) return;

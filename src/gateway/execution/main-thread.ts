@@ -1,20 +1,24 @@
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { transactionControlOf } from '../../base/sql-kinds.ts';
-import type { Parameters } from '../../protocol/parameters.ts';
+import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
 import { exceedsConfinement } from '../../sql/sqlite-failures.ts';
-import type { Attempt, OwnCall, PageFaultAttempt, TooLongAttempt } from './attempt.ts';
+import type { Attempt, OwnCall, PageFaultAttempt, Reserved, TooLongAttempt } from './attempt.ts';
 import { textOf, withoutRows } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 
-/** A statement with longer values runs on a thread from the beginning: 8 MiB would hold up everybody for 20 ms and more. */
+/**
+ * A statement with more parameter data than this goes straight to an SQL thread. For example, 8 MiB
+ * of parameters would block the main thread for at least 20 ms.
+ */
 const mostValueBytesHere = 512 * 1024;
 
-/** Runs statements on the main thread, for as long as they are short and their pages are in memory. */
+/** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
   readonly #context: ExecutionContext;
   readonly #savepoint: Savepoint;
@@ -24,16 +28,46 @@ export class MainThread {
     this.#savepoint = new Savepoint(context.connection);
   }
 
-  /** Whether an SQL thread could take the statement over. */
+  /** Returns whether the statement could be moved to an SQL thread. */
   canMove(statement: Statement): boolean {
     return this.#context.sqlThreads !== undefined && !statement.controls;
   }
 
   /**
-   * Runs a statement to its end. Its rows wait in memory.
-   * @param mayFault a page that is not in memory stops the statement. Otherwise this thread waits for the disk
+   * Tries to run a statement to completion, buffering its rows in memory.
+   * @param mayFault if true, the statement stops when it needs a page that is not in memory. If
+   * false, the main thread blocks until the page has been read from disk
    */
   attempt(call: OwnCall, mayFault: boolean): Attempt {
+    const { ids, writeAccess } = this.#context;
+    // A writer that holds the lock reserves its ids too, so that it does not take those of others.
+    const reserved = call.reserved ?? (writeAccess.holdsLock ? ids.reserve(call) : undefined);
+    return reserved === undefined
+      ? this.#attempt(call, mayFault)
+      : ids.insert(reserved, () => this.#attemptReserved(call, reserved, mayFault));
+  }
+
+  #attemptReserved(call: OwnCall, reserved: Reserved, mayFault: boolean): Attempt {
+    const { connection, record, repeated } = this.#context;
+    const { explicit, original, usedIds } = reserved;
+    const statement = repeated.take(explicit.sql) ?? connection.prepare(explicit.sql).statement;
+    assertSession(statement !== undefined, 'an INSERT is a statement');
+    try {
+      // In a replay, OR REPLACE, OR IGNORE or an upsert must never meet another writer's row.
+      record.requireNoRow(usedIds, statement.table);
+      const cursor = new ParameterCursor(explicit);
+      const { wantsRows } = call;
+      const attempt = this.#attempt({ statement, cursor, isLast: true, wantsRows }, mayFault);
+      // The client has not seen the ids, and they may be taken by the time the statement restarts.
+      return 'stopped' in attempt
+        ? { ...attempt, stopped: { ...attempt.stopped, text: original } }
+        : attempt;
+    } finally {
+      repeated.giveBack(statement);
+    }
+  }
+
+  #attempt(call: OwnCall, mayFault: boolean): Attempt {
     const { connection, record } = this.#context;
     const { cursor, isLast, statement, wantsRows } = call;
     this.start(connection, statement, mayFault);
@@ -55,18 +89,26 @@ export class MainThread {
     }
   }
 
-  /** A statement begins to run on this connection. If it can move, it gets little time. */
+  /**
+   * Prepares the connection `runsOn` to run the statement. A statement that can move to an SQL
+   * thread gets a short time budget.
+   */
   start(runsOn: Connection, statement: Statement, mayFault: boolean): void {
     const { record, running, transaction } = this.#context;
     const canMove = this.canMove(statement);
     running.start(canMove);
     runsOn.confined = canMove && statement.hasLongSteps;
-    // SQLite would roll back an explicit transaction together with the write that stops.
-    runsOn.leavesForPages = canMove && mayFault && !(isWrite(statement) && transaction.isOpen);
+    // Do not stop a write at a page fault inside an explicit transaction, because SQLite would roll
+    // back the whole transaction.
+    runsOn.interruptsOnPageFault =
+      canMove && mayFault && !(isWrite(statement) && transaction.isOpen);
     record.begin(statement, runsOn);
   }
 
-  /** Whether a statement of the session's own connection is known to need an SQL thread before its first step. */
+  /**
+   * Returns true if it is clear before the first step that the statement needs an SQL thread.
+   * Applies to statements on the session's own connection.
+   */
   isTooLong(statement: Statement, valueBytes: number): boolean {
     const { sqlThreads, transaction } = this.#context;
     if (statement instanceof RemoteStatement) return true;
@@ -75,11 +117,18 @@ export class MainThread {
     if (valueBytes > mostValueBytesHere) return true;
     if (!isWrite(statement)) return false;
     if (transaction.movesEarly && transaction.isOpen) return true;
-    // VACUUM works for milliseconds before SQLite asks whether it has to stop. Reads are too short to look for each of them.
+    // VACUUM runs for milliseconds before SQLite first calls the progress handler, so the main
+    // thread cannot stop it in time. Predict such writes instead, by checking whether the same
+    // statement was slow the last time it ran. Reads skip this check, because they are too short to
+    // justify the cost of the lookup.
     return statement.parameterCount === 0 && sqlThreads?.wasLong(statement) === true;
   }
 
-  /** The result of an attempt that SQLite has ended with this error. Undefined: the statement has failed, and would fail elsewhere, too. */
+  /**
+   * Checks whether `error` merely means that a page fault or one of the main thread's limits
+   * stopped the statement. Returns undefined for a real failure, which would also occur on an SQL
+   * thread.
+   */
   stopFor(
     error: unknown,
     runsOn: Connection,
@@ -87,22 +136,22 @@ export class MainThread {
     parameters: Parameters,
   ): PageFaultAttempt | TooLongAttempt | undefined {
     const { record, running } = this.#context;
-    const slot = runsOn.takeAbsentSlot();
+    const slot = runsOn.takeFaultedSlot();
     const isTooLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
     if (slot === 0 && !isTooLong) return undefined;
     const stopped = record.stopped({ sql: statement.sql, ...parameters });
     return slot === 0 ? { kind: 'tooLong', stopped } : { kind: 'pageFault', stopped, slot };
   }
 
-  /** The running statement ends, or lets other sessions run. */
-  rest(runsOn: Connection): void {
-    runsOn.leavesForPages = false;
-    this.#context.record.rest(runsOn);
+  /** Called when the running statement finishes or yields to other sessions. */
+  suspend(runsOn: Connection): void {
+    runsOn.interruptsOnPageFault = false;
+    this.#context.record.suspend(runsOn);
   }
 
   /**
-   * Call it after each attempt on the session's own connection, also after a failure. Makes the
-   * statement ready to run again, and proposes what it committed.
+   * Resets the statement for reuse, and proposes any transaction that it committed to Raft. Must be
+   * called after every attempt on the session's own connection, including failed ones.
    */
   end(statement: Statement): void {
     const { commits, connection, onRan, running } = this.#context;
@@ -112,14 +161,19 @@ export class MainThread {
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
-      // Also when the engine has failed: the transactions that it published are part of the database's history.
+      // Propose to Raft any transactions that SQLite has committed locally. Do so even if the
+      // SQLite engine has since failed, because they are already part of the database's version
+      // history.
       commits.proposeCaptured(statement.analyzes);
       connection.confined = false;
-      this.rest(connection);
+      this.suspend(connection);
     }
   }
 
-  /** Writes one message. `more`: the last step found a row, or none. Undefined: the statement has to be stepped first. */
+  /**
+   * Encodes one message of rows. `more` says whether the statement's last step returned a row, and
+   * is undefined if the statement has to be stepped first.
+   */
   writeBatch(rows: RowWriter, more: boolean | undefined): 'part' | 'done' {
     const { record, tally } = this.#context;
     rows.begin();
@@ -138,7 +192,8 @@ export class MainThread {
   #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {
     const hasColumns = statement.columnCount > 0;
     if (wantsRows && hasColumns) return this.#savepoint.run(() => this.#heldRows(statement));
-    // PRAGMA incremental_vacuum has no columns, and makes a step for each page.
+    // PRAGMA incremental_vacuum returns no columns, but has to be stepped once for every page that
+    // it frees.
     if (wantsRows) while (statement.step());
     else if (hasColumns && isWrite(statement))
       this.#savepoint.run(() => stepWithoutRows(statement));

@@ -17,20 +17,34 @@ import type { ThreadAnswer, ThreadCall, ThreadRun } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
 import type { TransactionThread } from './transaction.ts';
 
-/** `stream`: the client wants the rows while they are made. `rows`: when the statement has ended. `details`: the statement does not run. */
+/**
+ * The kind of result that the caller wants from a statement.
+ * - `stream`: the rows, as they are produced.
+ * - `rows`: the rows, once the statement has finished.
+ * - `counts`: only the change counts.
+ * - `details`: a description, without running the statement.
+ */
 export type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 
-/** An explicit transaction that has moved to an SQL thread. All its statements run there until it ends. */
+/**
+ * An explicit transaction that has moved to an SQL thread, where all its remaining statements run.
+ */
 export class MovedTransaction implements TransactionThread {
-  /** See `Ended.differsIn`. */
+  /**
+   * Set if a statement returned a different result when the transaction was replayed on the SQL
+   * thread. It holds the name of that statement's table. See `Ended.differsIn`.
+   */
   differsIn: string | undefined;
   isWriting = false;
   readonly #context: ExecutionContext;
-  /** Undefined until the thread has got the transaction, and after its release. */
+  /** Undefined before the transaction is handed to the thread, and again after `release`. */
   #call: ThreadCall | undefined;
-  /** The version that the transaction sees. Undefined: it has read nothing yet, and will see the head. */
+  /**
+   * The transaction's snapshot. Undefined if it has not read anything yet, in which case it will
+   * see the newest version.
+   */
   #version: Version | undefined;
-  /** The transaction had chosen its version before it moved. */
+  /** True if the transaction already had a snapshot before it moved. */
   #hadVersion = false;
 
   constructor(context: ExecutionContext) {
@@ -47,17 +61,21 @@ export class MovedTransaction implements TransactionThread {
   }
 
   /**
-   * Moves the transaction: a thread repeats its statements, and describes the first one of `sql`. The client's INTERRUPT is meant for
-   * that statement alone, so it does not stop the repetition.
-   * @param chosen the version that the transaction sees, if it has chosen one
-   * @throws DqliteError `notRepeated` when the transaction is lost on the way, or the failure of the compiler
+   * Moves the transaction to an SQL thread, which replays the earlier statements and then describes
+   * the first statement of `sql`. An INTERRUPT from the client applies only to that new statement,
+   * so it does not stop the replay.
+   * @param chosen the transaction's snapshot, if it has taken one
+   * @throws DqliteError `notRepeated` if the transaction is lost during the move, or a compile
+   * error
    */
   *start(sql: Uint8Array, chosen: Version | undefined): Steps<Done> {
     const context = this.#context;
     const { conditions, connection, database, transaction, writeAccess } = context;
     let pinned: Version | undefined;
     try {
-      // The main thread may have stopped a write before SQLite could compare the versions.
+      // Check that no other session has written since the transaction's snapshot. SQLite normally
+      // checks this when a write starts, but the main thread may have interrupted the write before
+      // that point.
       if (writeAccess.holdsLock) writeAccess.checkUnchanged(chosen);
       const version = chosen ?? database.startVersion;
       conditions.dependOn(version.number);
@@ -77,13 +95,13 @@ export class MovedTransaction implements TransactionThread {
       if (done.type !== 'done') throw DqliteError.of('engineRestarted');
       return done;
     } catch (error) {
-      throw this.isOpen || !connection.autocommit ? error : this.#lostOnTheWay(error);
+      throw this.isOpen || !connection.autocommit ? error : this.#transactionLostError(error);
     } finally {
       if (pinned !== undefined) database.unpin(pinned);
     }
   }
 
-  /** Runs the statement for which the transaction has moved. */
+  /** Runs the statement that caused the transaction to move. */
   resume(stopped: Stopped, wanted: Wanted): Steps<Answer> {
     return this.#finish(this.#next(stopped.text, howFor(wanted), stopped), wanted);
   }
@@ -93,13 +111,17 @@ export class MovedTransaction implements TransactionThread {
     return yield* this.#finish(this.#next(text, howFor(wanted)), wanted);
   }
 
-  /** With the write lock, the statements that follow in the text run too. */
+  /**
+   * Runs the first statement of `text`. If the session holds the write lock, the following
+   * statements run as well.
+   */
   *execute(text: BoundText): Steps<Taken> {
     yield* this.#admit(text);
-    // The session has to see how each statement ends that controls the transaction.
-    const goesOn =
+    // Transaction control statements run one at a time, because the session must see the outcome of
+    // each.
+    const runsFollowing =
       this.#context.writeAccess.holdsLock && transactionControlOf(text.sql) === undefined;
-    const how = { ...howFor('counts'), goesOn };
+    const how = { ...howFor('counts'), runsFollowing };
     return (yield* this.#answer(this.#next(text, how), 'counts')).done.taken;
   }
 
@@ -133,7 +155,9 @@ export class MovedTransaction implements TransactionThread {
     this.differsIn = differsIn;
     this.isWriting = writing;
     if (!hasVersion && !this.#hadVersion) this.#version = undefined;
-    // The thread tells nothing when its transaction is rolled back, but the settings stay.
+    // Copy the connection settings from the SQL thread after every statement, not just when the
+    // transaction ends. The settings must survive a rollback, and the thread sends no reply when
+    // its transaction is rolled back.
     if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
   }
 
@@ -150,7 +174,8 @@ export class MovedTransaction implements TransactionThread {
   *#stream(call: ThreadCall): Steps<Answer> {
     const { running } = call;
     yield* call.sendRows();
-    // After an INTERRUPT: the next statement can only begin when this one has ended.
+    // After an INTERRUPT, wait for the statement to finish, because the next one cannot start until
+    // then.
     while (running.unfinished) {
       try {
         yield* call.next();
@@ -161,7 +186,7 @@ export class MovedTransaction implements TransactionThread {
     return sent;
   }
 
-  /** Waits for a statement, and notices when the transaction ends with it. */
+  /** Waits for a statement, and detects whether its failure also ended the transaction. */
   *#guarded<Result>(
     { running }: ThreadCall,
     steps: Steps<Result>,
@@ -170,18 +195,23 @@ export class MovedTransaction implements TransactionThread {
     try {
       return yield* steps;
     } catch (error) {
-      // When the session has stopped waiting, nobody knows what the statement has done to the transaction.
+      // If the session stopped waiting, the statement's effect on the transaction is unknown.
       if (running.unfinished || (error instanceof DqliteError && error.code === 'notRepeated')) {
         this.release();
-        throw this.#lostOnTheWay(error);
+        throw this.#transactionLostError(error);
       }
-      // A read never ends a transaction in SQLite. Here it does when it ends with its thread, and the client has to hear of that.
-      throw onlyReads && !running.open ? this.#lostOnTheWay(error) : error;
+      // In SQLite, a failed read never ends a transaction. In this server it does if the SQL thread
+      // was terminated, so the error must then tell the client that the transaction was rolled
+      // back.
+      throw onlyReads && !running.open ? this.#transactionLostError(error) : error;
     }
   }
 
-  /** The error for a client whose transaction is gone, although `cause` alone would let it think that only a statement has failed. */
-  #lostOnTheWay(cause: unknown): unknown {
+  /**
+   * Wraps `cause` in an error that tells the client that its whole transaction was rolled back. On
+   * its own, `cause` would suggest that only one statement failed.
+   */
+  #transactionLostError(cause: unknown): unknown {
     if (!sessionSurvives(this.#context, cause)) return cause;
     if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
     this.#context.transaction.replayDiffered();
@@ -194,10 +224,16 @@ function howFor(wanted: Wanted): ThreadRun {
   return { kind: kinds[wanted], rows: wanted === 'stream' || wanted === 'rows' };
 }
 
-/** `reads`: the statement has rows, and changes nothing. `writes`: it needs the write lock. `controls`: neither. */
+/**
+ * The effect of a statement. `reads` returns rows and changes nothing, `writes` needs the write
+ * lock, and `controls` covers everything else.
+ */
 type Effect = 'reads' | 'writes' | 'controls';
 
-/** The first keywords that leave no doubt. They save a question to the thread. */
+/**
+ * The statements whose effect is clear from their first keyword. Classifying them here saves a
+ * round trip to the SQL thread.
+ */
 const effects = new Map<string, Effect>([
   ['SELECT', 'reads'],
   ['VALUES', 'reads'],
@@ -214,7 +250,8 @@ const effects = new Map<string, Effect>([
 
 function effectOf({ details }: Done): Effect {
   if (details === undefined) throw DqliteError.of('engineRestarted');
-  // PRAGMA optimize decides only while it runs whether it writes.
+  // PRAGMA optimize (`details.analyzes`) only decides at run time whether to write, so treat it as
+  // a write.
   if (isWrite(details) || details.analyzes) return 'writes';
   return details.columns.length > 0 ? 'reads' : 'controls';
 }

@@ -13,32 +13,43 @@ import { refused, sent } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import type { MainThread } from './main-thread.ts';
 
-/** Rows are sent, and other sessions run, whenever this much is written. */
+/**
+ * A read flushes its rows and yields to other sessions each time it has buffered this many bytes.
+ */
 const sliceBytes = 16 * 1024;
 
-/** A statement that only reads, and the read connection that runs it, if it is one. */
+/** A read-only statement. `reader` is set if the statement runs on a shared read connection. */
 interface Read {
   readonly statement: Statement;
   readonly parameters: Parameters;
   readonly reader: ReadConnection | undefined;
 }
 
-/** A read that could not be answered at once. It keeps its connection until `finish` has ended. */
+/** A read that could not complete immediately. It holds its connection until `finish` returns. */
 export interface PausedRead extends Read {
   readonly kind: 'paused';
-  /** The first step has found a row. */
+  /** True if the first step returned a row. */
   readonly more: boolean;
-  /** Has written the first rows. Undefined: the answer may not leave yet. */
+  /**
+   * The writer that encoded the first rows. Undefined if no rows have been encoded because the
+   * response must first wait for a consistency check, such as the confirmation of leadership.
+   */
   readonly rows: RowWriter | undefined;
 }
 
-/** Runs reads on the main thread, and sends their rows while SQLite makes them. All rows of a read come from one version. */
+/**
+ * Runs reads on the main thread and streams their rows as SQLite produces them. All rows of a read
+ * come from the same version.
+ */
 export class StreamedReads {
   readonly #context: ExecutionContext;
-  readonly #here: MainThread;
+  readonly #mainThread: MainThread;
   readonly #readers: ReadConnections;
   readonly #user: ReadUser;
-  /** The client may have read a newer schema on a read connection than its own connection knows. */
+  /**
+   * Set once the client has run a query on a shared read connection. The client may then have seen
+   * a newer schema than the one that the session's own connection has loaded.
+   */
   #readElsewhere = false;
 
   constructor(
@@ -48,7 +59,7 @@ export class StreamedReads {
     engine: Engine,
   ) {
     this.#context = context;
-    this.#here = here;
+    this.#mainThread = here;
     this.#readers = readers;
     this.#user = {
       engine,
@@ -57,17 +68,24 @@ export class StreamedReads {
     };
   }
 
-  /** Runs a read as far as it goes without waiting. @param mayFault see `MainThread.attempt` */
+  /**
+   * Runs a read as far as possible without waiting.
+   * @param mayFault see `MainThread.attempt`
+   */
   attempt(call: Call, mayFault: boolean): Attempt | PausedRead {
     if ('text' in call) return this.attemptShared(call.text, call.parameters, mayFault);
     const read = { statement: call.statement, parameters: call.cursor.rest, reader: undefined };
     return this.#begin(read, mayFault);
   }
 
-  /** The same on a read connection, outside of transactions. @throws DqliteError also when the text cannot be compiled */
+  /**
+   * Like `attempt`, but on a shared read connection, outside any transaction.
+   * @throws DqliteError if the statement fails to compile or to run
+   */
   attemptShared(text: string, parameters: Parameters, mayFault: boolean): Attempt | PausedRead {
     const { customized, touched } = this.#context.connection;
-    // The session's settings or temporary tables may give the text another meaning.
+    // The session's settings or temporary tables could change the meaning of the query, so it
+    // cannot run on a shared connection.
     if (customized || touched !== undefined) return refused;
     this.#readElsewhere = true;
     const reader = this.#readers.take(this.#user, text);
@@ -76,18 +94,24 @@ export class StreamedReads {
     return this.#begin({ statement, parameters, reader }, mayFault);
   }
 
-  /** Call it before a statement is compiled to be described: the compiler must know every schema that the client has seen. */
+  /**
+   * Reloads the schema on the session's own connection. Call this before describing a statement, so
+   * that the description is not based on an older schema than the client has already seen.
+   */
   catchUp(): void {
     if (this.#readElsewhere) this.#context.connection.catchUp();
     this.#readElsewhere = false;
   }
 
-  /** Sends the rest of the rows. */
+  /** Sends the remaining rows. */
   *finish(read: PausedRead): Steps<Attempt> {
     const { conditions, database, format, record, requester, running } = this.#context;
     const { parameters, reader, statement } = read;
     const runsOn = this.#connectionOf(read);
-    /** The version of an answer that has several messages: an SQL thread may have to send the rest of it. */
+    /**
+     * Pin the version if the response spans several messages, because an SQL thread may have to
+     * produce the remaining rows from the same version.
+     */
     let pinned: Version | undefined;
     let result: Attempt = sent;
     try {
@@ -97,10 +121,11 @@ export class StreamedReads {
         const more = yield* this.#untilMayAnswer(read);
         if (more === undefined) return refused;
         rows = new RowWriter(requester.answers.writer, statement, format);
-        end = this.#here.writeBatch(rows, more);
+        end = this.#mainThread.writeBatch(rows, more);
       }
-      if (end === 'part' && this.#here.canMove(statement)) {
-        // A statement without a table has chosen no version: each has the same rows.
+      if (end === 'part' && this.#mainThread.canMove(statement)) {
+        // `runsOn.version` is undefined if the statement reads no table. Such a statement returns
+        // the same rows on any version, so pin the committed one.
         pinned = runsOn.version ?? database.committed;
         conditions.dependOn(pinned.number);
         database.pin(pinned);
@@ -108,17 +133,19 @@ export class StreamedReads {
       while (end === 'part') {
         if (requester.answers.writer.length >= sliceBytes) {
           if (reader !== undefined) reader.paused = true;
-          this.#here.rest(runsOn);
+          this.#mainThread.suspend(runsOn);
           yield* requester.sendSlice('interrupted');
           if (requester.input.interrupted) break;
-          // Other sessions have changed the time and the random numbers since. A thread repeats those of the first rows.
+          // The statement uses the clock or the random number generator, and other sessions
+          // advanced both while this read was paused. Continue on an SQL thread, which can rerun
+          // the statement with the same time and random seed that produced the first rows.
           if (statement.volatile && pinned !== undefined) {
             result = { ...this.#tooLong(read), pinned };
             return result;
           }
           running.start(pinned !== undefined);
         }
-        end = this.#here.writeBatch(rows, undefined);
+        end = this.#mainThread.writeBatch(rows, undefined);
       }
       if (reader === undefined) record.ran(statement, parameters, true);
     } catch (error) {
@@ -134,14 +161,14 @@ export class StreamedReads {
   #begin(read: Read, mayFault: boolean): Attempt | PausedRead {
     const runsOn = this.#connectionOf(read);
     let result: Attempt | PausedRead = sent;
-    this.#here.start(runsOn, read.statement, mayFault);
+    this.#mainThread.start(runsOn, read.statement, mayFault);
     try {
       result = this.#firstRows(read);
     } catch (error) {
       result = this.#afterError(read, error);
     } finally {
-      // The client may get rows from now on, and the statement cannot begin again.
-      runsOn.leavesForPages = false;
+      // Rows may be sent from here on, so the statement can no longer restart after a page fault.
+      runsOn.interruptsOnPageFault = false;
       if (result.kind !== 'paused') this.#end(read);
     }
     return result;
@@ -151,31 +178,38 @@ export class StreamedReads {
     const { conditions, format, record, requester } = this.#context;
     const { parameters, reader, statement } = read;
     new ParameterCursor(parameters).bind(statement, statement.parameterCount, true);
-    if (reader === undefined && this.#here.isTooLong(statement, 0)) return this.#tooLong(read);
-    // The first step chooses the version that is read. The columns are known only then: the schema may have changed.
+    if (reader === undefined && this.#mainThread.isTooLong(statement, 0))
+      return this.#tooLong(read);
+    // The statement's first step determines which snapshot it reads. Its result columns are not
+    // known until then, because the schema may have changed since it was compiled.
     const more = firstStep(read);
     if (more === undefined) return refused;
     if (!conditions.mayAnswer) return { ...read, kind: 'paused', more, rows: undefined };
     const rows = new RowWriter(requester.answers.writer, statement, format);
-    if (this.#here.writeBatch(rows, more) === 'part')
+    if (this.#mainThread.writeBatch(rows, more) === 'part')
       return { ...read, kind: 'paused', more, rows };
     if (reader === undefined) record.ran(statement, parameters, true);
     return sent;
   }
 
-  /** Waits until the answer may leave. Returns what the first step has found: undefined as in `ReadConnection.firstStep`. */
+  /**
+   * Waits until the response may be sent, and returns the result of the first step. Like
+   * `ReadConnection.firstStep`, returns undefined if the statement cannot run on a shared
+   * connection.
+   */
   *#untilMayAnswer(read: PausedRead): Steps<boolean | undefined> {
     const { conditions } = this.#context;
     const { statement } = read;
     const runsOn = this.#connectionOf(read);
     let more: boolean | undefined = read.more;
     while (more !== undefined && !conditions.mayAnswer) {
-      this.#here.rest(runsOn);
+      this.#mainThread.suspend(runsOn);
       yield* conditions.untilMet();
       if (!statement.volatile) break;
-      // Another session may have changed the time and the random numbers that it sees.
+      // Restart the statement, because it uses the clock or the random number generator, and
+      // another session may have advanced them during the wait.
       statement.reset();
-      this.#here.start(runsOn, statement, true);
+      this.#mainThread.start(runsOn, statement, true);
       more = firstStep(read);
     }
     return more;
@@ -186,28 +220,32 @@ export class StreamedReads {
     return { kind: 'tooLong', stopped };
   }
 
-  /** @throws the error, unless the statement has only stopped */
+  /**
+   * Handles an error from a read. If the error only means that the statement was stopped, returns
+   * the outcome of the attempt. Otherwise rethrows it.
+   */
   #afterError(read: Read, error: unknown): Attempt {
     const { record, requester } = this.#context;
     const { parameters, reader, statement } = read;
-    const stop = this.#here.stopFor(error, this.#connectionOf(read), statement, parameters);
+    const stop = this.#mainThread.stopFor(error, this.#connectionOf(read), statement, parameters);
     if (stop !== undefined) return stop;
     if (reader === undefined) record.failed(statement, parameters, true, error);
-    // A client that has sent an INTERRUPT expects the answer to that, and no failure.
+    // If the statement stopped because the client sent an INTERRUPT, report no error: the client
+    // expects only the acknowledgement of its INTERRUPT.
     if (requester.input.interrupted && isInterrupt(error)) return sent;
     throw error;
   }
 
   #end({ reader, statement }: Read): void {
     if (reader === undefined) {
-      this.#here.end(statement);
+      this.#mainThread.end(statement);
       return;
     }
     const { onRan, running } = this.#context;
     onRan?.(reader.lent?.statement);
     running.stop();
     if (!reader.gone) reader.connection.confined = false;
-    this.#here.rest(reader.connection);
+    this.#mainThread.suspend(reader.connection);
     this.#readers.giveBack(reader);
   }
 

@@ -10,18 +10,21 @@ import type { Answer, Stopped } from './attempt.ts';
 import { type ExecutionContext, type Requester, sessionSurvives } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
 
-/** How a statement has ended on an SQL thread. */
+/** The result of a statement that ran on an SQL thread. */
 export interface ThreadAnswer extends Answer {
   readonly done: Done;
 }
 
-/** How a statement runs on a thread. */
+/** The options that control how an SQL thread runs a statement. */
 export type ThreadRun = Pick<
   LongStatement,
-  'kind' | 'rows' | 'goesOn' | 'isOptimistic' | 'notesPages'
+  'kind' | 'rows' | 'runsFollowing' | 'isOptimistic' | 'notesPages'
 >;
 
-/** The job of a thread. @param stopped the run on the main thread, if there was one */
+/**
+ * Builds the job for an SQL thread.
+ * @param stopped the abandoned attempt on the main thread, if there was one
+ */
 export function longStatement(
   context: ExecutionContext,
   text: BoundText,
@@ -35,7 +38,7 @@ export function longStatement(
   return {
     ...how,
     client,
-    // Copies: the main thread reuses the memory of requests.
+    // Copy the SQL and the parameters, because the main thread reuses request buffers.
     sql: new Uint8Array(text.sql),
     types: new Uint8Array(text.types),
     values: new Uint8Array(text.values),
@@ -53,8 +56,9 @@ export function longStatement(
 }
 
 /**
- * Gives a statement to a thread, with a copy of what the client has made of its SQL connection.
- * @param job is called when the copy is ready, which takes several turns for large temporary tables
+ * Submits a statement to an SQL thread, along with a copy of the session's connection state.
+ * @param job builds the job for the thread from that copy. It is called once the copy is ready,
+ * which takes several event loop turns if the session has large temporary tables
  */
 export function* startOnThread(
   context: ExecutionContext,
@@ -67,10 +71,13 @@ export function* startOnThread(
   return new ThreadCall(context, sqlThreads.run(job(state)), onEnd);
 }
 
-/** Hears of whole messages with rows before they are sent. */
+/** Called with each batch of complete row messages before it is sent. */
 type OnRows = (bytes: Uint8Array, rowCount: number) => void;
 
-/** Sends the rows of a read from a thread, behind those that the client has already. False: the client has wanted no more. */
+/**
+ * Streams a read from an SQL thread, resuming after the rows that the client already has. Returns
+ * false if the client interrupted it.
+ */
 export function* readOnThread(
   context: ExecutionContext,
   stopped: Stopped,
@@ -96,7 +103,11 @@ export function* readOnThread(
   }
 }
 
-/** Describes the first statement of a text that is too long for the main thread, and needs nothing of a transaction but its snapshot. */
+/**
+ * Compiles the first statement of `text` on an SQL thread and returns its description. This is for
+ * SQL that is too long to compile on the main thread. The thread sees `snapshot` but nothing else
+ * of an open transaction, so the statement must not depend on the transaction's changes.
+ */
 export function* inspectOnThread(
   context: ExecutionContext,
   text: BoundText,
@@ -108,7 +119,8 @@ export function* inspectOnThread(
     state,
   }));
   try {
-    // Only a client that is told about the schema has to wait until it is committed.
+    // The description reveals the schema, so it must not be sent until this version of the schema
+    // is committed.
     context.conditions.dependOn(call.running.version.number);
     return yield* call.answer();
   } finally {
@@ -116,27 +128,32 @@ export function* inspectOnThread(
   }
 }
 
-/** The main thread's end of a statement on an SQL thread, or of the statements of a transaction there. */
+/**
+ * The main thread's handle on a statement, or on a whole transaction, that runs on an SQL thread.
+ */
 export class ThreadCall {
   readonly running: ThreadStatement;
   readonly #context: ExecutionContext;
   readonly #onEnd: ((end: Ended) => void) | undefined;
 
-  /** @param onEnd hears of the end of each statement, before a failure is thrown */
+  /** @param onEnd called when each statement finishes, before any error is thrown */
   constructor(context: ExecutionContext, running: ThreadStatement, onEnd?: (end: Ended) => void) {
     this.#context = context;
     this.running = running;
     this.#onEnd = onEnd;
   }
 
-  /** The answer of a statement that sends no rows before its end. Publishes what it has committed. */
+  /**
+   * Waits for the result of a statement that does not stream its rows, and publishes any
+   * transactions that it committed.
+   */
   *answer(): Steps<ThreadAnswer> {
     const answer = yield* this.result();
     yield* this.accept(answer.done);
     return answer;
   }
 
-  /** The same, but nothing is published before the call of `accept`. */
+  /** Like `answer`, but publishes nothing until `accept` is called. */
   *result(): Steps<ThreadAnswer> {
     let rows: Uint8Array | undefined;
     let message = yield* this.next();
@@ -149,7 +166,10 @@ export class ThreadCall {
     return { done: message, isSent: false, rows };
   }
 
-  /** Publishes what a statement has committed, and takes over what it has made of the session. */
+  /**
+   * Publishes any transactions that the statement committed, and applies its changes to the
+   * session's connection state.
+   */
   *accept(done: Done): Steps {
     const { commits, connection, requester } = this.#context;
     yield* commits.takeOver(done);
@@ -160,14 +180,18 @@ export class ThreadCall {
     } catch (error) {
       if (done.written === undefined || !sessionSurvives(this.#context, error)) throw error;
       if (error.code === 'leadershipLost') throw error;
-      // The statement is committed by now, and a definite error would invite a retry.
+      // The statement has already committed. Report an unknown outcome, because a definite failure
+      // would lead the client to retry it.
       const cause = `the temporary tables could not be kept after the commit (${error.message})`;
       throw DqliteError.of('leadershipLost', cause);
     }
     if (failure !== undefined) throw this.#errorOf(failure);
   }
 
-  /** Sends the rows of a statement while the thread makes them. Undefined: the client has wanted no more. */
+  /**
+   * Streams the rows of a statement as the thread produces them. Returns undefined if the client
+   * interrupted it.
+   */
   *sendRows(onRows?: OnRows): Steps<Done | undefined> {
     const { conditions, requester, tally } = this.#context;
     try {
@@ -183,7 +207,8 @@ export class ThreadCall {
         this.running.more();
       }
     } catch (error) {
-      // A client that has sent an INTERRUPT expects the answer to that, and no failure.
+      // If the client has sent an INTERRUPT, swallow the statement's error: the client expects only
+      // the acknowledgement of its INTERRUPT.
       if (!requester.input.interrupted || error instanceof SessionBug) throw error;
       return undefined;
     } finally {
@@ -192,20 +217,23 @@ export class ThreadCall {
   }
 
   /**
-   * The next message of the thread.
-   * @param heedsClient the client's INTERRUPT stops the statement. An operator always can
-   * @throws DqliteError the failure of the statement, or `notLeader`
+   * Waits for the next message from the thread.
+   * @param honorsInterrupt whether an INTERRUPT from the client stops the statement. An operator
+   * can always stop it
+   * @throws DqliteError the statement's error, or `notLeader`
    */
-  *next(heedsClient = true): Steps<Exclude<FromSqlThread, { type: 'failed' }>> {
+  *next(honorsInterrupt = true): Steps<Exclude<FromSqlThread, { type: 'failed' }>> {
     const { clock, connection, limits, requester } = this.#context;
     const { running } = this;
-    // An INTERRUPT may have come while the main thread ran the statement. Before `take`: a statement that has no thread yet fails
-    // at once, and nobody would end a wait that begins after that.
-    if (heedsClient && requester.input.interrupted) running.interrupt();
+    // An INTERRUPT may have arrived earlier, while the statement was running on the main thread.
+    // Handle it before calling `take`. If the statement is still queued, interrupting it posts its
+    // failure message immediately. Had `take` already returned nothing, we would miss that message
+    // and wait forever.
+    if (honorsInterrupt && requester.input.interrupted) running.interrupt();
     let message = running.take();
     while (message === undefined) {
       requester.onInterrupt = () => {
-        if (heedsClient || !requester.input.interrupted) running.interrupt();
+        if (honorsInterrupt || !requester.input.interrupted) running.interrupt();
       };
       const deadline = new ThreadDeadline(clock, limits.statementTimeoutMs, running);
       try {
@@ -224,7 +252,11 @@ export class ThreadCall {
     throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);
   }
 
-  /** The error of a statement on a thread. A script has come as far as that statement. */
+  /**
+   * Rebuilds the error of a statement that failed on an SQL thread. If the request is a script of
+   * several statements, also advances the count of executed bytes to the start of the failed
+   * statement.
+   */
   #errorOf({ code, message, position, taken, wire }: Reason): DqliteError {
     const { replies } = this.#context.requester;
     if (replies.ranBytes !== undefined) replies.ranBytes += taken;

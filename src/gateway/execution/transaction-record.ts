@@ -11,51 +11,61 @@ import type { Stopped } from './attempt.ts';
 import type { Transaction } from './transaction.ts';
 
 /**
- * Notes what the client sees of each statement on the main thread, and what the statement depends on. So the statement, or its whole
- * transaction, can run again, and `sql/thread/repetition.ts` can prove that the second run is the same.
+ * Records the inputs of each statement on the main thread and the results that the client saw. This
+ * allows the statement, or its whole transaction, to be replayed, and lets
+ * `sql/thread/repetition.ts` verify that the replay produces the same results.
  */
 export class TransactionRecord {
   readonly #connection: Connection;
   readonly #transaction: Transaction;
   readonly #hasThreads: boolean;
-  /** The version that the transaction saw when the running statement began. */
+  /** The transaction's snapshot at the time the current statement started. */
   #versionBefore: Version | undefined;
   #preconditions: Preconditions | undefined;
-  /** The rows that the running statement has made for the client. */
+  /** A digest of the rows that the current statement has produced for the client. */
   readonly #rows = new RowDigest();
 
-  /** @param hasThreads without SQL threads only concurrent transactions run again */
+  /**
+   * @param hasThreads whether the server has SQL threads. Without them, only concurrent
+   * transactions are ever replayed
+   */
   constructor(connection: Connection, transaction: Transaction, hasThreads: boolean) {
     this.#connection = connection;
     this.#transaction = transaction;
     this.#hasThreads = hasThreads;
   }
 
-  /** A statement begins to run on this connection. */
+  /** Called when a statement starts running on the connection `runsOn`. */
   begin(statement: Statement, runsOn: Connection): void {
     this.#rows.reset();
     this.#versionBefore = this.#connection.version;
     this.#preconditions = this.#mayRepeat() ? this.#preconditionsOf(statement, runsOn) : undefined;
   }
 
-  /** The running statement ends, or lets other sessions run. */
-  rest(runsOn: Connection): void {
+  /** Called when the current statement finishes or yields to other sessions. */
+  suspend(runsOn: Connection): void {
     if (this.#preconditions?.seed !== undefined) runsOn.releaseSeed();
   }
 
-  /** The digest for a message with rows. Undefined: nothing will be compared with this message. */
+  /**
+   * Returns the running digest of the current statement's rows, to which the caller should add the
+   * row message that it has just encoded. Returns undefined if the rows will never be compared with
+   * those of a replay.
+   */
   digestFor(end: 'part' | 'done'): RowDigest | undefined {
     const isCompared = end === 'part' || this.#transaction.isOpen;
     return isCompared && this.#mayRepeat() ? this.#rows : undefined;
   }
 
-  /** An SQL thread has sent these messages for the statement that has begun last. */
+  /** Records row messages that an SQL thread sent for the current statement. */
   addRows(bytes: Uint8Array, rowCount: number, isLast: boolean): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#rows.add(view, 0, bytes.length, rowCount, isLast);
   }
 
-  /** The main thread gives up the running statement. */
+  /**
+   * Captures what is needed to rerun the current statement, which the main thread is abandoning.
+   */
   stopped(text: BoundText): Stopped {
     const { autocommit, version } = this.#connection;
     const { seen } = this.#rows;
@@ -67,15 +77,16 @@ export class TransactionRecord {
     };
   }
 
-  /** The statement has run to its end, or until the client wanted no more rows. */
+  /** Records a statement that ran to completion, or until the client interrupted it. */
   ran(statement: Statement, parameters: Parameters, wantsRows: boolean): void {
     this.#remember(statement, parameters, wantsRows, undefined);
   }
 
   /**
-   * A step of the statement has failed. The client learns something from the error, and a write may have left a part of its
-   * changes (ON CONFLICT FAIL). A statement that has failed for a lock, a limit or its parameters has left nothing, and must not
-   * run again: it might succeed.
+   * Records a statement that failed while running. It has to be replayed like any other, because
+   * the error revealed information to the client, and a write may have left partial changes (ON
+   * CONFLICT FAIL). The exception is a statement that failed because of a lock, a limit or its
+   * parameters. It had no effect and must not be replayed, since it might succeed the second time.
    */
   failed(statement: Statement, parameters: Parameters, wantsRows: boolean, error: unknown): void {
     if (!(error instanceof DqliteError)) return;
@@ -89,11 +100,15 @@ export class TransactionRecord {
     }
   }
 
-  /** The compiler has refused the first statement of this text. That tells a concurrent transaction something of its schema. */
+  /**
+   * Records that the first statement of `sql` failed to compile. The error reveals something about
+   * the schema, so a concurrent transaction has to validate it like any other result.
+   */
   failedToCompile(sql: Uint8Array, error: DqliteError): void {
     if (!this.#isConcurrent()) return;
     const connection = this.#connection;
-    // The compiler may have used a cached schema, without reading the page that has its version.
+    // Record a dependency on page 1, which holds the schema version. SQLite may have compiled
+    // against a cached schema without reading that page.
     connection.concurrent?.version();
     connection.touched?.add(1);
     if (!isDeterministic(error)) {
@@ -116,7 +131,35 @@ export class TransactionRecord {
     this.#transaction.replay.add(text, false);
   }
 
-  /** An error that cannot be replayed may still have told a concurrent transaction something about its data. */
+  /**
+   * Makes a concurrent transaction conflict if the query returns a row at this point of its replay.
+   * The transaction must have read the pages that the query's result depends on.
+   */
+  requireNoRow({ sql, types, values }: BoundText, table: string | undefined): void {
+    if (!this.#isConcurrent()) return;
+    const connection = this.#connection;
+    const buffer = this.#transaction.replay;
+    const text = {
+      sql,
+      types: buffer.copyOf(types),
+      values: buffer.copyOf(values),
+      preconditions: {
+        seed: undefined,
+        counts: connection.counts(),
+        settings: connection.settings,
+      },
+      outcome: { rows: undefined, counts: undefined, hasRow: false, failure: undefined },
+      table,
+      hasLongSteps: false,
+      isCheck: true,
+    };
+    buffer.add(text, false);
+  }
+
+  /**
+   * Handles an error that a replay cannot reproduce. If the error may have revealed something about
+   * the data to the client, the concurrent transaction can no longer be validated by replaying it.
+   */
   #sawUnrepeatable(error: DqliteError): void {
     if (!isIndependentOfData(error)) this.#transaction.limitValidation('none');
   }
@@ -135,8 +178,11 @@ export class TransactionRecord {
     const inTransaction = this.#transaction.isOpen;
     const isPlainRead = readOnly && !(inTransaction || controls || connectionBound || volatile);
     if (isPlainRead) return undefined;
-    // The client sees results before a move only in a transaction, and as the first rows of a read. Default values can be
-    // random, too, which `volatile` does not tell.
+    // If the client may see this statement's results before it is replayed, pin the random seed so
+    // that the replay produces the same values. The client may see them inside a transaction, and
+    // when a read streams its first rows. Inside a transaction, pin the seed even if the statement
+    // is not flagged `volatile` (dependent on the clock or on random numbers), because that flag
+    // misses column defaults that call random().
     const isSeen = !controls && (inTransaction || (readOnly && volatile));
     return {
       seed: isSeen ? runsOn.fixSeed() : undefined,
@@ -166,7 +212,9 @@ export class TransactionRecord {
     const hasRow =
       isRead && !wantsRows && !statement.confirms && failure === undefined ? yielded : undefined;
     if (isRead ? !isSeen && hasRow === undefined : !repeats) return;
-    // Without a version, a failed statement has found nothing in the database. It would see a later version the second time.
+    // A statement that failed before the transaction took a snapshot has read nothing from the
+    // database. Replaying it could give a different result, because it would then see a later
+    // version. It is therefore recorded only for validating a concurrent transaction (`isCheck`).
     const hasNoVersion = connection.version === undefined && !connection.hasTemporary;
     const isCheck =
       (isRead && !(isSeen && repeats && buffer.hasWritten)) ||

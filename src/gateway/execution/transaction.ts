@@ -15,9 +15,10 @@ import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { Answer } from './attempt.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
+import type { ReservedIds } from './reserved-ids.ts';
 
 /*
- * The explicit transaction of one session, and every transition of its state.
+ * The state machine of a session's explicit transaction.
  *
  *            BEGIN, SAVEPOINT              a long statement
  *    none ------------------------> local ------------------> onThread
@@ -31,16 +32,20 @@ import { ReplayBuffer } from './replay-buffer.ts';
  *   aborted       the server has rolled back; statements fail until the client ends the transaction
  *   commitFailed  the transaction has ended with a failed COMMIT, and a retry gets the same error
  *
- * The executor reports how each statement ended. The state follows from that report and from
- * what SQLite says, so a transaction that disappears on any path is aborted by default: no code
- * that loses one has to remember that the client's next statement must not autocommit.
+ * The executor reports the outcome of each statement, and the next state is derived from that
+ * outcome and from SQLite's own state. A transaction that disappears for any reason is therefore
+ * aborted by default, and code that loses one does not have to remember to stop the client's next
+ * statement from autocommitting.
  */
 
 export type TransactionState =
   | { readonly kind: 'none' }
   /** An ordinary transaction on the session's own SQL connection. */
   | ({ readonly kind: 'local' } & Ordinary)
-  /** A transaction on the session's own SQL connection that writes without the lock. */
+  /**
+   * A concurrent transaction on the session's own SQL connection. It writes without holding the
+   * write lock.
+   */
   | { readonly kind: 'concurrent'; readonly validation: Validation }
   /** An ordinary transaction on an SQL thread, where it stays until it ends. */
   | ({ readonly kind: 'onThread'; readonly thread: TransactionThread } & Ordinary)
@@ -49,37 +54,47 @@ export type TransactionState =
 
 interface Ordinary {
   readonly savepoints: Savepoints;
-  /** The transaction began as a concurrent one, and stays valid only while it holds the lock. */
+  /**
+   * True if the transaction began as a concurrent one and became ordinary by taking the write lock.
+   * Such a transaction stays valid only as long as it holds that lock.
+   */
   readonly keepsLock: boolean;
 }
 
 /**
- * How a concurrent transaction is validated when a page that it has touched has changed.
- * - `replay`: its statements run again, and must give the same answers.
- * - `replayOnThread`: the same, but one of them is too long for the main thread.
- * - `none`: the client has seen something that cannot be replayed, so the change is a conflict.
+ * How a concurrent transaction is validated if another transaction has changed a page that it read
+ * or wrote.
+ * - `replay`: its statements run again, and must return the same results.
+ * - `replayOnThread`: the same, but on an SQL thread, because one statement is too long for the
+ *   main thread.
+ * - `none`: the client has seen a result that cannot be replayed, so any such change is a conflict.
  */
 export type Validation = 'replay' | 'replayOnThread' | 'none';
 
 /** The SQL thread that a transaction has moved to. */
 export interface TransactionThread {
-  /** The thread still has the transaction, and is ready for its next statement. */
+  /** True if the thread still holds the transaction and is ready for the next statement. */
   readonly isOpen: boolean;
-  /** The transaction has chosen the version that it reads. */
+  /** True if the transaction has taken its snapshot. */
   readonly hasSnapshot: boolean;
-  /** The transaction has written to the database. */
+  /** True if the transaction has written to the database. */
   readonly isWriting: boolean;
-  /** Runs the first statement of a text, and sends or returns its rows. */
+  /** Runs the first statement of `text`, and streams or returns its rows. */
   query(text: BoundText): Steps<Answer>;
-  /** Runs one or more statements from the start of a text. Returns how far they have come. */
+  /**
+   * Runs one or more statements from the start of `text`, and returns how much input they consumed.
+   */
   execute(text: BoundText): Steps<Taken>;
-  /** Describes the first statement of a text. */
+  /** Describes the first statement of `text`. */
   inspect(text: BoundText): Steps<Done>;
-  /** Rolls back whatever is open, and returns the thread to its pool. */
+  /** Rolls back the transaction if it is still open, and returns the thread to its pool. */
   release(): void;
 }
 
-/** What a statement does to transactions. Undefined for an ordinary statement. */
+/**
+ * The transaction control that a statement performs (such as BEGIN or COMMIT), or undefined for an
+ * ordinary statement.
+ */
 export type Control = TransactionControl | undefined;
 
 const none: TransactionState = { kind: 'none' };
@@ -87,19 +102,29 @@ const begun: Savepoints = [undefined];
 
 /** Owns the state of a session's transaction, and the resources that go with it. */
 export class Transaction {
-  /** The statements that run again if the transaction moves to a thread or is validated. */
+  /** The statements to replay if the transaction moves to a thread or has to be validated. */
   readonly replay = new ReplayBuffer();
   readonly #connection: Connection;
   readonly #writeAccess: WriteAccess;
+  readonly #ids: ReservedIds;
   readonly #isUsable: () => boolean;
   #state = none;
   #movesEarly = false;
   #rollback: Statement | undefined;
 
-  /** @param isUsable false once the session is about to drop the connection, or has dropped it */
-  constructor(connection: Connection, writeAccess: WriteAccess, isUsable: () => boolean) {
+  /**
+   * @param isUsable returns false once the session is about to drop the connection, or has dropped
+   * it
+   */
+  constructor(
+    connection: Connection,
+    writeAccess: WriteAccess,
+    ids: ReservedIds,
+    isUsable: () => boolean,
+  ) {
     this.#connection = connection;
     this.#writeAccess = writeAccess;
+    this.#ids = ids;
     this.#isUsable = isUsable;
   }
 
@@ -107,18 +132,21 @@ export class Transaction {
     return this.#state;
   }
 
-  /** A transaction is open and can still commit. */
+  /** True if a transaction is open and can still commit. */
   get isOpen(): boolean {
     const { kind } = this.#state;
     return kind === 'local' || kind === 'concurrent' || kind === 'onThread';
   }
 
-  /** The client has a transaction to end: one that is open, or one that the server has aborted. */
+  /**
+   * True if the client has yet to end a transaction, whether it is still open or was aborted by the
+   * server.
+   */
   get needsEnd(): boolean {
     return this.isOpen || this.#state.kind === 'aborted';
   }
 
-  /** The open transaction has chosen the version that all its statements read. */
+  /** True if the open transaction has taken the snapshot that all its statements read. */
   get hasSnapshot(): boolean {
     const state = this.#state;
     if (state.kind === 'onThread') return state.thread.hasSnapshot;
@@ -126,22 +154,24 @@ export class Transaction {
   }
 
   /**
-   * The previous transaction could not be replayed. To let its retry succeed, this one moves to a
-   * thread before its first write, when there is nothing to replay yet.
+   * True if the previous transaction failed because it could not be replayed when it moved to an
+   * SQL thread. To keep the client's retry from failing in the same way, the current transaction
+   * then moves to an SQL thread before its first write, while there is still nothing to replay.
    */
   get movesEarly(): boolean {
     return this.#movesEarly;
   }
 
-  /** The thread that runs the next statement. Returns undefined if the transaction is not on one. */
+  /** Returns the SQL thread that holds the transaction, or undefined if it is not on one. */
   thread(): TransactionThread | undefined {
     if (this.#state.kind === 'onThread') this.#noticeLoss();
     return this.#state.kind === 'onThread' ? this.#state.thread : undefined;
   }
 
   /**
-   * Call this before a statement is compiled. In an aborted transaction even compiling must
-   * fail: pragmas take effect then, and an error about a missing table would hide the cause.
+   * Must be called before a statement is compiled. In an aborted transaction, compilation itself
+   * must fail, because pragmas take effect at compile time, and because an error about a missing
+   * table would hide the real cause.
    * @throws DqliteError the reason for the abort
    */
   admitCompile(control: Control): void {
@@ -150,8 +180,8 @@ export class Transaction {
   }
 
   /**
-   * Call this before a statement runs. Returns false if the statement has succeeded already: it
-   * rolls back work that is gone.
+   * Must be called before a statement runs. Returns false if the statement should succeed without
+   * running, because it asks to roll back work that the server has already rolled back.
    * @throws DqliteError the reason why the transaction was aborted, or why its COMMIT failed
    */
   admit(control: Control): boolean {
@@ -167,9 +197,11 @@ export class Transaction {
       this.#state = none;
       return true;
     }
-    // The state stays aborted until the BEGIN has succeeded: a BEGIN IMMEDIATE can be busy.
+    // Remain in the aborted state until the BEGIN succeeds, since BEGIN IMMEDIATE can fail with
+    // "busy".
     if (control?.action === 'begin') return true;
-    // A client that began with SAVEPOINT cleans up with ROLLBACK TO and RELEASE, in one text.
+    // A client that began its transaction with SAVEPOINT cleans up by sending ROLLBACK TO and
+    // RELEASE in one request, so keep that savepoint for the RELEASE.
     if (control?.action === 'rollback-to' && state.savepoints.lastIndexOf(control.name) === 0) {
       this.#state = { ...state, savepoints: [control.name] };
       return false;
@@ -187,7 +219,8 @@ export class Transaction {
         this.#state = { kind: 'local', savepoints: savepointsAfter([], control), keepsLock: false };
       }
     } else if (!this.#survives()) {
-      // An interrupted query is no failure for its client, but it can cost the transaction.
+      // From the client's point of view an interrupted query has not failed, but the interrupt may
+      // still have rolled back the transaction.
       if (action === 'commit' || action === 'rollback' || action === 'release') this.#end(none);
       else this.abort(DqliteError.of('notRepeated', 'a query did not stop in time'));
     } else if (control !== undefined && 'savepoints' in state) {
@@ -196,7 +229,7 @@ export class Transaction {
     this.#settle();
   }
 
-  /** Call this after a statement has failed, with the error that the client will get. */
+  /** Call this after a statement has failed, with the error that the client will receive. */
   failed(control: Control, error: DqliteError): void {
     if (!this.#isUsable()) return;
     if (this.isOpen && !this.#survives()) {
@@ -205,7 +238,8 @@ export class Transaction {
       if (isOver) this.#end(none);
       else this.abort(error);
     }
-    // Some drivers send no ROLLBACK after a failed COMMIT, so the COMMIT ends the transaction.
+    // Some drivers do not send ROLLBACK after a failed COMMIT, so a failed COMMIT has to end the
+    // transaction.
     const mayContinue = this.isOpen && isMistake(error);
     if (!mayContinue && this.needsEnd && commits(savepointsOf(this.#state), control)) {
       this.#end({ kind: 'commitFailed', error });
@@ -213,14 +247,17 @@ export class Transaction {
     this.#settle();
   }
 
-  /** The BEGIN that runs next starts a concurrent transaction. */
+  /** Makes the next BEGIN start a concurrent transaction. */
   beginConcurrent(): void {
     assertSession(!this.isOpen, 'no transaction is open');
     this.#connection.beginConcurrent();
     this.#state = { kind: 'concurrent', validation: 'replay' };
   }
 
-  /** The concurrent transaction has done something that rules out a cheaper validation. */
+  /**
+   * Restricts how a concurrent transaction can be validated. Called when the transaction does
+   * something that cannot be replayed on the main thread, or cannot be replayed at all.
+   */
   limitValidation(validation: Exclude<Validation, 'replay'>): void {
     const state = this.#state;
     if (state.kind !== 'concurrent' || state.validation === 'none') return;
@@ -228,8 +265,10 @@ export class Transaction {
   }
 
   /**
-   * The concurrent transaction has taken the write lock, and becomes an ordinary one on the head.
-   * @param keepsWork its pages are valid on the head. Otherwise the caller replays its statements
+   * Converts the concurrent transaction, which now holds the write lock, to an ordinary transaction
+   * on the newest version.
+   * @param keepsWork true if its pages are still valid in that version. Otherwise the caller
+   * replays its statements
    */
   serialize(keepsWork: boolean): void {
     assertSession(this.#state.kind === 'concurrent', 'a concurrent transaction is open');
@@ -238,7 +277,10 @@ export class Transaction {
     this.#state = { kind: 'local', savepoints: begun, keepsLock: true };
   }
 
-  /** The transaction leaves the main thread. The caller has the thread replay its statements. */
+  /**
+   * Hands the transaction over to an SQL thread. The caller is responsible for replaying the
+   * transaction's statements on that thread.
+   */
   moveTo(thread: TransactionThread): void {
     const state = this.#state;
     assertSession(state.kind === 'local' || state.kind === 'concurrent', 'the transaction is here');
@@ -250,36 +292,49 @@ export class Transaction {
         : { kind: 'onThread', thread, savepoints: begun, keepsLock: false };
   }
 
-  /** A replay on an SQL thread has given other results than the client saw. See `movesEarly`. */
+  /**
+   * Records that a replay on an SQL thread produced different results from those the client saw, so
+   * that the next transaction moves to a thread before its first write. See `movesEarly`.
+   */
   replayDiffered(): void {
     this.#movesEarly = true;
   }
 
-  /** Rolls back the open transaction. Statements fail until the client ends it or begins another. */
+  /**
+   * Rolls back the open transaction. Subsequent statements fail until the client ends the
+   * transaction or begins a new one.
+   */
   abort(cause: DqliteError): void {
     if (!this.needsEnd) return;
     const savepoints = savepointsOf(this.#state);
     const error = errorAfter(cause);
-    // After a conflict, moving early would only make the retry take the lock.
+    // If the transaction was aborted by a conflict, do not make the client's retry move to an SQL
+    // thread before its first write. That would not prevent another conflict, and would only force
+    // the retry to take the write lock.
     if (error.code === 'sqlite') this.#movesEarly = false;
     this.#end({ kind: 'aborted', savepoints, error });
   }
 
-  /** The session has closed its SQL connection, or has lost the engine. Makes no call into SQLite. */
+  /**
+   * Called after the session has closed its SQL connection or lost the engine. Does not call into
+   * SQLite.
+   */
   close(): void {
     this.#end(none);
     this.#writeAccess.release();
   }
 
-  /** Releases everything that a transaction holds: thread, snapshot, replay record and lock. */
+  /** Releases a transaction's thread, snapshot, replay buffer, reserved ids and lock. */
   #end(next: TransactionState): void {
     const state = this.#state;
     this.#state = next;
     if (state.kind === 'onThread') state.thread.release();
     if (this.#isUsable()) this.#rollBackHere();
     this.replay.clear();
-    // This comes last, because the next writer in the queue runs at once. SQLite still has its own
-    // lock if the connection could not be used, and then `close` follows.
+    this.#ids.release();
+    // Release the server's write lock last, because the next queued writer runs immediately. If the
+    // connection was unusable and could not roll back, SQLite still holds its internal lock, so
+    // keep the write lock too until `close` releases it.
     if (!this.#connection.writing) this.#writeAccess.release();
   }
 
@@ -296,24 +351,34 @@ export class Transaction {
     connection.endConcurrent();
   }
 
-  /** Between statements a thread can die, and the server's own SQL can run out of memory, which makes SQLite roll back. */
+  /**
+   * Aborts the transaction if it was lost between statements. That can happen if its SQL thread
+   * died, or if one of the server's internal statements ran out of memory, which makes SQLite roll
+   * back.
+   */
   #noticeLoss(): void {
     if (this.isOpen && !this.#survives()) this.abort(DqliteError.of('transactionAborted'));
   }
 
-  /** Whether SQLite, on whichever thread, still has the transaction that the state calls open. */
+  /**
+   * Returns whether SQLite still has the transaction open, on the main thread or on an SQL thread.
+   */
   #survives(): boolean {
     const state = this.#state;
     return state.kind === 'onThread' ? state.thread.isOpen : !this.#connection.autocommit;
   }
 
-  /** Between statements: checks the state against SQLite's, and holds the lock only if it is needed. */
+  /**
+   * Checks that our transaction state matches SQLite's, and releases the write lock unless it is
+   * still needed. Runs between statements.
+   */
   #settle(): void {
     if (!this.#isUsable()) return;
     const state = this.#state;
     const connection = this.#connection;
     const { kind } = state;
     connection.checkTransaction(kind === 'local' || kind === 'concurrent' ? kind : 'none');
+    if (!this.isOpen) this.#ids.release();
     const needsLock =
       (kind === 'local' && (state.keepsLock || connection.writing)) ||
       (kind === 'onThread' && (state.keepsLock || state.thread.isWriting));
@@ -326,18 +391,22 @@ function savepointsOf(state: TransactionState): Savepoints {
   return 'savepoints' in state ? state.savepoints : begun;
 }
 
-/** As in SQLite, a client can correct these and commit again: a malformed COMMIT, or a deferred foreign key. */
+/**
+ * Returns true for errors after which, as in SQLite, the transaction stays open and the client can
+ * try to commit again: a malformed COMMIT, or a deferred foreign key violation.
+ */
 function isMistake(error: DqliteError): boolean {
   return (
     isDeterministic(error) || error.code === 'statementTail' || error.code === 'wrongParameters'
   );
 }
 
-/** The error for the statements that follow in an aborted transaction. */
+/** Returns the error that later statements in an aborted transaction fail with. */
 function errorAfter(cause: DqliteError): DqliteError {
   const { code, message, wire } = cause;
   if (wire === abortCode || code === 'transactionAborted' || code === 'mayOnlyRead') return cause;
-  // A plain "busy" would invite a retry of the statement, but only one of the transaction can help.
+  // A plain "busy" error would lead the client to retry the statement, but it has to retry the
+  // whole transaction.
   if (code === 'busy' || wire === conflictCode) return lockedSnapshot();
   return DqliteError.of('transactionAborted', message);
 }

@@ -3,7 +3,6 @@ import type { Connection } from '../../sql/engine.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { ReadProof } from './read-proof.ts';
 
-/** The dependencies of `AnswerConditions`. */
 export interface AnswerConditionsDependencies {
   readonly connection: Pick<Connection, 'takeDependency'>;
   readonly replica: Replica;
@@ -12,26 +11,37 @@ export interface AnswerConditionsDependencies {
 }
 
 /**
- * An answer may leave under two conditions: everything that it shows is committed, and it was new enough when this server looked.
- * Otherwise a client could see what is lost with the leadership, or what another leader has already changed.
+ * Decides when a response may be sent. Everything that the response reveals must be committed, and
+ * the data must have been fresh enough when this server read it. Otherwise a client could see data
+ * that is later lost in a leadership change, or that another leader has already overwritten.
  */
 export class AnswerConditions {
   readonly #deps: AnswerConditionsDependencies;
-  /** The newest version that the answer shows. */
+  /** The newest database version that the response depends on. */
   #version = 0;
-  /** The data was new enough after the request began, or after its transaction chose the version that it reads: see `ReadProof`. */
+  /**
+   * True if the data was known to be fresh at some point after the request started, or after its
+   * transaction took its snapshot. See `ReadProof`.
+   */
   #proven = false;
   #awaitedCommit = false;
-  /** The request has committed something itself. */
+  /** True if the request has committed a write of its own. */
   #hasWritten = false;
-  /** The newest version that earlier answers have shown: see `tryOwe`. */
-  #owed = 0;
+  /**
+   * The newest database version that an earlier response depended on but did not wait for. A later
+   * response has to wait for it to commit. See `tryDeferWait`.
+   */
+  #deferredVersion = 0;
 
   constructor(deps: AnswerConditionsDependencies) {
     this.#deps = deps;
   }
 
-  /** Resets the state of a request. A transaction reads one version, so leadership is checked once for it. */
+  /**
+   * Resets the state for a new request. If the open transaction already has a snapshot, the
+   * freshness check made for an earlier request remains valid, because all the transaction's
+   * statements read that snapshot.
+   */
   reset(hasSnapshot: boolean): void {
     this.#version = 0;
     this.#hasWritten = false;
@@ -39,17 +49,21 @@ export class AnswerConditions {
     if (!hasSnapshot) this.#proven = false;
   }
 
-  /** The answer shows something of this version. */
+  /** Records that the response reveals data from `version`. */
   dependOn(version: number): void {
     if (version > this.#version) this.#version = version;
   }
 
-  /** The number of the newest version that the answer shows. 0: none. */
+  /** The newest database version that the response depends on, or 0 if there is none. */
   get shownVersion(): number {
     return this.#version;
   }
 
-  /** The request has written this version. Its commit proves leadership, too: it was proposed after the request began. */
+  /**
+   * Records that the request wrote `version`. No separate leadership check is then needed: the
+   * write was proposed after the request started, so its commit proves that this server was still
+   * the leader.
+   */
   dependOnOwn(version: number): void {
     this.#version = version;
     this.#hasWritten = true;
@@ -57,48 +71,57 @@ export class AnswerConditions {
   }
 
   /**
-   * For the counts of a write in a transaction that stays open: they may leave before the transactions on which it builds are committed. If
-   * those are lost, this one is, too, and its client finds out. Otherwise all writers would wait for the disks in turn. Returns false if the
-   * answer has to wait. The next answers wait instead: rows, and the end of the transaction.
+   * Allows a write inside an open transaction to report its change counts before the earlier
+   * transactions that it builds on are committed. Otherwise each writer would have to wait for the
+   * previous writer's fsync. This is safe because if the earlier transactions are lost, this one is
+   * lost too, and the client receives an error. The wait is deferred to the next response that
+   * carries rows or ends the transaction. Returns false if the wait cannot be deferred.
    */
-  tryOwe(): boolean {
+  tryDeferWait(): boolean {
     if (this.#hasWritten || !this.proven || !this.#deps.proof.mayShow(this.#version)) return false;
-    this.#owed = Math.max(this.#owed, this.#version);
+    this.#deferredVersion = Math.max(this.#deferredVersion, this.#version);
     return true;
   }
 
-  /** Everything that this answer and the earlier ones show is committed. */
+  /** True if everything that this response and earlier ones depend on is committed. */
   get committed(): boolean {
     return this.#newest() <= this.#deps.replica.database.committedVersion;
   }
 
   #newest(): number {
-    return Math.max(this.#version, this.#owed);
+    return Math.max(this.#version, this.#deferredVersion);
   }
 
-  /** The request had to wait until its answer was committed. */
+  /** True if the request had to wait for a commit before responding. */
   get awaitedCommit(): boolean {
     return this.#awaitedCommit;
   }
 
-  /** The data is new enough, or proves to be so now, without a question to others. */
+  /** True if the data is known to be fresh enough without contacting other servers. */
   get proven(): boolean {
     this.#proven ||= this.#deps.proof.held();
     return this.#proven;
   }
 
-  /** The answer may leave now. */
+  /** True if the response may be sent now. */
   get met(): boolean {
     return this.#proven && this.committed && this.#deps.proof.mayShow(this.#version);
   }
 
-  /** The same, with what the session's own connection has read since the last call. When false, wait with `untilMet`. */
+  /**
+   * True if the response may be sent now. Unlike `met`, this first records that the response
+   * depends on any data that the session's own connection has read since the last call. If this is
+   * false, the caller must wait in `untilMet`.
+   */
   get mayAnswer(): boolean {
     this.dependOn(this.#deps.connection.takeDependency());
     return this.met;
   }
 
-  /** Waits until the answer may leave. @throws DqliteError `leadershipLost`, `notLeader` */
+  /**
+   * Waits until the response may be sent.
+   * @throws DqliteError `leadershipLost`, `notLeader`
+   */
   *untilMet(): Steps {
     if (!this.committed) yield* this.untilCommitted();
     if (!this.proven) yield* this.untilProven();

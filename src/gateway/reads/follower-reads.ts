@@ -6,23 +6,29 @@ import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import { SharedQuestion } from './shared-question.ts';
 
-/** The dependencies of `FollowerReads`. */
 export interface FollowerReadsDependencies {
   readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'untilApplied'>;
   readonly cluster: Pick<ClusterView, 'currentAt' | 'newestEntry'>;
-  /** How long a question may take, with the time until its answer is applied here. */
+  /**
+   * The total time allowed for asking the leader for its newest log entry and then applying the log
+   * up to that entry.
+   */
   readonly limitMs: number;
 }
 
-/** A read that accepts old data asks for newer data in the background when the last question is older than this. */
+/**
+ * A read that tolerates stale data triggers a background refresh if this much time has passed since
+ * the leader was last queried.
+ */
 const REFRESH_MS = 1000;
 
 const nobody: Waiter = { resume: () => {}, fail: () => {} };
 
 /**
- * Lets a server that follows answer reads. It asks the leader which entry is the newest, once for all reads that wait, and applies
- * that entry first (Raft dissertation, section 6.4).
+ * Implements follower reads (Raft dissertation, section 6.4). The follower asks the leader for its
+ * newest entry, and serves the waiting reads once it has applied that entry. All waiting reads
+ * share one request to the leader.
  */
 export class FollowerReads {
   readonly #deps: FollowerReadsDependencies;
@@ -34,25 +40,30 @@ export class FollowerReads {
     this.#deps = deps;
   }
 
-  /** The leader has applied this entry, so its clients see it, too. */
+  /**
+   * A log index that the leader is known to have applied. Everything up to it is therefore visible
+   * to the leader's clients too.
+   */
   get leaderIndex(): Index {
     return this.#leaderIndex;
   }
 
-  /** Resumes the waiter when everything that was acknowledged before this call is applied here. */
+  /** Resumes the waiter once every write acknowledged before this call has been applied locally. */
   wait(waiter: Waiter): Wait {
     return this.#question.wait(waiter);
   }
 
   /**
-   * Everything that was acknowledged more than `ageMs` ago is applied here. The age is counted from the moment before the question
-   * left, on the clock of this server alone: no other clock and no delay of the network can make the data older.
+   * Returns true if every write acknowledged more than `ageMs` ago has been applied locally. The
+   * age of the local data is measured on this server's clock alone, from just before it asked the
+   * leader for its newest entry. Neither clock skew nor network delay can therefore make the data
+   * staler than `ageMs`.
    */
   isNewerThan(ageMs: number): boolean {
     const { clock, cluster } = this.#deps;
     const age = clock.now() - Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
     const isNewer = age <= ageMs;
-    if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.underWay) {
+    if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.inFlight) {
       this.#question.wait(nobody);
     }
     return isNewer;

@@ -2,8 +2,9 @@ import { DqliteError } from '../../base/errors.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 
 /**
- * Asks other servers once for all requests that need the same answer. A request that arrives while a question is under way
- * waits for the next question: the answer to the first one may be older than the request.
+ * Lets client requests that need the same information from other servers share a single round trip.
+ * A request that arrives while a round trip is in flight waits for the next one, because the
+ * current one may return information from before the request arrived.
  */
 export class SharedQuestion {
   readonly #ask: () => Promise<void>;
@@ -11,18 +12,21 @@ export class SharedQuestion {
   #asked: Set<PendingWait> | undefined;
   #next = new Set<PendingWait>();
 
-  /** @param awaited what the requests wait for: see `Wait` */
+  /** @param awaited a description of what the requests are waiting for. See `Wait` */
   constructor(awaited: string, ask: () => Promise<void>) {
     this.#awaited = awaited;
     this.#ask = ask;
   }
 
-  /** A question is under way. */
-  get underWay(): boolean {
+  /** True while a request to the other servers is in flight. */
+  get inFlight(): boolean {
     return this.#asked !== undefined;
   }
 
-  /** Resumes the waiter when a question is answered that began after this call. Fails it when there is no answer. */
+  /**
+   * Resumes the waiter when a round trip to the other servers that started after this call
+   * succeeds, and fails the waiter if that round trip fails.
+   */
   wait(waiter: Waiter): Wait {
     const wait = new PendingWait(waiter, this.#awaited);
     this.#next.add(wait);

@@ -7,10 +7,10 @@ import type { Session } from '../sessions/session.ts';
 import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** The statements of one text run for this time before other sessions do. */
+/** How long a multi-statement request runs before it yields to other sessions. */
 export const sliceMs = 5;
 
-/** Runs a prepared statement, and answers with its counts. */
+/** Runs a prepared statement and responds with its change counts. */
 export function* exec(session: Session, request: RequestOf<'exec'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(request.database);
@@ -21,8 +21,8 @@ export function* exec(session: Session, request: RequestOf<'exec'>): Steps {
 }
 
 /**
- * Runs all statements of a text in order, each in a transaction of its own. The parameters of the request belong to the
- * statements from left to right.
+ * Runs all statements in the request in order, each in its own transaction unless one is open. The
+ * statements consume the request's parameters from left to right.
  */
 export function* execSql(
   session: Session,
@@ -65,14 +65,17 @@ function* runAll(
   }
 }
 
-/** Answers as soon as the writes are committed, or their transaction goes on, with the counts as they are now. */
+/**
+ * Captures the current change counts, and sends them once Raft has committed the writes. Inside an
+ * open transaction, the counts may be sent without that wait (see `AnswerConditions.tryDeferWait`).
+ */
 function* answerCounts(
   session: Session,
   { conditions, connection, transaction }: OpenDatabase,
 ): Steps {
   const lastInsertId = connection.lastInsertRowid();
   const rowsAffected = connection.changes();
-  const isEarly = (): boolean => transaction.isOpen && conditions.tryOwe();
+  const isEarly = (): boolean => transaction.isOpen && conditions.tryDeferWait();
   if (!conditions.mayAnswer && !isEarly()) yield* conditions.untilMet();
   session.reply({ kind: 'result', lastInsertId, rowsAffected });
 }

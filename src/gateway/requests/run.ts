@@ -6,10 +6,17 @@ import { stateOf } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 import { query } from './query.ts';
 
-/** Others change rows only behind the scenes, as a full-text index does when it is created or committed. */
+/**
+ * The kinds of statement for which the response reports a count of affected rows. Other statements
+ * can change rows too, but only internally, for example when a full-text index is created or
+ * flushed on commit.
+ */
 const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
-/** Runs a text with one statement, and answers with its rows and its counts, and with what the session holds afterwards. */
+/**
+ * Runs a single SQL statement, and responds with its rows, its change counts and the resulting
+ * session state.
+ */
 export function* run(session: Session, request: RequestOf<'run'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(request.database);
@@ -19,11 +26,12 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
   if (steps !== undefined) yield* steps;
   const counts = connection.counts();
   const { changes, lastInsertRowid, totalChanges } = counts;
-  session.replies.tellState(open, counts);
+  session.replies.reportState(open, counts);
   session.reply({
     kind: 'ran',
     lastInsertId: lastInsertRowid,
-    // SQLite keeps the number of the last statement that could change rows.
+    // Report 0 if this statement changed no rows. `changes` would be stale, because SQLite keeps
+    // the count from the most recent INSERT, UPDATE or DELETE.
     rowsAffected:
       totalChanges !== before && changesRows.has(mainKeyword(request.sql)) ? changes : 0n,
     ...stateOf(open),
@@ -32,13 +40,14 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
 }
 
 export function setCounts(session: Session, counts: RequestOf<'setCounts'>): undefined {
-  // A session that has lost its database says so with the next statement.
+  // If the server has closed the session's database, there is no connection to set the counts on.
+  // The client's next statement reports the error.
   session.open?.connection.setCounts(counts);
   if (session.replies.toldState !== undefined) session.replies.toldState.counts = counts;
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** Describes the first statement of a text, and does not run it. */
+/** Describes the first statement in the request without running it. */
 export function* inspect(session: Session, { database, sql }: RequestOf<'inspect'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
@@ -47,10 +56,12 @@ export function* inspect(session: Session, { database, sql }: RequestOf<'inspect
   const parameters = parameterNames.map((name) => name ?? '');
   const columns = details.columns.map(({ name, declaredType = '' }) => ({ name, declaredType }));
   statement.finalize();
-  // The schema may come from a transaction that is not committed yet.
+  // Wait if necessary, because the description may reveal a schema change that is not committed
+  // yet.
   if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
-  // SQLite makes most settings when it compiles them.
-  session.replies.tellState(open);
+  // Compiling may have changed the session's settings, because SQLite applies most pragmas at
+  // compile time.
+  session.replies.reportState(open);
   const flags = { readOnly: readOnly ? 1 : 0, explains: explains ? 1 : 0 };
   session.reply({ kind: 'statementDetails', tail, ...flags, parameters, columns });
 }

@@ -6,9 +6,15 @@ import type { SessionLimits } from '../ports/limits.ts';
 import type { Output } from '../ports/output.ts';
 import { TimedWait, waitForTurn } from '../waiting/waits.ts';
 
-/** The answers to one client. Answers of one turn of the event loop are gathered and leave in one write. */
+/**
+ * Buffers the responses to one client, so that those from the same event loop turn are sent in a
+ * single write.
+ */
 export class Answers {
-  /** Answers that have not left yet. Handlers of long answers write here directly. */
+  /**
+   * The responses that have not been sent yet. Handlers with large responses write to this
+   * directly.
+   */
   readonly writer = new Writer();
   readonly #output: Output;
   readonly #clock: Clock;
@@ -25,30 +31,39 @@ export class Answers {
     responses.write(this.writer, response);
   }
 
-  /** Sends a complete long answer without copying it. True: the network has taken it, and the caller may change the bytes. */
+  /**
+   * Sends a large, complete response without copying it. Returns true if the network has accepted
+   * it and the caller may reuse the buffer.
+   */
   send(bytes: Uint8Array): boolean {
     this.flush();
     return this.#output.write(bytes);
   }
 
-  /** Sends what was written. */
+  /** Sends the buffered responses. */
   flush(): void {
     if (this.writer.length === 0) return;
     const bytes = this.writer.takeBytes();
-    if (this.#output.write(bytes)) Writer.giveBack(bytes);
+    if (this.#output.write(bytes)) Writer.recycle(bytes);
   }
 
-  /** Bytes that were sent, and that the network has not taken. */
+  /** The number of bytes handed to the transport but not yet accepted by the network. */
   get unreadBytes(): number {
     return this.#output.bufferedBytes;
   }
 
-  /** The client reads too slowly: it gets no more answers until `drained`. */
+  /**
+   * True if the client is reading too slowly. The server then produces no more responses for it
+   * until `drained` is called.
+   */
   get full(): boolean {
     return this.#output.bufferedBytes > this.#limits.outputHighWaterBytes;
   }
 
-  /** Resumes the waiter when more may be sent: in the next turn, or when a slow client has read what it has. */
+  /**
+   * Resumes the waiter when more data may be sent: on the next event loop turn, or once a slow
+   * client has caught up.
+   */
   waitForCapacity(waiter: Waiter): Wait {
     if (!this.full) return waitForTurn(this.#clock, waiter);
     const { maxStalledQueryMs } = this.#limits;
@@ -57,7 +72,7 @@ export class Answers {
     return this.#unread;
   }
 
-  /** The network has taken everything. */
+  /** Called when the network has accepted all buffered data. */
   drained(): void {
     this.#unread?.resume();
   }

@@ -1,16 +1,16 @@
 import type { Clock } from '../../base/clock.ts';
 
-/** A client for which the server holds memory. */
+/** A client on whose behalf the server holds memory. */
 export interface MemoryHolder {
   readonly memory: MemoryShare;
-  /** Frees memory: fails the client's waiting request, or closes the connection. */
-  giveWay(): void;
+  /** Frees memory by failing the client's pending request or closing its connection. */
+  freeMemory(): void;
 }
 
 /**
- * Counts the memory that the server holds for all clients: parts of messages, requests that wait, prepared statements,
- * answers that are not read. When the limit is reached, the client that holds the most must free its memory. So one client
- * cannot use up what the others need.
+ * Tracks the memory that the server holds for all clients: partial messages, pending requests,
+ * prepared statements and unread responses. When the limit is reached, the largest consumer is
+ * forced to free its memory, so that one client cannot starve the others.
  */
 export class ClientMemory {
   readonly limitBytes: number;
@@ -22,8 +22,9 @@ export class ClientMemory {
   #relieving = false;
 
   /**
-   * @param sessions all clients of dqlite's protocol
-   * @param onFull called when a client has to free memory, with the bytes that it held
+   * @param sessions all clients of the dqlite protocol
+   * @param onFull called when a client is forced to free memory, with the number of bytes that it
+   * held
    */
   constructor(
     limitBytes: number,
@@ -41,7 +42,7 @@ export class ClientMemory {
     return this.#heldBytes;
   }
 
-  /** A holder that is no session, such as a request over HTTP, holds memory from now on. */
+  /** Registers a holder that is not a session, such as an HTTP request. */
   add(holder: MemoryHolder): void {
     this.#others.add(holder);
   }
@@ -50,22 +51,28 @@ export class ClientMemory {
     this.#others.delete(holder);
   }
 
-  /** A share reports that it holds more, or less. */
+  /**
+   * Adds `bytes`, which may be negative, to the total when the memory held for one client changes.
+   */
   change(bytes: number): void {
     this.#heldBytes += bytes;
-    if (bytes > 0 && this.#heldBytes > this.limitBytes) this.#relieveSoon();
+    if (bytes > 0 && this.#heldBytes > this.limitBytes) this.#scheduleEviction();
   }
 
-  /** Every other client holds less than `bytes`. */
-  isMost(share: MemoryShare, bytes: number): boolean {
+  /** Returns true if every client other than the owner of `share` holds less than `bytes`. */
+  isLargestHolder(share: MemoryShare, bytes: number): boolean {
     for (const { memory } of this.#holders()) {
       if (memory !== share && memory.heldBytes >= bytes) return false;
     }
     return true;
   }
 
-  /** In the next turn: `giveWay` runs code of other sessions, and the caller is in the middle of a request. */
-  #relieveSoon(): void {
+  /**
+   * Schedules the eviction of the client that holds the most memory. It is deferred to the next
+   * event loop turn, because `freeMemory` runs other sessions' code and the caller is in the middle
+   * of a request.
+   */
+  #scheduleEviction(): void {
     if (this.#relieving) return;
     this.#relieving = true;
     this.#clock.nextTurn(() => {
@@ -73,8 +80,8 @@ export class ClientMemory {
       const most = this.#heldBytes > this.limitBytes ? this.#holderOfMost() : undefined;
       if (most === undefined) return;
       this.#onFull(most.memory.heldBytes);
-      most.giveWay();
-      if (this.#heldBytes > this.limitBytes) this.#relieveSoon();
+      most.freeMemory();
+      if (this.#heldBytes > this.limitBytes) this.#scheduleEviction();
     });
   }
 
@@ -105,7 +112,7 @@ export class MemoryShare {
     return this.#heldBytes;
   }
 
-  /** Sets what the server holds for the client now. */
+  /** Sets the number of bytes currently held for the client. */
   hold(bytes: number): void {
     const change = bytes - this.#heldBytes;
     if (change === 0) return;
@@ -113,10 +120,13 @@ export class MemoryShare {
     this.#memory.change(change);
   }
 
-  /** The client may take `bytes` more: there is room, or another client holds more and has to free memory. */
+  /**
+   * Returns true if the client may allocate another `bytes` bytes, either because there is room or
+   * because another client holds more and would be evicted instead.
+   */
   mayTake(bytes: number): boolean {
     const memory = this.#memory;
     if (memory.heldBytes + bytes <= memory.limitBytes) return true;
-    return !memory.isMost(this, this.#heldBytes + bytes);
+    return !memory.isLargestHolder(this, this.#heldBytes + bytes);
   }
 }

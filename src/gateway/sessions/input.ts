@@ -8,16 +8,20 @@ import {
 import type { SessionLimits } from '../ports/limits.ts';
 import type { Output } from '../ports/output.ts';
 
-/** Type of the INTERRUPT request, which a session looks for while it sends rows. */
+/** The message type of INTERRUPT, which a session watches for while it sends rows. */
 const interruptType = 10;
 
 /**
- * How far a client has come: `silent` before its first complete request, `admitted` after it has opened a database. When
- * connections run out, the server closes clients that are not admitted.
+ * How far a client has progressed since it connected. It is `silent` until it has sent a complete
+ * request, then `asking`, and finally `admitted` once it has opened a database. When the server
+ * runs out of connections, it disconnects clients that have not been admitted.
  */
 export type ClientStage = 'silent' | 'asking' | 'admitted';
 
-/** The bytes of one client that wait to be served. While many requests wait, no more is read from the client. */
+/**
+ * Buffers the unprocessed input from one client, and applies backpressure when too many requests
+ * are queued.
+ */
 export class Input {
   readonly #output: Output;
   readonly #limits: SessionLimits;
@@ -32,7 +36,7 @@ export class Input {
     this.#framer = new Framer(limits.maxMessageBytesBeforeOpen);
   }
 
-  /** Adds received bytes. They must not change afterwards. */
+  /** Appends received bytes. The caller must not modify them afterwards. */
   push(bytes: Buffer): void {
     this.#framer.push(bytes);
   }
@@ -41,7 +45,7 @@ export class Input {
     return this.#stage;
   }
 
-  /** The client opens a database: from now on it may send long messages. */
+  /** Raises the message size limit when the client opens a database. */
   admit(): void {
     this.#stage = 'admitted';
     this.#framer.maxMessageBytes = this.#limits.maxMessageBytes;
@@ -51,20 +55,27 @@ export class Input {
     return this.#framer.bufferedBytes;
   }
 
-  /** The protocol version in the client's first word. Undefined until it has arrived. @throws WireError */
+  /**
+   * Returns the protocol version from the client's handshake, or undefined if that has not arrived
+   * yet.
+   * @throws WireError
+   */
   version(): ProtocolVersion | undefined {
     this.#version ??= this.#framer.handshake();
     return this.#version;
   }
 
-  /** Removes the next complete request. Undefined: there is none yet. @throws WireError, MessageTooLarge */
+  /**
+   * Removes and returns the next complete request, or undefined if there is none yet.
+   * @throws WireError, MessageTooLarge
+   */
   next(): Frame | undefined {
     const frame = this.#framer.next();
     if (frame !== undefined && this.#stage === 'silent') this.#stage = 'asking';
     return frame;
   }
 
-  /** The answer to a message that is too large. */
+  /** Returns the error to send for an oversized message. */
   refusalOf({ sizeBytes }: MessageTooLarge): DqliteError {
     const { maxMessageBytes, maxMessageBytesBeforeOpen } = this.#limits;
     const admitted = this.#stage === 'admitted';
@@ -74,12 +85,15 @@ export class Input {
     return DqliteError.of('messageTooLarge', `${sizeBytes} bytes, and ${limit}`);
   }
 
-  /** The client's next request is an INTERRUPT. */
+  /** True if the client's next request is an INTERRUPT. */
   get interrupted(): boolean {
     return this.#nextType() === interruptType;
   }
 
-  /** For a statement that blocks the event loop: the client has sent an INTERRUPT meanwhile, or it is gone. */
+  /**
+   * Polls the socket while a statement is blocking the event loop. Returns true if the client has
+   * sent an INTERRUPT or disconnected.
+   */
   cancelled(): boolean {
     if (this.#framer.bufferedBytes <= this.#limits.maxQueuedRequestBytes) {
       const bytes = this.#output.readNow();
@@ -89,10 +103,13 @@ export class Input {
     return this.interrupted;
   }
 
-  /** Call it when no request can be served now. Stops reading from the client while enough complete requests wait. */
-  rest(): void {
+  /**
+   * Call this when no request can be served right now. Pauses reading from the client while too
+   * many complete requests are queued.
+   */
+  applyBackpressure(): void {
     const { bufferedBytes } = this.#framer;
-    if (bufferedBytes > 0) this.#framer.settle();
+    if (bufferedBytes > 0) this.#framer.compact();
     const isFull = bufferedBytes > this.#limits.maxQueuedRequestBytes;
     const read = !(isFull && this.#nextType() !== undefined);
     if (read === this.#reading) return;
@@ -101,17 +118,20 @@ export class Input {
     else this.#output.pauseReading();
   }
 
-  /** Removes all bytes. */
+  /** Removes and returns all buffered bytes. */
   takeRest(): Buffer {
     return this.#framer.takeRest();
   }
 
-  /** The session has ended. */
+  /** Discards the buffered input when the session ends. */
   close(): void {
     this.#framer.clear();
   }
 
-  /** Type of the next request. -1 for malformed bytes: `next` reports them when it is their turn. */
+  /**
+   * Returns the type of the next request, or -1 if it is malformed. A malformed request does not
+   * throw here, because the `next` method reports the error when it reaches that request.
+   */
   #nextType(): number | undefined {
     try {
       return this.#framer.peekType();

@@ -6,11 +6,16 @@ import { DraftSpiller } from '../../vfs/pool/draft-spiller.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 
 /**
- * The pages of an SQLite file that a client sends, until all of them are here. Then they become the content of its database. They lie
- * where the pages of databases are: so little work is left at the end, while others wait. Those of a large file go to the disk.
+ * Collects the pages of an SQLite file that a client is uploading to replace the contents of a
+ * database. Pages are written straight into the page store's memory as they arrive. This shortens
+ * the final step of switching the database to them, which blocks other sessions. A large file
+ * spills to disk.
  */
 export class NewContent {
-  /** Of the pages in their slots. Undefined: the client does not compare digests. */
+  /**
+   * A digest of the pages, computed after they have been copied into page memory. Undefined if the
+   * client does not verify digests.
+   */
   readonly digest: PagesDigest | undefined;
   readonly #database: Database;
   readonly #pageCount: number;
@@ -32,7 +37,10 @@ export class NewContent {
     return this.#slots.length === this.#pageCount;
   }
 
-  /** Takes the next pages. @throws DqliteError `notADatabase`, `temporaryDiskFull`, `memoryFull` */
+  /**
+   * Appends the next pages.
+   * @throws DqliteError `notADatabase`, `temporaryDiskFull`, `memoryFull`
+   */
   add(pages: Uint8Array): void {
     const { memory, capacity } = this.#database.store;
     const count = pages.length / pageBytes;
@@ -50,38 +58,45 @@ export class NewContent {
       this.digest?.add(page);
       this.#slots.push(slot);
     }
-    this.#spiller.goOn();
+    this.#spiller.spillIfNeeded();
   }
 
-  /** Resolves when the next pages can come. Undefined: they can come now. */
+  /**
+   * Returns a promise that resolves when there is room for more pages, or undefined if there is
+   * room now.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#spiller.untilCapacity();
   }
 
-  /** The slots with the pages. */
+  /** The page memory slots that hold the pages received so far, in page order. */
   get slots(): readonly number[] {
     return this.#slots;
   }
 
-  /** All pages are here: they can follow the present head of the database. */
+  /**
+   * Prepares the uploaded pages to become the next version of the database, and returns their
+   * slots. Call this once all pages have arrived.
+   */
   complete(): readonly number[] {
     this.#spiller.end();
     const database = this.#database;
     const { memory } = database.store;
     const slot = this.#slots[0] ?? 0;
-    // A copy: the page may be on the disk.
+    // Adjust the header on page 1. Modify a copy and then write it back, because the page may have
+    // been spilled to disk.
     const pageOne = Buffer.from(memory.page(slot));
     replacePageOne(pageOne, database.page(1, database.head), this.#pageCount);
-    memory.renewed(slot).set(pageOne);
+    memory.pageForOverwrite(slot).set(pageOne);
     return this.#slots;
   }
 
-  /** The pages belong to the database now. */
+  /** Records that the database has taken ownership of the pages. */
   published(): void {
     this.#slots = [];
   }
 
-  /** Gives the memory back. May be called more than once. */
+  /** Frees the pages. Safe to call more than once. */
   release(): void {
     this.#spiller.end();
     for (const slot of this.#slots) this.#database.store.memory.give(slot);

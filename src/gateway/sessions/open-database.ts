@@ -8,6 +8,7 @@ import type { Connection, Engine } from '../../sql/engine.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
+import { ReservedIds } from '../execution/reserved-ids.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
@@ -21,10 +22,13 @@ import { SessionStatements } from './session-statements.ts';
 import type { Shared } from './shared.ts';
 import type { SharedDatabase } from './shared-database.ts';
 
-/** The database that one session has opened: puts its SQL connection, its statements and its executor together, and ends them. */
+/**
+ * A database opened by one session. It wires together the SQL connection, the statements and the
+ * executor, and tears them down on close.
+ */
 export class OpenDatabase {
   readonly connection: Connection;
-  /** The engine of the connection. */
+  /** The engine that the connection belongs to. */
   readonly engine: Engine;
   readonly executor: Executor;
   readonly transaction: Transaction;
@@ -35,7 +39,7 @@ export class OpenDatabase {
   readonly tally: Tally = { rowsSent: 0, writes: false };
   readonly format: RowFormat;
   readonly use: DatabaseUse;
-  /** This server follows, and the session only reads. */
+  /** True for a read-only session on a follower. */
   readonly follows: boolean;
   readonly #machine: SqlStateMachine;
   readonly #term: Term | undefined;
@@ -46,13 +50,13 @@ export class OpenDatabase {
   #isClosed = false;
 
   /**
-   * Opens the database of this name. The first write creates it if it does not exist.
-   * @throws DqliteError `notLeader`, or when the engine has no memory for a connection
+   * Opens the named database. If it does not exist, the first write creates it.
+   * @throws DqliteError `notLeader`, or if the engine has no memory for a connection
    */
   static open(shared: Shared, options: OpenOptions): OpenDatabase {
     const { machine } = shared;
     if (machine.leadingTerm === undefined && !options.follows) throw DqliteError.of('notLeader');
-    const engine = shared.engine.present;
+    const engine = shared.engine.current;
     const replica = machine.open(options.name);
     try {
       return new OpenDatabase(shared, options, replica, engine);
@@ -93,13 +97,21 @@ export class OpenDatabase {
       writeAccess,
       conditions,
       tracedAs: () => trace?.name,
-      // Open connections would not notice the new statistics.
+      onPublished: () => ids.published(),
+      // Called when `version` brings new query planner statistics. Replace the shared read
+      // connections, because they would not pick up those statistics.
       onAnalyzed: (version) => common.readers.renewAt(version),
       onTableRebuilt: (table) => shared.onTableRebuilt?.(textOfName(database.name), table),
     });
-    const transaction = new Transaction(connection, writeAccess, () => !isLost());
-    const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
     const repeated = new RepeatedStatements(shared.statementCaches);
+    const ids = new ReservedIds({
+      connection,
+      reservations: common.reservations,
+      kept: repeated,
+      isEnabled: () => machine.settings.of(database.name).ids === 'reserved',
+    });
+    const transaction = new Transaction(connection, writeAccess, ids, () => !isLost());
+    const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
     const context: ExecutionContext = {
       requester,
       clock,
@@ -116,6 +128,7 @@ export class OpenDatabase {
       transaction,
       record,
       repeated,
+      ids,
       tally: this.tally,
       isLost,
       convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
@@ -151,17 +164,20 @@ export class OpenDatabase {
     return this.#replica.database.name;
   }
 
-  /** This server has lost the leadership in which the session opened the database. The session must drop it. */
+  /**
+   * True if the leadership term in which the session opened the database has ended. The session
+   * must then close the database.
+   */
   get lost(): boolean {
     return this.#machine.leadingTerm !== this.#term;
   }
 
-  /** Other writers of the database wait for this session. */
+  /** True if this session is blocking other writers to the database. */
   get holdsLock(): boolean {
     return this.#writeAccess.holdsLock;
   }
 
-  /** A new request begins. */
+  /** Resets the per-request state. */
   startRequest(): void {
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
@@ -170,14 +186,21 @@ export class OpenDatabase {
     this.commits.hasProposed = false;
   }
 
-  /** Collects the pages that the next reads of this session depend on, on whichever thread they run. */
-  notePages(): TouchedPages {
+  /**
+   * Starts tracking the pages that this session's subsequent reads depend on, on whichever thread
+   * they run.
+   */
+  trackPages(): TouchedPages {
     const touched = new TouchedPages();
-    this.connection.notePages(touched);
+    this.connection.trackPages(touched);
     return touched;
   }
 
-  /** Sets `Connection.readOnlyFor` before a request. Aborts an open transaction that has lost the right to write. */
+  /**
+   * Makes the connection read-only or writable before a request, and aborts any open transaction if
+   * the client has lost write permission. `readOnlyFor` is the client's name if it may only read,
+   * and undefined if it may write.
+   */
   restrict(readOnlyFor: string | undefined): void {
     const { connection, transaction } = this;
     if (this.follows || connection.readOnlyFor === readOnlyFor) return;
@@ -186,13 +209,13 @@ export class OpenDatabase {
     transaction.abort(DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(this.name)));
   }
 
-  /** Rolls back what is open and frees everything. */
+  /** Rolls back any open transaction and frees all resources. */
   close(): void {
     this.connection.close();
     this.#release();
   }
 
-  /** The engine has failed: closes the database without a call into the engine. */
+  /** Closes the database after the engine has failed, without calling into the engine. */
   abandon(): void {
     this.#common.readers.abandon();
     this.#release();

@@ -3,34 +3,44 @@ import type { Instant } from '../../base/ids.ts';
 import type { PhaseTimes } from '../ports/request-times.ts';
 import type { WaitTrace } from '../waiting/task.ts';
 
-/** When the parts of a request began. */
+/** The timestamps from which the phases of a request are derived. */
 export interface RequestInstants {
-  /** The request arrived, or its statement began without a wait. */
+  /**
+   * When the request arrived. For a request that never had to wait, this is when its statement
+   * started.
+   */
   readonly startedAt: Instant;
-  /** Its first statement began to run. Undefined: none did. */
+  /** When the first statement started running. Undefined if none did. */
   readonly beganAt: Instant | undefined;
-  /** A statement was last seen running on the main thread. */
+  /**
+   * The last time at which a statement was known to be running on the main thread: when it started,
+   * or when SQLite last called the progress handler.
+   */
   readonly seenAt: Instant | undefined;
-  /** The answer had to wait until it was committed. */
+  /** True if the response had to wait for a commit. */
   readonly awaitedCommit: boolean;
-  /** The answer is complete. */
+  /** When the response was complete. */
   readonly endedAt: Instant;
 }
 
 /**
- * Finds out how long the requests of one session are in each phase. A look at the clock can cost as much as a twentieth of a
- * small request. So this looks only when a statement moves to an SQL thread or the client reads slowly, and derives everything
- * else from instants that are known anyway. The time of a short write (less than a thousand steps of SQLite) therefore counts as
- * time of its replication.
+ * Measures how long a session's requests spend in each phase: waiting, running, replicating and
+ * sending. Reading the clock can cost up to 5% of a small request's time, so this class reads it
+ * only when a statement moves to an SQL thread or the client is slow to read. All other times are
+ * derived from timestamps that are taken anyway.
+ *
+ * The end of execution is approximated by SQLite's last call to the progress handler, which happens
+ * every thousand steps. A write of fewer steps never triggers the handler, so its execution time is
+ * counted as replication time.
  */
 export class PhaseClock implements WaitTrace {
   readonly #clock: Clock;
   readonly #trace: WaitTrace | undefined;
-  /** The present wait is one that this clock measures. */
+  /** The kind of wait currently being timed, if any. */
   #measures: 'none' | 'thread' | 'client' = 'none';
   #since = 0 as Instant;
   #sendingMs = 0;
-  /** When the last measured wait of the present request ended. */
+  /** When the last timed wait of the current request ended. */
   #resumedAt: Instant | undefined;
 
   constructor(clock: Clock, trace: WaitTrace | undefined) {
@@ -38,7 +48,7 @@ export class PhaseClock implements WaitTrace {
     this.#trace = trace;
   }
 
-  /** A request has arrived. */
+  /** Resets the measurements for a new request. */
   arrived(): void {
     if (this.#resumedAt === undefined) return;
     this.#resumedAt = undefined;
@@ -53,15 +63,15 @@ export class PhaseClock implements WaitTrace {
     this.#since = this.#clock.now();
   }
 
-  goesOn(): void {
-    this.#trace?.goesOn();
+  resumed(): void {
+    this.#trace?.resumed();
     if (this.#measures === 'none') return;
     this.#resumedAt = this.#clock.now();
     if (this.#measures === 'client') this.#sendingMs += this.#resumedAt - this.#since;
     this.#measures = 'none';
   }
 
-  /** The phases of the present request, which is answered. */
+  /** Returns the phase times of the request that has just completed. */
   phases({ startedAt, beganAt, seenAt, awaitedCommit, endedAt }: RequestInstants): PhaseTimes {
     const waiting = (beganAt ?? endedAt) - startedAt;
     const sending = this.#sendingMs;

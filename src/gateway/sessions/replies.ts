@@ -9,13 +9,22 @@ import type { RequestTrace } from './request-trace.ts';
 import type { ToldState } from './session-state.ts';
 import { stateOf } from './session-state.ts';
 
-/** Writes responses and failures in the form that the client has asked for. */
+/** Writes responses and errors in the format that the client requested. */
 export class Replies {
-  /** The client has asked for `describedRows`. It stays so when the database is lost. */
+  /**
+   * True if the client requested its rows in the `describedRows` format. This stays set even if the
+   * server closes the session's database.
+   */
   describes = false;
-  /** Undefined: the client has not asked for `sessionState`. */
+  /**
+   * The session state last reported to the client. Undefined unless the client asked for
+   * `sessionState` messages.
+   */
   toldState: ToldState | undefined;
-  /** How many bytes of the script under way have run. Undefined: the request is no script. */
+  /**
+   * The number of bytes of the current script that have been executed, or undefined if the request
+   * is not a script.
+   */
   ranBytes: number | undefined;
   readonly #answers: Answers;
   readonly #trace: RequestTrace | undefined;
@@ -30,8 +39,11 @@ export class Replies {
     this.#answers.write(response);
   }
 
-  /** Tells a client that has asked for it how the counts and the settings have changed. Call it before the last message of an answer. */
-  tellState(open: OpenDatabase | undefined, counts?: Counts): void {
+  /**
+   * Reports any changes to the session's change counts and settings, if the client asked for such
+   * reports. Call this before writing the last message of a response.
+   */
+  reportState(open: OpenDatabase | undefined, counts?: Counts): void {
     if (open === undefined || this.toldState === undefined || open.engine.broken) return;
     const state = this.toldState.update(open.connection, counts ?? open.connection.counts());
     if (state !== undefined) this.#answers.write(state);
@@ -42,7 +54,7 @@ export class Replies {
       this.write({ kind: 'scriptRan', taken: this.ranBytes, code: wire, message });
       this.ranBytes = undefined;
     } else if (this.describes) {
-      this.tellState(open);
+      this.reportState(open);
       const at = BigInt(position ?? -1);
       this.write({ kind: 'locatedFailure', code: wire, position: at, ...stateOf(open), message });
     } else this.write({ kind: 'failure', code: wire, message });
@@ -50,8 +62,8 @@ export class Replies {
 }
 
 /**
- * The error that tells the client of a failure. A failed engine is replaced. An error that nobody expects is a bug of
- * this program: it is thrown again and ends the process.
+ * Converts a failure to the error to send to the client, replacing the engine if it has failed. An
+ * unexpected exception is a bug, so it is rethrown and terminates the process.
  */
 export function errorOf(
   failure: unknown,
@@ -59,7 +71,8 @@ export function errorOf(
   engines: EngineInUse,
 ): DqliteError {
   if (failure instanceof DqliteError) {
-    // Another server may let the client write.
+    // A write failed because this session is on a follower, where sessions are read-only. Report
+    // `notLeader`, so that the client retries on the leader, which may allow the write.
     if (open?.follows === true && failure.code === 'mayOnlyRead')
       return DqliteError.of('notLeader');
     return open?.running.explain(failure) ?? failure;

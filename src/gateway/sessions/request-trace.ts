@@ -12,10 +12,10 @@ import type { Tally } from '../execution/context.ts';
 import { shortened } from '../statements/shortened.ts';
 import type { WaitTrace } from '../waiting/task.ts';
 
-/** Longest text or blob that is shown of a parameter, in characters. */
+/** In the trace, string and blob parameters are truncated to this many characters. */
 const maxValueLength = 100;
 
-/** What the trace shows of a session's database. */
+/** The parts of a session's database that the trace uses. */
 export interface TracedDatabase {
   readonly name: string;
   readonly engine: Engine;
@@ -23,17 +23,16 @@ export interface TracedDatabase {
   readonly tally: Tally;
 }
 
-/** The dependencies of `RequestTrace`. */
 export interface RequestTraceDependencies {
   readonly trace: Trace;
   readonly clock: Clock;
-  /** Number of the connection, which is in every line. */
+  /** The connection id, which appears on every line of the trace. */
   readonly connection: number;
-  /** How much of a statement's text is shown. */
+  /** SQL text in the trace is truncated to this many bytes. */
   readonly maxSqlBytes: number;
 }
 
-/** Writes the trace of one connection: its requests, what each of them waited for, and its answer. */
+/** Traces one connection: each request, what it waited for, and its response. */
 export class RequestTrace implements WaitTrace {
   readonly #trace: Trace;
   readonly #clock: Clock;
@@ -41,7 +40,7 @@ export class RequestTrace implements WaitTrace {
   readonly #maxSqlBytes: number;
   #request = 0;
   #arrivedAt = 0 as Instant;
-  /** When the running statement began, or went on after a wait. */
+  /** When the running statement started, or last resumed after a wait. */
   #runsSince = 0 as Instant;
   #awaited: string | undefined;
   #waitsSince = 0 as Instant;
@@ -55,34 +54,34 @@ export class RequestTrace implements WaitTrace {
     this.#maxSqlBytes = maxSqlBytes;
   }
 
-  /** The beginning of all lines of the present request. */
+  /** The prefix of every line about the current request. */
   get name(): string {
     return `connection ${this.#connection} request ${this.#request}`;
   }
 
-  /** The client has connected from this address. */
+  /** Traces a new connection from `address`. */
   connected(address: string): void {
     this.#trace.requests?.(`connection ${this.#connection}: from ${address}`);
   }
 
-  /** The client sent bytes that are no message of the protocol. */
+  /** Traces input that is not a valid protocol message. */
   malformed({ message }: WireError): void {
-    this.#trace.requests?.(`connection ${this.#connection}: sent no valid message: ${message}`);
+    this.#trace.requests?.(`connection ${this.#connection}: sent a malformed message: ${message}`);
   }
 
-  /** The session has ended. */
+  /** Traces the end of the session. */
   ended(): void {
     this.#trace.requests?.(`connection ${this.#connection}: ended`);
   }
 
-  /** The client reads too slowly, and gets no more answers for now. */
-  rests(bufferedBytes: number): void {
+  /** Traces that responses are paused because the client is reading too slowly. */
+  pausedForClient(bufferedBytes: number): void {
     this.#trace.requests?.(
-      `connection ${this.#connection}: waits until the client has read ${bufferedBytes} B of answers`,
+      `connection ${this.#connection}: paused until the client reads ${bufferedBytes} B of responses`,
     );
   }
 
-  /** A request has arrived and is not decoded yet. */
+  /** Called when a request has arrived, before it is decoded. */
   arrives(): void {
     this.#request++;
     this.#answer = undefined;
@@ -91,7 +90,7 @@ export class RequestTrace implements WaitTrace {
     this.#runsSince = this.#arrivedAt;
   }
 
-  /** The request begins. */
+  /** Traces a decoded request as it starts. */
   begins(request: Request, open: TracedDatabase | undefined): void {
     const { requests, parameters } = this.#trace;
     const { kind } = request;
@@ -101,7 +100,10 @@ export class RequestTrace implements WaitTrace {
     parameters(`${this.name}: ${describeParameters(request.parameters)}`);
   }
 
-  /** The request begins to wait. `awaited` undefined: for a turn of the event loop, which the trace leaves out. */
+  /**
+   * Traces the start of a wait. `awaited` is undefined for a wait of one event loop turn, which is
+   * not traced.
+   */
   waits(awaited: string | undefined): void {
     this.#awaited = awaited;
     if (awaited === undefined) return;
@@ -109,8 +111,8 @@ export class RequestTrace implements WaitTrace {
     this.#trace.requests?.(`${this.name}: waits for ${awaited}`);
   }
 
-  /** The wait is over. */
-  goesOn(): void {
+  /** Traces the end of a wait. */
+  resumed(): void {
     this.#runsSince = this.#clock.now();
     if (this.#awaited === undefined) return;
     const waited = milliseconds(this.#runsSince - this.#waitsSince);
@@ -118,23 +120,23 @@ export class RequestTrace implements WaitTrace {
     this.#awaited = undefined;
   }
 
-  /** A statement has run, to its end or until the client had enough rows. */
+  /** Traces a statement that ran to completion, or until the client interrupted it. */
   ran(statement: Statement | undefined, { engine, name }: TracedDatabase): void {
     const now = this.#clock.now();
     const duration = milliseconds(now - this.#runsSince);
     this.#runsSince = now;
-    // A failed engine cannot tell the text of the statement.
+    // Skip the line if the engine has failed, since it can no longer return the statement's SQL.
     if (this.#trace.sql === undefined || statement === undefined || engine.broken) return;
     const text = oneLine(shortened(statement.sql, this.#maxSqlBytes));
     this.#trace.sql(`${this.name}: ran ${duration} on ${textOfName(name)}: ${text}`);
   }
 
-  /** A message of the answer is written. */
+  /** Called for each message of the response. */
   replies(response: Response): void {
     this.#answer = response;
   }
 
-  /** The answer is complete. */
+  /** Traces the completed response. */
   answered(open: TracedDatabase | undefined): void {
     const { requests } = this.#trace;
     if (requests === undefined) return;
@@ -158,7 +160,10 @@ export class RequestTrace implements WaitTrace {
   }
 }
 
-/** Fields that are left out: they say nothing (the id of a database is always 0), are shown in another way, or may be secret. */
+/**
+ * Fields omitted from the trace because they are uninformative (the database id is always 0), shown
+ * elsewhere, or potentially secret.
+ */
 const hiddenFields = [
   'kind',
   'schema',
@@ -171,7 +176,11 @@ const hiddenFields = [
   'password',
 ];
 
-/** For example `add id=4 address=10.0.0.4:9001`. A field with the name of the message is shown without it: `statement 0`. */
+/**
+ * Formats a message for the trace, for example as `add id=4 address=10.0.0.4:9001`. If a field has
+ * the same name as the message kind, the name is printed only once: `statement 0` rather than
+ * `statement statement=0`.
+ */
 function describeFields(message: { readonly kind: string }): string {
   const fields = Object.entries(message)
     .filter(([name, value]) => value !== undefined && !hiddenFields.includes(name))
@@ -205,7 +214,7 @@ function describeValue(value: Value): string {
   return length > maxValueLength ? `'${text}…' (${length} characters)` : `'${text}'`;
 }
 
-/** Line breaks, and the blanks around them, as one blank. */
+/** Collapses each line break and the whitespace around it into a single space. */
 function oneLine(sql: string): string {
   return sql.trim().replace(/\s*\n\s*/g, ' ');
 }

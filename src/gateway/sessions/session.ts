@@ -31,22 +31,25 @@ import { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
 import { TransactionWatch } from './transaction-watch.ts';
 
-/** Whom a session tells about itself. */
+/** The callbacks through which a session reports to its owner. */
 export interface SessionEvents {
-  /** A request that had to wait has ended: the next one may begin. */
+  /** Called when a request that had to wait has completed, so that the next one can start. */
   requestEnded(): void;
-  /** The client wants to open its first database. @throws DqliteError `tooManyConnections` */
+  /**
+   * Called when the client wants to open its first database.
+   * @throws DqliteError `tooManyConnections`
+   */
   admit(session: Session): void;
   ended(session: Session): void;
 }
 
-/** A client that has connected: the way back to it, and who it is. */
+/** A connected client's output channel and identity. */
 export interface Client {
   readonly output: Output;
   readonly identity: Identity;
 }
 
-/** What this server keeps for one client, and what request handlers use of it. */
+/** The server-side state of one client, and the interface that request handlers use. */
 export class Session implements MemoryHolder, Requester {
   readonly shared: Shared;
   readonly input: Input;
@@ -57,13 +60,13 @@ export class Session implements MemoryHolder, Requester {
   readonly memory: MemoryShare;
   readonly phases: PhaseClock;
   readonly trace: RequestTrace | undefined;
-  /** Stops the statement that runs on an SQL thread for this session. Undefined: none does. */
+  /** Interrupts this session's statement on an SQL thread. Undefined if there is none. */
   onInterrupt: (() => void) | undefined;
-  /** How new the data must be that the client reads here while this server follows. */
+  /** The client's freshness requirement for reads while this server is a follower. */
   accepted = newest;
-  /** Memory of the request under way, when it had to wait. */
+  /** The memory held by the current request, if it had to wait. */
   requestBytes = 0;
-  /** The SQLite file that the client is sending. */
+  /** The SQLite file that the client is uploading. */
   arriving: NewContent | undefined;
   readonly #events: SessionEvents;
   readonly #output: Output;
@@ -97,7 +100,6 @@ export class Session implements MemoryHolder, Requester {
     });
   }
 
-  /** Who the client is. */
   get identity(): Identity {
     return this.login.identity;
   }
@@ -106,19 +108,20 @@ export class Session implements MemoryHolder, Requester {
     return this.#ended;
   }
 
-  /** The version of the protocol that the client speaks. */
+  /** The protocol version that the client speaks. */
   get version(): ProtocolVersion {
     return this.input.version() ?? 'v1';
   }
 
-  /** The open database. Undefined: the client has none. */
+  /** The client's open database, if any. */
   get open(): OpenDatabase | undefined {
     return this.#database;
   }
 
   /**
-   * Checks whether the client may send this request now, and applies what has changed in its rights to the open database.
-   * @throws DqliteError the refusal
+   * Checks that the client is allowed to send this request, and applies any change in its access to
+   * the open database.
+   * @throws DqliteError if access is denied
    */
   authorize(request: Request): void {
     const { identity, open } = this;
@@ -133,14 +136,20 @@ export class Session implements MemoryHolder, Requester {
     open.restrict(readerOf(identity, open.name));
   }
 
-  /** The database that a request names. @throws DqliteError `noDatabase` */
+  /**
+   * Returns the database that a request refers to by id.
+   * @throws DqliteError `noDatabase`
+   */
   database(id: number | bigint): OpenDatabase {
     const open = this.#database;
     if (open === undefined || Number(id) !== 0) throw DqliteError.of('noDatabase');
     return open;
   }
 
-  /** Opens the only database of this session. @throws DqliteError */
+  /**
+   * Opens the session's database. A session can have only one.
+   * @throws DqliteError
+   */
   openDatabase(name: string, { follows, format }: Pick<OpenOptions, 'follows' | 'format'>): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
     if (name === '' || name === ':memory:') throw DqliteError.of('badDatabaseName');
@@ -165,13 +174,19 @@ export class Session implements MemoryHolder, Requester {
     });
   }
 
-  /** This server may execute SQL for this session now: it leads, or it follows and its data is new enough. */
+  /**
+   * True if this server can execute SQL for the session now, either as the leader or as a follower
+   * with fresh enough data.
+   */
   get ready(): boolean {
     if (this.shared.machine.leadingTerm !== undefined) return true;
     return this.#database?.follows === true && this.#database.conditions.proven;
   }
 
-  /** Waits until this server may execute SQL for this session. @throws DqliteError `notLeader`, `diskFull`, `stateMachineStopped` */
+  /**
+   * Waits until this server can execute SQL for the session.
+   * @throws DqliteError `notLeader`, `diskFull`, `stateMachineStopped`
+   */
   *untilReady(): Steps {
     const { leaderWatch, machine, readyQueue } = this.shared;
     if (this.#database?.follows === true) return yield* this.#database.conditions.untilProven();
@@ -179,11 +194,11 @@ export class Session implements MemoryHolder, Requester {
       yield* this.task.pause((waiter) => readyQueue.wait(waiter), undefined);
     }
     if (machine.leadingTerm !== undefined) return;
-    const isFinal = machine.stopped !== undefined && leaderWatch.leadsOn;
+    const isFinal = machine.stopped !== undefined && leaderWatch.remainsLeader;
     throw DqliteError.of(isFinal ? 'stateMachineStopped' : 'notLeader');
   }
 
-  /** Waits until the cluster has a new leader, if it is about to get one. */
+  /** If a leadership change is in progress, waits for the new leader. */
   *untilLeaderKnown(): Steps {
     const { leaderWatch } = this.shared;
     if (!leaderWatch.pending) return;
@@ -198,19 +213,25 @@ export class Session implements MemoryHolder, Requester {
     this.replies.write(response);
   }
 
-  /** Lets other sessions run. When leadership is lost meanwhile, the request fails with `ifLost`. */
+  /**
+   * Yields to other sessions. If leadership is lost in the meantime, the request fails with
+   * `ifLost`.
+   */
   letOthersRun(ifLost: ErrorName): Steps {
     return this.task.pause((waiter) => waitForTurn(this.shared.clock, waiter), ifLost);
   }
 
-  /** Sends as much of a long answer as is written, lets other sessions run, and waits for a client that reads slowly. */
+  /**
+   * Flushes the buffered part of a large response, yields to other sessions, and waits if the
+   * client is applying backpressure.
+   */
   *sendSlice(ifLost: 'interrupted' | undefined): Steps {
     this.answers.flush();
     if (this.answers.full) this.updateMemory();
     yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
   }
 
-  /** Counts the memory that the server holds for this client. Call it after every change. */
+  /** Recomputes the memory held for this client. Call this after every change. */
   updateMemory(): void {
     if (this.#ended) return;
     const request = this.task.busy ? this.requestBytes : 0;
@@ -218,37 +239,47 @@ export class Session implements MemoryHolder, Requester {
     this.memory.hold(this.input.bufferedBytes + request + kept + this.answers.unreadBytes);
   }
 
-  /** Called when all clients together hold too much memory and this one holds the most. */
-  giveWay(): void {
+  /** Called when total client memory is over the limit and this client holds the most. */
+  freeMemory(): void {
     const { busy } = this.task;
-    // A waiting request fails, and the client may go on.
+    // Fail the pending request if possible, which lets the client stay connected.
     this.task.lose('clientMemoryFull');
     if (busy && !this.task.busy) return;
-    // A client that waits for an answer would take this error for it.
+    // Send the error only to a client that is in the middle of sending a request. A client that is
+    // waiting for the response to an earlier request would mistake the error for that response.
     const isSending = !busy && this.input.bufferedBytes > 0;
     this.end(isSending ? DqliteError.of('clientMemoryFull') : undefined);
   }
 
-  /** Leadership is lost: the client must open its database again. The connection stays. */
+  /**
+   * Handles a loss of leadership. The connection stays open, but the client must reopen its
+   * database.
+   */
   leadershipLost(): void {
     const open = this.#dropDatabase();
     this.task.lose();
     open?.close();
   }
 
-  /** This server leads now, or its databases are replaced: a client that has read here as from a follower must open its database again. */
+  /**
+   * Called when this server becomes the leader or its databases are replaced. A client that was
+   * using follower reads must reopen its database.
+   */
   followingEnded(): void {
     if (this.#database?.follows === true) this.leadershipLost();
   }
 
-  /** The same when the engine has failed and must not be called any more. */
+  /** Like `leadershipLost`, but for a failed engine, which must not be called again. */
   engineLost(): void {
     const open = this.#dropDatabase();
     this.task.lose('engineRestarted');
     open?.abandon();
   }
 
-  /** For an operator: ends the running statement, or else the open transaction. */
+  /**
+   * Interrupts the running statement on behalf of an operator, or rolls back the open transaction
+   * if no statement is running.
+   */
   interrupt(): Interruption {
     if (this.task.busy) {
       if (this.onInterrupt === undefined) return this.task.interrupt() ? 'statement' : 'commit';
@@ -261,19 +292,19 @@ export class Session implements MemoryHolder, Requester {
     return 'transaction';
   }
 
-  /** How long the client has sent nothing while a transaction is open, in milliseconds. */
+  /** How long the client has been idle in its open transaction. */
   get idleMs(): number {
     return Math.round(this.#transactionWatch.idleMs);
   }
 
-  /** A request was answered. */
+  /** Called after each response. */
   answered(): void {
     if (this.#database !== undefined) this.#transactionWatch.answered(this.#database);
   }
 
   /**
-   * Ends the session and closes the connection. The client is told the reason, except for bytes that are no message of the
-   * protocol.
+   * Ends the session and closes the connection. `reason` is first sent to the client as an error,
+   * unless it is a malformed message, in which case nothing is sent.
    */
   end(reason?: WireError | DqliteError): void {
     if (this.#ended) return;
@@ -286,15 +317,17 @@ export class Session implements MemoryHolder, Requester {
   }
 
   /**
-   * Ends the session after an assertion about its own state has failed. Closing its SQL connection
-   * releases all that it holds, and the other sessions never saw its uncommitted pages.
+   * Ends the session after a session-level assertion has failed. The server can safely continue,
+   * because closing the SQL connection releases all of the session's resources, and other sessions
+   * never saw its uncommitted pages.
    */
   discard(bug: SessionBug): void {
     const { times, onSessionBug } = this.shared;
     const open = this.#dropDatabase();
     onSessionBug(bug, open && textOfName(open.name));
     times.failed('sessionFailed');
-    // The answer to a script reports how many of its statements have run, which must be certain.
+    // The outcome is unknown if the request has proposed a transaction, or if it is a script whose
+    // completed statements are not all committed yet.
     const isInDoubt =
       open !== undefined &&
       this.task.busy &&
@@ -302,12 +335,13 @@ export class Session implements MemoryHolder, Requester {
         ((this.replies.ranBytes ?? 0) > 0 && !open.conditions.committed));
     open?.close();
     const failure = DqliteError.of('sessionFailed');
-    // A client without a request would take the error for the answer to its next one.
+    // Send no error if there is no request in flight, because the client would mistake it for the
+    // response to its next request.
     if (!this.task.busy) this.end();
     else this.end(isInDoubt ? DqliteError.of('leadershipLost', failure.message) : failure);
   }
 
-  /** Gives the connection away, because the client is another server: it carries Raft from now on. */
+  /** Hands the connection over to Raft, because the client is another server. */
   becomePeer(peer: RequestOf<'connect'>): void {
     const rest = this.input.takeRest();
     this.answers.flush();
@@ -315,7 +349,10 @@ export class Session implements MemoryHolder, Requester {
     this.#output.becomePeer(peer, rest);
   }
 
-  /** The client is gone: its open transaction is rolled back, and its write lock is free at once. */
+  /**
+   * Cleans up after the client has disconnected, rolling back its open transaction and releasing
+   * its write lock immediately.
+   */
   close(): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -348,7 +385,7 @@ export class Session implements MemoryHolder, Requester {
         this.discard(error);
         return;
       }
-      // SQLite could not roll back. Closing the SQL connection does it, too.
+      // The rollback failed, so close the SQL connection, which also discards the transaction.
       errorOf(error, open, this.shared.engine);
       this.#dropDatabase()?.close();
     }

@@ -1,21 +1,29 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { IdReservations } from '../execution/id-reservations.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import type { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { ReadConnections } from '../reads/read-connections.ts';
 import type { WriteLocks } from '../writes/write-lock.ts';
 import { WriteLock } from '../writes/write-lock.ts';
 
-/** Conflicts of further tables count without a name: each name costs Prometheus a series. */
+/**
+ * The maximum number of tables with their own conflict counter, since each creates a Prometheus
+ * series. Conflicts on other tables are counted without a table name.
+ */
 const mostCountedTables = 50;
 
-/** The locks, read connections and counts that all sessions of one database share. */
+/** The locks, read connections and counters shared by all sessions of one database. */
 export class SharedDatabase {
   readonly locks: WriteLocks;
-  /** Open as long as a session has opened the database. */
+  /** The read connections stay open as long as any session has the database open. */
   readonly readers: ReadConnections;
+  readonly reservations: IdReservations;
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
-  /** Concurrent transactions that have lost, by the table of the statement whose answer had changed. */
+  /**
+   * The number of conflicts in concurrent transactions, per table. A conflict is counted against
+   * the table used by the statement that gave a different result when it was replayed.
+   */
   readonly conflicts = new Map<string, number>();
   #sessions = 0;
 
@@ -25,6 +33,7 @@ export class SharedDatabase {
     replica.waitingWriters = () => lock.waiting;
     this.locks = { lock, longWrites };
     this.readers = new ReadConnections(replica.database, budget);
+    this.reservations = new IdReservations(replica.database);
   }
 
   countConflict(table: string): void {
@@ -33,12 +42,12 @@ export class SharedDatabase {
     conflicts.set(key, (conflicts.get(key) ?? 0) + 1);
   }
 
-  /** A session has opened the database. */
+  /** Called when a session opens the database. */
   join(): void {
     this.#sessions++;
   }
 
-  /** A session has closed the database. */
+  /** Called when a session closes the database. */
   leave(): void {
     if (--this.#sessions === 0) this.readers.renew();
   }

@@ -1,28 +1,34 @@
 import type { Statement } from '../../sql/engine.ts';
 
 /**
- * Statements that begin with one of these words are kept. Others are rare, or are our own pragmas, which SQLite does not
- * answer.
+ * Only statements that start with one of these keywords are cached. The rest are either rare, or
+ * are pragmas that dqlited implements outside SQLite.
  */
 const keptWords: ReadonlySet<string> = new Set(
   'select insert update delete replace with values begin commit end rollback'.split(' '),
 );
 
-/** Which statements may be kept compiled, and how many. */
+/** Limits on the size and number of cached statements. */
 export interface StatementCacheLimits {
-  /** A longer text is compiled each time: it rarely comes again, and comparing it is expensive. */
+  /** Longer SQL is compiled every time, because it is rarely repeated and expensive to compare. */
   readonly maxTextBytes: number;
-  /** A compiled statement that takes more memory is not kept. */
+  /** A compiled statement that uses more memory than this is not cached. */
   readonly maxStatementBytes: number;
   readonly perSession: number;
-  /** Of all caches together. */
+  /** The maximum number of statements across all caches. */
   readonly total: number;
 }
 
-/** Counts the statements in all caches, so that together they do not use up the engine's memory. */
+/**
+ * Enforces a global limit on all statement caches, so that together they cannot exhaust the
+ * engine's memory.
+ */
 export class StatementCaches {
   readonly limits: StatementCacheLimits;
-  /** Caches that are not empty. When there are too many statements, the first cache drops one and goes to the end. */
+  /**
+   * The non-empty caches, in eviction order. When there are too many statements, the first cache
+   * evicts one and moves to the back.
+   */
   readonly #caches = new Set<StatementCache>();
   #count = 0;
 
@@ -30,12 +36,12 @@ export class StatementCaches {
     this.limits = limits;
   }
 
-  /** Statements in all caches. */
+  /** The total number of cached statements. */
   get count(): number {
     return this.#count;
   }
 
-  /** A cache reports that its size has changed. */
+  /** Called by a cache when its size has changed. */
   changed(cache: StatementCache, by: number): void {
     this.#count += by;
     if (cache.size === 0) this.#caches.delete(cache);
@@ -55,22 +61,22 @@ export class StatementCaches {
 }
 
 /**
- * Keeps the statements compiled that an SQL connection runs by their text. Most clients send the same few texts again and
- * again, and compiling a statement costs more than running it. SQLite compiles a kept statement again by itself when the
- * schema has changed.
+ * An LRU cache of one SQL connection's compiled statements, keyed by their SQL. Most clients send
+ * the same few statements over and over, and compiling one costs more than running it. SQLite
+ * automatically recompiles a cached statement when the schema changes.
  */
 export class StatementCache {
   readonly #caches: StatementCaches;
   readonly #limit: number;
-  /** By text. The statement that was unused for the longest time comes first. */
+  /** Keyed by SQL, with the least recently used statement first. */
   readonly #statements = new Map<string, Statement>();
-  /** The last statement of the map. */
+  /** The most recently used statement, which is the last one in `#statements`. */
   #newest: Statement | undefined;
-  /** The statement that the present request uses. */
+  /** The statement in use by the current request. */
   #lent: Statement | undefined;
   #closed = false;
 
-  /** @param limit how many statements this cache keeps */
+  /** @param limit the maximum number of statements in this cache */
   constructor(caches: StatementCaches, limit = caches.limits.perSession) {
     this.#caches = caches;
     this.#limit = limit;
@@ -80,7 +86,10 @@ export class StatementCache {
     return this.#statements.size;
   }
 
-  /** The statement with exactly this text, ready to run. Undefined: it is not kept. Return it with `giveBack`. */
+  /**
+   * Returns the statement with exactly this SQL, ready to run, or undefined if it is not cached.
+   * The caller must return it with `giveBack`.
+   */
   take(text: string): Statement | undefined {
     const statements = this.#statements;
     const statement = statements.get(text);
@@ -95,8 +104,9 @@ export class StatementCache {
   }
 
   /**
-   * Takes a statement that was reset, with its whole text. Keeps it for the next request, or frees it when it is not
-   * worth keeping. Without a text it is always freed.
+   * Takes back a statement after it has been reset. `text` is its full SQL, which serves as the
+   * cache key. A statement that is not in the cache yet is added if it is worth keeping and `text`
+   * is defined, and is finalized otherwise.
    */
   giveBack(text: string | undefined, statement: Statement): void {
     if (statement === this.#lent) {
@@ -113,7 +123,7 @@ export class StatementCache {
     this.#caches.changed(this, 1);
   }
 
-  /** Frees the statement that was unused for the longest time. False: there is none. */
+  /** Evicts the least recently used statement. Returns false if there is nothing to evict. */
   dropOldest(): boolean {
     for (const [text, statement] of this.#statements) {
       if (statement === this.#lent) continue;
@@ -127,11 +137,13 @@ export class StatementCache {
 
   #isWorthKeeping(text: string, { memoryBytes }: Statement): boolean {
     if (this.#limit === 0 || memoryBytes > this.#caches.limits.maxStatementBytes) return false;
+    // The caller may have compiled a second copy of a statement that is already cached.
+    if (this.#statements.has(text)) return false;
     const [word] = /^\s*[a-z]+/i.exec(text) ?? [''];
     return keptWords.has(word.trim().toLowerCase());
   }
 
-  /** Forgets all statements. Closing the SQL connection frees them. */
+  /** Drops all statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#closed = true;
     const { size } = this.#statements;
@@ -141,7 +153,10 @@ export class StatementCache {
   }
 }
 
-/** The text as a key of the cache: one character for each byte. Undefined: the text is too long for the cache. */
+/**
+ * Returns the cache key for `sql`, which is its bytes decoded as Latin-1, or undefined if it is too
+ * long to cache.
+ */
 export function cacheKey(sql: Uint8Array, maxTextBytes: number): string | undefined {
   if (sql.length > maxTextBytes) return undefined;
   return Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');

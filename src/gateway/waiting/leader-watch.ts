@@ -3,25 +3,27 @@ import type { Instant, ServerId } from '../../base/ids.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
 
-/** The dependencies of `LeaderWatch`. */
 export interface LeaderWatchDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly clock: Clock;
   readonly self: ServerId;
-  /** Clients wait at most this long after the leader was lost. */
+  /** The longest time for which client requests are held while waiting for a new leader. */
   readonly limitMs: number;
 }
 
 /**
- * Lets clients wait while the cluster changes its leader. A client that gets the answer "no leader" waits before it asks
- * again, and longer each time (go-dqlite: 100 ms, 200 ms, up to 1 s). A client that gets its answer when the new leader
- * is known goes on at once. A voter without a leader makes clients wait, and so do a leader that hands over and every
- * server whose leader is a witness. Other servers do not hear of every election.
+ * Holds client requests during a leadership change. A client that is told "no leader" retries with
+ * exponential backoff (100 ms, 200 ms, and so on up to 1 s in go-dqlite). Delaying the response
+ * until the new leader is known lets the client continue as soon as the election is over.
+ *
+ * A server holds requests if it is a voter without a leader, if it is transferring leadership, or
+ * if its leader is a witness (a voter that serves no clients and hands over leadership as soon as
+ * it can). Non-voters do not wait for an election, because they may never hear its result.
  */
 export class LeaderWatch {
   readonly #deps: LeaderWatchDependencies;
   #waiting = new Set<PendingWait>();
-  /** When the leader was lost. Undefined while there is a leader, and on servers that do not vote. */
+  /** When the leader was lost. Undefined while there is a leader, and on non-voters. */
   #unknownSince: Instant | undefined;
   #timer: Timer | undefined;
 
@@ -30,19 +32,25 @@ export class LeaderWatch {
     this.changed();
   }
 
-  /** The cluster is about to have a new leader, and this has not taken too long yet. */
+  /** True if a leadership change is in progress and has not yet exceeded the time limit. */
   get pending(): boolean {
     const since = this.#unknownSince;
     return since !== undefined && this.#deps.clock.now() < since + this.#deps.limitMs;
   }
 
-  /** This server leads, and does not hand over. Otherwise its clients should hear `notLeader`: only then they look for another server. */
-  get leadsOn(): boolean {
+  /**
+   * True if this server is the leader and is not transferring leadership. Otherwise its clients
+   * should get `notLeader`, the only error that makes them try another server.
+   */
+  get remainsLeader(): boolean {
     const { state, transferring } = this.#deps.consensus.latest;
     return state === 'leader' && !transferring;
   }
 
-  /** Resumes the waiter when the new leader is known, or when the time limit is over. Call it only while `pending`. */
+  /**
+   * Resumes the waiter when the new leader is known or the time limit expires. Must only be called
+   * while `pending` is true.
+   */
   wait(waiter: Waiter): Wait {
     const wait = new PendingWait(waiter, 'a leader');
     this.#waiting.add(wait);
@@ -50,12 +58,14 @@ export class LeaderWatch {
     return wait;
   }
 
-  /** Call it after every transition of this server. */
+  /** Must be called after every change in this server's Raft state. */
   changed(): void {
     const { clock, consensus, self } = this.#deps;
     const { configuration, leader, transferring } = consensus.latest;
     const votes = configuration.servers.some(({ id, role }) => id === self && role === 'voter');
-    // A leader that demotes itself has no vote any more, and steps down soon: `transferring` covers it.
+    // A leader that has demoted itself is no longer a voter, so the `votes` test below does not
+    // cover it. The `transferring` test does, because that flag is set while such a leader is about
+    // to step down.
     if (transferring || leader?.isWitness || (votes && leader === undefined)) {
       this.#unknownSince ??= clock.now();
       return;

@@ -2,15 +2,23 @@ import type { Clock } from '../../base/clock.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import { TimedWait } from './waits.ts';
 
-/** How long a request waits for memory before it is refused. */
+/** How long a request waits for memory before it is rejected. */
 export const memoryWaitMs = 5000;
 
 /** Holds back new requests while the process is near its memory limit. */
 export class MemoryQueue {
-  /** Asked before each request, because a burst of them can fill the memory within one turn. */
+  /**
+   * Returns true if the process is near its memory limit. It is called before every request,
+   * because a burst of requests can exhaust memory within a single event loop turn.
+   */
   isMemoryShort: () => boolean = () => false;
+  /**
+   * Reserves memory within the process's limit (see `MemoryReservations.reserve`). Undefined if the
+   * server has no memory limit.
+   */
+  reserve: ((bytes: number) => Promise<() => void>) | undefined;
   readonly #clock: Clock;
-  /** The oldest comes first. */
+  /** The waiting requests, oldest first. */
   readonly #waits = new Set<Wait & Waiter>();
   #isHolding = false;
 
@@ -18,7 +26,10 @@ export class MemoryQueue {
     this.#clock = clock;
   }
 
-  /** New requests have to call `wait`. */
+  /**
+   * True if new requests are being held back, in which case they must call `wait` before they
+   * start.
+   */
   get isHolding(): boolean {
     this.#isHolding ||= this.isMemoryShort();
     return this.#isHolding;
@@ -29,15 +40,19 @@ export class MemoryQueue {
     return new QueuedWait(waiter, this.#clock, this.#waits);
   }
 
-  /** Holds back requests from now on, except for the `count` that have waited longest. */
+  /**
+   * Starts holding back new requests, but lets through the `count` queued requests that have waited
+   * longest.
+   */
   hold(count: number): void {
     this.#isHolding = true;
     for (const wait of [...this.#waits].slice(0, count)) wait.resume();
   }
 
   /**
-   * Admits up to `count` requests, and stops holding back new ones when none is left. A long queue
-   * drains in several calls, because all of it at once could take the process beyond its limit.
+   * Admits up to `count` requests, and stops holding back new ones once the queue is empty. A long
+   * queue drains over several calls, because admitting it all at once could push the process over
+   * its limit.
    */
   release(count: number): void {
     if (!this.#isHolding) return;

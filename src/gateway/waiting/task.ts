@@ -3,20 +3,22 @@ import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 
 /**
- * Work that may have to wait, as a generator. It yields each wait that it begins, and goes on when that wait is over.
- * Without a wait it runs to its end at once. Unlike a promise it can be ended from outside: its `finally` blocks run
- * then.
+ * Work that may have to wait, written as a generator. It yields each wait that it starts, and
+ * resumes when that wait is over. If it never waits, it completes synchronously. Unlike a promise,
+ * it can be cancelled from outside, which runs its `finally` blocks.
  */
 export type Steps<Result = void> = Generator<Wait, Result, undefined>;
 
-/** Is told when a task begins to wait, and when it goes on. */
+/** Observes when a task starts waiting and when it resumes. */
 export interface WaitTrace {
-  /** `awaited`: see `Wait`. */
+  /**
+   * Called when the task starts waiting. `awaited` describes what it is waiting for (see `Wait`).
+   */
   waits(awaited: string | undefined): void;
-  goesOn(): void;
+  resumed(): void;
 }
 
-/** Carries out the requests of one session, one after another. */
+/** Runs the requests of one session, one at a time. */
 export class Task implements Waiter {
   readonly #trace: WaitTrace | undefined;
   readonly #ended: () => void;
@@ -26,23 +28,28 @@ export class Task implements Waiter {
   #running = false;
   #cancelled = false;
 
-  /** `ended` is called when work that had to wait has reached its end. It is not called after `cancel`. */
+  /**
+   * `ended` is called when a request that had to wait completes. It is not called after `cancel`.
+   */
   constructor(ended: () => void, trace: WaitTrace | undefined) {
     this.#ended = ended;
     this.#trace = trace;
   }
 
-  /** A request is under way. */
+  /** True while a request is in flight. */
   get busy(): boolean {
     return this.#steps !== undefined;
   }
 
-  /** What the request waits for: see `Wait`. */
+  /** What the request is waiting for. See `Wait`. */
   get awaited(): string | undefined {
     return this.#wait?.awaited;
   }
 
-  /** Begins a request. When it did not have to wait, it has ended when this returns: see `busy`. */
+  /**
+   * Starts a request. If the request never has to wait, it completes before this returns, and
+   * `busy` is false.
+   */
   start(steps: Steps): void {
     assert(this.#steps === undefined, 'one request at a time');
     this.#steps = steps;
@@ -50,8 +57,9 @@ export class Task implements Waiter {
   }
 
   /**
-   * For the request: waits for what `begin` starts. When leadership is lost meanwhile, the request fails with `ifLost`.
-   * Undefined: it goes on waiting.
+   * Calls `begin` to start a wait, and suspends the current request until the wait ends. If
+   * leadership is lost in the meantime, the request fails with the error `ifLost`, or keeps waiting
+   * if `ifLost` is undefined.
    */
   *pause(begin: (waiter: Waiter) => Wait, ifLost: ErrorName | undefined): Steps {
     this.#ifLost = ifLost;
@@ -62,19 +70,25 @@ export class Task implements Waiter {
     }
   }
 
-  /** This server has lost leadership, or (`instead` says so) something else that the request needs: see `pause`. */
+  /**
+   * Fails the waiting request because this server has lost leadership. If the cause is something
+   * else, such as an engine failure, pass its error as `instead`. See `pause`.
+   */
   lose(instead?: ErrorName): void {
     const ifLost = this.#ifLost;
     if (ifLost === undefined) return;
-    // The outcome of a write that is under way stays unknown, whatever was lost.
+    // A request whose `ifLost` is `leadershipLost` has a write in flight that may still commit. It
+    // must therefore fail with that error, which means "outcome unknown", whatever the actual
+    // cause.
     const name = ifLost === 'leadershipLost' ? ifLost : (instead ?? ifLost);
     this.#wait?.cancel();
-    this.#goOn(DqliteError.of(name));
+    this.#continue(DqliteError.of(name));
   }
 
   /**
-   * For an operator: the request stops waiting and fails. False: it goes on, because its outcome is decided already, or because
-   * it waits for a leader, which has a time limit.
+   * Fails the waiting request on behalf of an operator. Returns false if the request cannot be
+   * interrupted, because its outcome is already decided or because it is waiting for a leader,
+   * which has its own timeout.
    */
   interrupt(): boolean {
     if (this.#ifLost === undefined || this.#ifLost === 'leadershipLost') return false;
@@ -83,14 +97,14 @@ export class Task implements Waiter {
   }
 
   resume(): void {
-    this.#goOn(undefined);
+    this.#continue(undefined);
   }
 
   fail(error: DqliteError): void {
-    this.#goOn(error);
+    this.#continue(error);
   }
 
-  /** Ends the request where it is. Its `finally` blocks run. */
+  /** Aborts the request at its current wait, running its `finally` blocks. */
   cancel(): void {
     const steps = this.#steps;
     if (steps === undefined) return;
@@ -104,11 +118,11 @@ export class Task implements Waiter {
     steps.return();
   }
 
-  #goOn(error: DqliteError | undefined): void {
+  #continue(error: DqliteError | undefined): void {
     const steps = this.#steps;
     assert(steps !== undefined && !this.#running, 'only a waiting request can go on');
     this.#wait = undefined;
-    this.#trace?.goesOn();
+    this.#trace?.resumed();
     this.#advance(steps, error);
     if (this.#steps === undefined && !this.#cancelled) this.#ended();
   }

@@ -9,35 +9,49 @@ import { publishWritten } from '../../vfs/versions/publish-steps.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { WriteAccess } from './write-access.ts';
 
-/** The dependencies of `Commits`. */
 export interface CommitsDependencies {
   readonly machine: Pick<SqlStateMachine, 'submit'>;
   readonly database: Database;
   readonly connection: Connection;
   readonly writeAccess: WriteAccess;
-  /** `dependOnOwn` hears of each version that the session makes. */
+  /**
+   * The conditions for sending the response. `dependOnOwn` is called with each version that the
+   * session creates.
+   */
   readonly conditions: { dependOn(version: number): void; dependOnOwn(version: number): void };
-  /** The name of the session in the trace. */
+  /** Returns the name that identifies the session in trace output. */
   readonly tracedAs: () => string | undefined;
-  /** Called with a version that has new statistics for the query planner. */
+  /** Called when the session has created a new head. */
+  readonly onPublished: () => void;
+  /** Called with the number of a version that contains new query planner statistics. */
   readonly onAnalyzed: (version: number) => void;
-  /** See `Connection.rebuiltTables`. */
+  /**
+   * Called for each table that was dropped without running foreign key actions because a migration
+   * tool is rebuilding it. See `Connection.rebuiltTables`.
+   */
   readonly onTableRebuilt: (table: string) => void;
 }
 
-/** Hands the transactions that one session has ended to Raft. */
+/** Proposes a session's finished transactions to Raft. */
 export class Commits {
-  /** The present request has proposed a transaction, so the client must not hear that the request was not executed. */
+  /**
+   * True if the current request has proposed a transaction. The client must then never be told that
+   * the request was not executed.
+   */
   hasProposed = false;
   readonly #deps: CommitsDependencies;
-  /** The open transaction has gathered statistics for the query planner. */
+  /** True if the open transaction has gathered statistics for the query planner. */
   #analyzes = false;
 
   constructor(deps: CommitsDependencies) {
     this.#deps = deps;
   }
 
-  /** Proposes what a statement has committed on the session's own connection. @param analyzes see `Statement.analyzes` */
+  /**
+   * Proposes to Raft any transactions that a statement has committed on the session's own
+   * connection.
+   * @param analyzes whether the statement may have collected statistics for the query planner
+   */
   proposeCaptured(analyzes: boolean): void {
     const { conditions, connection, onTableRebuilt } = this.#deps;
     this.#analyzes ||= analyzes;
@@ -52,9 +66,13 @@ export class Commits {
       for (const table of rebuiltTables.splice(0)) onTableRebuilt(table);
   }
 
-  /** A statement has ended on an SQL thread: takes over its counts, and makes the pages that it has committed the head. */
-  *takeOver({ counts, rebuiltTables = [], touched, written }: Done): Steps {
+  /**
+   * Adopts the results of a statement that finished on an SQL thread: copies its change counts, and
+   * publishes the pages that it committed as the newest version of the database.
+   */
+  *takeOver({ counts, insertedTables = [], rebuiltTables = [], touched, written }: Done): Steps {
     const { connection, database, onTableRebuilt } = this.#deps;
+    for (const table of insertedTables) connection.insertedTables.add(table);
     if (written !== undefined) {
       yield* this.publish(publishWritten(database, written, touched !== undefined), written);
     }
@@ -62,18 +80,22 @@ export class Commits {
     for (const table of rebuiltTables) onTableRebuilt(table);
   }
 
-  /** Makes a new head of the database, and proposes its transactions. See `WriteAccess.publish`. */
+  /**
+   * Publishes a new version of the database and proposes its transactions to Raft. See
+   * `WriteAccess.publish`.
+   */
   *publish(steps: PublishSteps, written?: WrittenPages): Steps {
     for (const [i, transaction] of (yield* this.#deps.writeAccess.publish(steps)).entries())
       this.#propose(transaction, written?.transactions[i]?.command);
   }
 
   #propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
-    const { conditions, machine, onAnalyzed, tracedAs } = this.#deps;
+    const { conditions, machine, onAnalyzed, onPublished, tracedAs } = this.#deps;
     machine.submit(transaction, tracedAs(), command);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);
     if (this.#analyzes) onAnalyzed(transaction.version);
     this.#analyzes = false;
+    onPublished();
   }
 }

@@ -14,7 +14,6 @@ import type { Steps, Task } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
 import type { WriteLock, WriteLocks } from './write-lock.ts';
 
-/** The dependencies of `WriteAccess`. */
 export interface WriteAccessDependencies {
   readonly locks: WriteLocks;
   readonly clock: Clock;
@@ -24,11 +23,11 @@ export interface WriteAccessDependencies {
   readonly leaderWatch: LeaderWatch;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'busyTimeoutMs'>;
-  /** Leadership was lost since the session opened the database. */
+  /** Returns true if leadership has been lost since the session opened the database. */
   readonly isLost: () => boolean;
 }
 
-/** Decides when one session may write to its database. */
+/** Decides when a session may write to its database. */
 export class WriteAccess {
   readonly #deps: WriteAccessDependencies;
   readonly #lock: WriteLock;
@@ -43,13 +42,16 @@ export class WriteAccess {
     return this.#holdsLock;
   }
 
-  /** `take` would return at once. */
+  /** True if `take` would return immediately. */
   get isFree(): boolean {
     const { machine } = this.#deps;
     return !machine.transferring && !machine.refusesWrites && this.#lock.isFree;
   }
 
-  /** Takes the write lock if nothing is in the way, as for nearly all writes. When false, call `take`. */
+  /**
+   * Takes the write lock if it is available immediately, which is the common case. If this returns
+   * false, the caller must use `take`.
+   */
   tryTake(): boolean {
     const { connection, machine, replica } = this.#deps;
     if (machine.transferring || machine.refusesWrites || !replica.written) return false;
@@ -59,24 +61,26 @@ export class WriteAccess {
   }
 
   /**
-   * Takes the write lock, and waits for it if necessary. The session keeps it until `release`.
+   * Takes the write lock, waiting if necessary. The session holds it until `release`.
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
   *take(): Steps {
     const { connection, machine } = this.#deps;
     connection.checkWrites();
-    // During a handover the write waits: the next leader may accept it.
-    if (!machine.transferring) this.#refuseUnwelcome();
+    // During a leadership transfer, wait rather than reject the write, because the next leader may
+    // accept it.
+    if (!machine.transferring) this.#checkWriteAllowed();
     if (!this.#holdsLock && !this.#lock.tryTake()) yield* this.#waitForLock();
     this.#holdsLock = true;
     if (!machine.transferring && !machine.refusesWrites) return;
     yield* this.untilHandedOver();
-    this.#refuseUnwelcome();
+    this.#checkWriteAllowed();
   }
 
   /**
-   * Waits while this leader hands leadership over. A transaction that is proposed now, by a write or by a COMMIT, would
-   * reach Raft behind the handover and be lost. @throws DqliteError `notLeader`
+   * Waits while this leader is transferring leadership. A transaction proposed now, by a write or a
+   * COMMIT, would reach Raft after the transfer and be lost.
+   * @throws DqliteError `notLeader`
    */
   *untilHandedOver(): Steps {
     const { leaderWatch, machine, task } = this.#deps;
@@ -87,15 +91,18 @@ export class WriteAccess {
   }
 
   /**
-   * Makes a new head of the database, whose transactions the caller proposes at once. Other sessions run between the steps.
-   * @throws DqliteError `notLeader`: the database stays as it was. Also when others have written since the transaction began
+   * Publishes a new version of the database, yielding to other sessions between steps. The caller
+   * must propose the returned transactions immediately.
+   * @throws DqliteError `notLeader`, or "database is locked" if another session has written since
+   * the transaction began. In both cases the database is unchanged
    */
   *publish(steps: PublishSteps): Steps<readonly SpeculativeTransaction[]> {
     const { clock, task } = this.#deps;
     try {
       for (;;) {
         yield* this.untilHandedOver();
-        // What others have written meanwhile must not be lost.
+        // Fail if the lock has been lost, because publishing could then overwrite what other
+        // sessions have written in the meantime.
         if (!this.#holdsLock) throw lockedSnapshot();
         const step = steps.next();
         if (step.done === true) return step.value;
@@ -106,14 +113,18 @@ export class WriteAccess {
     }
   }
 
-  /** The session needs the lock between statements. SQLite may have taken its own lock unasked: PRAGMA optimize does. */
+  /**
+   * Makes the session hold the write lock between statements, acquiring it first if necessary. The
+   * session may not have it yet if SQLite started a write in a statement that looked read-only, as
+   * PRAGMA optimize can.
+   */
   keep(): void {
     if (this.#holdsLock) return;
     this.#holdsLock = true;
     this.#lock.seize();
   }
 
-  /** Gives up the lock, if the session holds it. The next writer in the queue runs before this returns. */
+  /** Releases the lock if the session holds it. The next queued writer runs before this returns. */
   release(): void {
     if (!this.#holdsLock) return;
     this.#holdsLock = false;
@@ -121,8 +132,9 @@ export class WriteAccess {
   }
 
   /**
-   * Runs a long write that does not have the lock: one at a time in each database.
-   * @throws DqliteError `busy`, `notLeader`, or those of the write
+   * Runs a long write that does not hold the write lock. Only one such write runs at a time per
+   * database.
+   * @throws DqliteError `busy`, `notLeader`, or the errors of the write
    */
   *asOnlyLongWrite<Result>(write: () => Steps<Result>): Steps<Result> {
     const { longWrites } = this.#deps.locks;
@@ -135,8 +147,9 @@ export class WriteAccess {
   }
 
   /**
-   * Takes the lock for a transaction that is being made on top of `version`. Returns false if that is impossible at once, or would be in vain:
-   * every transaction reads the first page.
+   * Tries to take the lock for a transaction that started from `version` and is still running.
+   * Returns false if the lock is not immediately available. Also returns false if page 1 has
+   * changed since `version`: every transaction reads that page, so this one would conflict anyway.
    */
   tryTakeEarly(version: Version): boolean {
     const { machine, replica } = this.#deps;
@@ -150,7 +163,8 @@ export class WriteAccess {
   *#waitForLock(): Steps {
     yield* this.#waitFor(this.#lock);
     this.#holdsLock = true;
-    // The session before may have released the lock because leadership is lost. This session hears of the loss later.
+    // Recheck leadership. The previous holder may have released the lock because leadership was
+    // lost, and this session may not have been notified yet.
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');
   }
 
@@ -160,16 +174,20 @@ export class WriteAccess {
     yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
   }
 
-  /** A write would not fit on a full disk. The first write to a database creates it. */
-  #refuseUnwelcome(): void {
+  /**
+   * Rejects the write if the disks are full, or if it would exceed the limit on the number of
+   * databases (the first write creates a database).
+   */
+  #checkWriteAllowed(): void {
     const { machine, replica } = this.#deps;
     if (machine.refusesWrites) throw DqliteError.of('diskFull');
     if (!replica.written && !machine.mayCreate) throw DqliteError.of('tooManyDatabases');
   }
 
   /**
-   * Takes the write lock for a transaction that sees `version`, if it has chosen one.
-   * @throws DqliteError as `take`, and SQLite's "database is locked" when others have written since
+   * Takes the write lock for a transaction whose snapshot, if it has one yet, is `version`.
+   * @throws DqliteError the errors of `take`, and SQLite's "database is locked" if the snapshot is
+   * stale
    */
   *takeFor(version: Connection['version']): Steps {
     const hadLock = this.#holdsLock;
@@ -178,19 +196,24 @@ export class WriteAccess {
   }
 
   /**
-   * A transaction that sees `version` is about to write, and has the lock.
-   * @throws SQLite's "database is locked" when others have written since
+   * Checks that `version` is still the newest version before a transaction writes on top of it. The
+   * session must hold the lock.
+   * @throws SQLite's "database is locked" if the snapshot is stale
    */
   checkUnchanged(version: Connection['version']): void {
     const { connection, replica } = this.#deps;
     if (version === undefined || version === replica.database.head) return;
     connection.setCounts({ ...connection.counts(), changes: 0n });
-    // SQLite checks this setting first, and a client would retry a conflict in vain.
+    // Like SQLite, give the `query_only` error precedence. Reporting a conflict would make the
+    // client retry in vain.
     throw connection.isQueryOnly ? readOnlyDatabase() : lockedSnapshot();
   }
 }
 
-/** Others have written since the transaction began. */
+/**
+ * Returns the error for a stale snapshot, when another session has written since the transaction
+ * began.
+ */
 export function lockedSnapshot(): DqliteError {
   return DqliteError.fromSqlite(conflictCode, 'database is locked');
 }

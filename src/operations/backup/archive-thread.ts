@@ -6,16 +6,23 @@ import { Channel } from '../../threads/channel.ts';
 import type { ArchiveStatus } from '../observe/status.ts';
 import { type ArchiveThreadData, type Questions, services } from './archive-messages.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/**
+ * The worker's entry point: the TypeScript file when running from source, and the compiled file
+ * otherwise.
+ */
 const ENTRY = new URL(
   import.meta.url.endsWith('.ts') ? './archive-worker.ts' : './archive-worker.js',
   import.meta.url,
 );
 
-/** The archive lags when it is older than this, and older than ten intervals. */
+/**
+ * The archive's age is the time since the latest point up to which it is known to be complete. The
+ * archive is considered to be lagging once its age exceeds both this limit and ten times
+ * --backup-interval.
+ */
 const lagMs = 60_000;
 const checkMs = 1000;
-/** How long a stopping server waits for the rest of its log to reach the archive. */
+/** How long shutdown waits for the rest of the log to be archived. */
 const stopMs = 5000;
 
 /** Runs the archive thread, and warns when the archive lags. */
@@ -57,7 +64,7 @@ export class ArchiveThread {
       },
     });
     this.#worker.on('error', (error) => {
-      logger.error({ err: error }, 'the archive is not written any more: start the server again');
+      logger.error({ err: error }, 'archiving has stopped: restart the server');
       this.#progress = { ...this.#progress, problem: error.message };
     });
     this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
@@ -72,11 +79,14 @@ export class ArchiveThread {
     return { to: this.#data.place.to, writer, ageMs, timeline, lags, problem };
   }
 
-  /** Brings the rest of the log into the archive, if that is possible soon, and ends the thread. */
+  /**
+   * Flushes the rest of the log to the archive, waiting at most `stopMs`, and terminates the
+   * thread.
+   */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     const limit = this.#clock.after(stopMs, () => void this.#worker.terminate());
-    // The call also fails when the thread has ended.
+    // Ignore a rejection, which only means that the thread has already exited.
     await this.#channel
       .remote(services.archive)
       .call('stop')
@@ -87,7 +97,8 @@ export class ArchiveThread {
 
   #watch(): void {
     const { ageMs, lags, problem, to, writer } = this.status;
-    // A wrong setting shows at once. Later the bucket may be away for a while.
+    // Warn immediately if archiving has never worked, which suggests a misconfiguration. Once it
+    // has worked, tolerate short outages of the object store.
     const mustWarn = lags || (ageMs === undefined && problem !== undefined);
     if (mustWarn !== this.#warned) {
       this.#warned = mustWarn;

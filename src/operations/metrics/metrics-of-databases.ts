@@ -2,10 +2,16 @@ import type { DatabaseStatus } from '../observe/operations.ts';
 import type { Metric } from './metric.ts';
 import type { Sample } from './sample.ts';
 
-/** More databases than this are not named one by one: each costs Prometheus several series. */
+/**
+ * Limits the cardinality of per-database metrics, since each database costs Prometheus several
+ * series.
+ */
 const MAX_NAMED = 200;
 
-/** The oldest databases, so that the choice does not change all the time. */
+/**
+ * Returns the databases that get their own labeled metrics, at most `MAX_NAMED` of them. The oldest
+ * databases are chosen, so that the selection does not change as new ones are created.
+ */
 function named({ databases }: Sample): readonly DatabaseStatus[] {
   return databases.slice(0, MAX_NAMED);
 }
@@ -20,7 +26,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This and the next three have the first ${MAX_NAMED} databases`,
+    help: `Size of a database. This metric and the next three cover the first ${MAX_NAMED} databases`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },
@@ -30,7 +36,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_requests_total',
     type: 'counter',
-    help: 'Requests for SQL by database. kind: read or write',
+    help: 'SQL requests by database. kind: read or write',
     read: (sample) =>
       named(sample).flatMap(({ name, reads, writes }) => [
         { labels: { database: name, kind: 'read' }, value: reads },
@@ -40,7 +46,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_request_seconds_total',
     type: 'counter',
-    help: 'Time of all requests for SQL by database',
+    help: 'Total time spent on SQL requests, by database',
     read: (sample) =>
       named(sample).map(({ name, spentMs }) => ({
         labels: { database: name },
@@ -50,7 +56,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_transaction_conflicts_total',
     type: 'counter',
-    help: 'Concurrent transactions that have lost, by database and by the table whose answer changed',
+    help: 'Concurrent transactions aborted by a conflict, by database and by the table whose result changed',
     read: (sample) =>
       named(sample).flatMap(({ conflicts = [], name }) =>
         conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),

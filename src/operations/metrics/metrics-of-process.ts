@@ -4,7 +4,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_event_loop_delay_seconds',
     type: 'summary',
-    help: 'How much too late the main thread does what is due. The quantiles are those since the last reading',
+    help: 'Event loop delay of the main thread. The quantiles cover the time since the last scrape',
     read: ({ process: { delay } }) => [
       { labels: { quantile: '0.5' }, value: delay.medianSeconds },
       { labels: { quantile: '0.99' }, value: delay.p99Seconds },
@@ -16,7 +16,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_longest_turn_seconds',
     type: 'gauge',
-    help: 'The longest turn of an event loop in the last minute. thread: main (clients wait) or raft (writes wait). `dqlited status` says why',
+    help: 'Longest event loop iteration in the last minute. thread: main (delays clients) or raft (delays writes). `dqlited status` shows the cause',
     read: ({ status: { longestTurns } }) =>
       Object.entries(longestTurns).map(([thread, { ms }]) => ({
         labels: { thread },
@@ -26,19 +26,19 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_event_loop_busy_seconds_total',
     type: 'counter',
-    help: 'Time in which the main thread did not wait for events. Its rate is at most 1',
+    help: 'Time that the event loop of the main thread was busy. Its rate is at most 1',
     read: ({ process }) => [{ value: process.busySeconds }],
   },
   {
     name: 'dqlited_page_memory_bytes',
     type: 'gauge',
-    help: 'Pages of databases that are in memory, with the versions that somebody still reads: see --memory',
+    help: 'Memory used by database pages, including old versions that are still being read. See --memory',
     read: ({ pageBytes }) => [{ value: pageBytes }],
   },
   {
     name: 'dqlited_heap_memory_bytes',
     type: 'gauge',
-    help: 'Memory of the JavaScript objects on the main thread',
+    help: 'JavaScript heap memory of the main thread',
     read: ({ process }) => [{ value: process.heapBytes }],
   },
   {
@@ -50,7 +50,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_process_cpu_seconds_total',
     type: 'counter',
-    help: 'Processor time of all threads',
+    help: 'CPU time of all threads',
     read: ({ process }) => [{ value: process.processorSeconds }],
   },
   {
@@ -62,7 +62,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_process_start_time_seconds',
     type: 'gauge',
-    help: 'When the process has started, in seconds since 1970',
+    help: 'Start time of the process, in seconds since the Unix epoch',
     read: ({ process }) => [{ value: process.startedAtSeconds }],
   },
 ];

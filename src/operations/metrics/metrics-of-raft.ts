@@ -3,7 +3,10 @@ import { histogramValues, type Value } from './exposition.ts';
 import type { Metric } from './metric.ts';
 import type { Sample } from './sample.ts';
 
-/** One value for each other member of which this server knows it. */
+/**
+ * Returns one metric sample per cluster member, skipping this server and any member for which
+ * `read` returns undefined.
+ */
 function ofMembers(
   { status }: Sample,
   read: (member: ServerStatus) => number | undefined,
@@ -29,13 +32,13 @@ const memberMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_member_connected',
     type: 'gauge',
-    help: '1 when this server is connected with the other member',
+    help: '1 if this server is connected to the member',
     read: (sample) => ofMembers(sample, ({ connected }) => Number(connected)),
   },
   {
     name: 'dqlited_raft_member_lag_entries',
     type: 'gauge',
-    help: 'Entries of the log that a member does not have on its disk yet. Only the leader knows',
+    help: 'Log entries that a member has not yet written to disk. Reported only by the leader',
     read: (sample) =>
       ofMembers(sample, ({ matchIndex }) =>
         matchIndex === undefined ? undefined : Math.max(0, sample.status.lastIndex - matchIndex),
@@ -44,7 +47,7 @@ const memberMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_member_silent_seconds',
     type: 'gauge',
-    help: 'Time since the last answer of a member. Only the leader knows',
+    help: 'Time since the last response from a member. Reported only by the leader',
     read: (sample) =>
       ofMembers(sample, ({ answeredMs }) =>
         answeredMs === undefined ? undefined : answeredMs / 1000,
@@ -53,7 +56,7 @@ const memberMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_tolerated_failures',
     type: 'gauge',
-    help: 'How many more voters may fail before writes stop. Only the leader knows',
+    help: 'How many more voters can fail before writes stop. Reported only by the leader',
     read: ({ status }) =>
       status.toleratedFailures === undefined ? [] : [{ value: status.toleratedFailures }],
   },
@@ -63,25 +66,25 @@ const diskMetrics: readonly Metric[] = [
   {
     name: 'dqlited_log_append_duration_seconds',
     type: 'histogram',
-    help: 'Time of a durable write to the log',
+    help: 'Latency of durable appends to the log',
     read: ({ node }) => histogramValues(node.counts.appends),
   },
   {
     name: 'dqlited_log_appended_bytes_total',
     type: 'counter',
-    help: 'Size of the entries that were written to the log',
+    help: 'Total size of the entries appended to the log',
     read: ({ node }) => [{ value: node.counts.appendedBytes }],
   },
   {
     name: 'dqlited_snapshot_duration_seconds',
     type: 'histogram',
-    help: 'Time to write a snapshot to the disk',
+    help: 'Time taken to write a snapshot to disk',
     read: ({ node }) => histogramValues(node.counts.snapshots),
   },
   {
     name: 'dqlited_snapshots_received_total',
     type: 'counter',
-    help: 'Snapshots that a leader has sent to this server',
+    help: 'Snapshots received from a leader',
     read: ({ node }) => [{ value: node.counts.receivedSnapshots }],
   },
   {
@@ -93,7 +96,7 @@ const diskMetrics: readonly Metric[] = [
   {
     name: 'dqlited_disk_full',
     type: 'gauge',
-    help: '1 while the server takes no writes because its disk is full',
+    help: '1 while the server rejects writes because its disk is full',
     read: ({ status }) => [{ value: Number(status.lacksSpace) }],
   },
 ];
@@ -102,19 +105,19 @@ const scrubMetrics: readonly Metric[] = [
   {
     name: 'dqlited_disk_damage_total',
     type: 'counter',
-    help: 'Places in files of the server that its disk has damaged',
+    help: 'Corrupt regions found in the files of this server',
     read: ({ status }) => [{ value: status.scrub.damaged }],
   },
   {
     name: 'dqlited_rescued_pages_total',
     type: 'counter',
-    help: 'Pages that the disk has lost, and that other servers have sent for waiting requests',
+    help: 'Corrupt pages that were fetched from other servers while requests waited',
     read: ({ status }) => [{ value: status.scrub.rescued }],
   },
   {
     name: 'dqlited_scrub_age_seconds',
     type: 'gauge',
-    help: 'Time since the server has read all of its files: see --scrub-interval',
+    help: 'Time since the last complete scrub of the files of this server. See --scrub-interval',
     read: ({ status: { scrub } }) =>
       scrub.ageMs === undefined ? [] : [{ value: scrub.ageMs / 1000 }],
   },
@@ -124,14 +127,14 @@ const archiveMetrics: readonly Metric[] = [
   {
     name: 'dqlited_archive_age_seconds',
     type: 'gauge',
-    help: 'Everything that was acknowledged earlier than this is in the archive: see --backup-to',
+    help: 'Age of the archive: every write acknowledged longer ago than this is archived. See --backup-to',
     read: ({ status: { archive } }) =>
       archive?.ageMs === undefined ? [] : [{ value: archive.ageMs / 1000 }],
   },
   {
     name: 'dqlited_archive_lags',
     type: 'gauge',
-    help: '1 while the archive is more than a minute old, and more than ten times --backup-interval',
+    help: '1 while the age of the archive exceeds both one minute and ten times --backup-interval',
     read: ({ status: { archive } }) =>
       archive === undefined ? [] : [{ value: Number(archive.lags) }],
   },
@@ -141,19 +144,19 @@ export const raftMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_is_leader',
     type: 'gauge',
-    help: '1 when this server leads',
+    help: '1 if this server is the leader',
     read: ({ status }) => [{ value: Number(status.state === 'leader') }],
   },
   {
     name: 'dqlited_raft_knows_leader',
     type: 'gauge',
-    help: '1 when this server leads or knows the leader',
+    help: '1 if this server is the leader or knows the leader',
     read: ({ status }) => [{ value: Number(status.leader !== undefined) }],
   },
   {
     name: 'dqlited_raft_term',
     type: 'gauge',
-    help: 'The present term. It rises with each election',
+    help: 'The current Raft term. It increases with each election',
     read: ({ status }) => [{ value: status.term }],
   },
   {
@@ -165,19 +168,19 @@ export const raftMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_leader_changes_total',
     type: 'counter',
-    help: 'How often this server has learned of a new leader',
+    help: 'Leader changes seen by this server',
     read: ({ node }) => [{ value: node.counts.leaderChanges }],
   },
   {
     name: 'dqlited_raft_committed_index',
     type: 'gauge',
-    help: 'The newest entry that the cluster has committed, as far as this server has heard',
+    help: 'Highest log index that this server knows to be committed',
     read: ({ node }) => (node.raft === undefined ? [] : [{ value: node.raft.clusterCommit }]),
   },
   {
     name: 'dqlited_raft_applied_index',
     type: 'gauge',
-    help: 'The newest entry that this server has applied to its databases',
+    help: 'Highest log index that this server has applied to its databases',
     read: ({ status }) => [{ value: status.appliedIndex }],
   },
   ...memberMetrics,

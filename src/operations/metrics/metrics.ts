@@ -10,7 +10,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_duration_seconds',
     type: 'histogram',
-    help: 'Time from the arrival of a request for SQL to the end of its answer. kind: read or write',
+    help: 'Latency of SQL requests, from arrival to the end of the response. kind: read or write',
     read: ({ requests }) => [
       ...histogramValues(requests.reads.read(), { kind: 'read' }),
       ...histogramValues(requests.writes.read(), { kind: 'write' }),
@@ -19,7 +19,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_phase_seconds_total',
     type: 'counter',
-    help: 'Time of all requests for SQL by phase: waiting (for the write lock or a leader), running, replicating, sending (the client has not read its rows)',
+    help: 'Total time spent on SQL requests, by phase: waiting (for the write lock or a leader), running, replicating, sending (waiting for the client to read its rows)',
     read: ({ requests }) =>
       Object.entries(requests.phases).map(([phase, ms]) => ({
         labels: { phase },
@@ -29,33 +29,33 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_errors_total',
     type: 'counter',
-    help: 'Requests that have failed, by the name of the error in docs/errors.md; sqlite: an error of SQLite, such as a violated constraint',
+    help: 'Failed requests, by the error name in docs/errors.md. sqlite: an error from SQLite itself, such as a constraint violation',
     read: ({ requests }) =>
       [...requests.failures].map(([error, value]) => ({ labels: { error }, value })),
   },
   {
     name: 'dqlited_session_failures_total',
     type: 'counter',
-    help: 'Sessions that the server has closed because of an internal error. Each one is a bug, and the log has its details',
+    help: 'Sessions closed because of an internal error. Each one is a bug, and the log has the details',
     read: ({ requests }) => [{ value: requests.failures.get('sessionFailed') ?? 0 }],
   },
   {
     name: 'dqlited_audit_events_total',
     type: 'counter',
-    help: 'Events of the audit trail',
+    help: 'Audit trail events',
     read: ({ auditEvents }) =>
       [...auditEvents].map(([event, value]) => ({ labels: { event }, value })),
   },
   {
     name: 'dqlited_requests_running',
     type: 'gauge',
-    help: 'Requests that are not answered yet',
+    help: 'Requests in flight',
     read: ({ requestsUnderWay }) => [{ value: requestsUnderWay }],
   },
   {
     name: 'dqlited_connections',
     type: 'gauge',
-    help: 'Open connections of clients and of other servers',
+    help: 'Open connections from clients and other servers',
     read: ({ status }) => [{ value: status.connections }],
   },
   {
@@ -78,47 +78,47 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_live_query_runs_total',
     type: 'counter',
-    help: 'Runs of live queries',
+    help: 'Executions of live queries',
     read: ({ subscriptions }) => [{ value: subscriptions.live.runs }],
   },
   {
     name: 'dqlited_live_queries_running',
     type: 'gauge',
-    help: 'Live queries that are running: see --max-live-runs',
+    help: 'Live queries currently running. See --max-live-runs',
     read: ({ subscriptions }) => [{ value: subscriptions.live.running }],
   },
   {
     name: 'dqlited_live_queries_waiting',
     type: 'gauge',
-    help: 'Live queries that wait for their turn to run',
+    help: 'Live queries queued to run',
     read: ({ subscriptions }) => [{ value: subscriptions.live.waiting }],
   },
   {
     name: 'dqlited_live_query_memory_bytes',
     type: 'gauge',
-    help: 'Memory for the results of live queries: see --max-live-memory',
+    help: 'Memory used by the results of live queries. See --max-live-memory',
     read: ({ subscriptions }) => [{ value: subscriptions.live.memoryBytes }],
   },
   {
     name: 'dqlited_client_memory_bytes',
     type: 'gauge',
-    help: 'Memory of all clients: see --max-client-memory',
+    help: 'Memory held by all clients. See --max-client-memory',
     read: ({ clientBytes }) => [{ value: clientBytes }],
   },
   {
     name: 'dqlited_sql_threads',
     type: 'gauge',
-    help: 'Threads for long statements that run now: see --sql-threads',
+    help: 'SQL threads currently started for long statements. See --sql-threads',
     read: ({ sqlThreads }) => [{ value: sqlThreads }],
   },
 ];
 
-/** Every metric of a server. */
+/** All metrics that a server exports. */
 export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_build_info',
     type: 'gauge',
-    help: 'Always 1. The labels name the versions',
+    help: 'Always 1. The labels hold the versions',
     read: ({ status, process }) => [
       {
         labels: { version: status.version, engine: status.engine, node: process.nodeVersion },
@@ -129,13 +129,13 @@ export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_ready',
     type: 'gauge',
-    help: '1 when the server is ready: see /readyz',
+    help: '1 if the server is ready. See /readyz',
     read: ({ health }) => [{ value: Number(health.ready) }],
   },
   {
     name: 'dqlited_condition',
     type: 'gauge',
-    help: '1 while this server or the whole cluster has the condition, and otherwise 0. `dqlited status` names its cause and the next step',
+    help: '1 while the condition is active on this server or the whole cluster, otherwise 0. `dqlited status` shows the cause and the next step',
     read: ({ conditions }) =>
       Object.keys(conditionTable).map((name) => ({
         labels: { name },
@@ -145,7 +145,7 @@ export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_certificate_expiry_timestamp_seconds',
     type: 'gauge',
-    help: 'When a certificate expires, in seconds since 1970. certificate: server, ca or http',
+    help: 'Expiry time of a certificate, in seconds since the Unix epoch. certificate: server, ca or http',
     read: ({ certificateEnds }) =>
       Object.entries(certificateEnds).map(([certificate, endMs]) => ({
         labels: { certificate },
@@ -158,7 +158,7 @@ export const metrics: readonly Metric[] = [
   ...processMetrics,
 ];
 
-/** The answer to Prometheus. */
+/** Renders the response to a Prometheus scrape. */
 export function metricsText(sample: Sample): string {
   return exposition(metrics.map(({ read, ...metric }) => ({ ...metric, values: read(sample) })));
 }

@@ -2,9 +2,10 @@ import { majority } from '../../raft/quorum.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
 /**
- * What the operator does next about the members of a cluster, the most urgent first.
- * @param waitsBecause why this server waits for its cluster. Undefined when it has one
- * @param mayRun whether an expired certificate explains the silence of a member
+ * Returns the operator's next steps concerning the cluster's members, most urgent first.
+ * @param waitsBecause why this server is waiting for its cluster, or undefined if it has one
+ * @param mayRun whether a member that doesn't respond may be running anyway, for example with an
+ *   expired certificate
  */
 export function adviceFor(
   overview: Omit<ClusterOverview, 'advice'>,
@@ -26,20 +27,34 @@ export function adviceFor(
     lacking <= 0 && leader === undefined && voters.length > 0 && !voters.some(mayRun);
   const advice = [
     ...(lacking > 0 ? [adviceForMajority(missing, lacking)] : []),
-    ...(isElecting ? ['no server leads: an election takes some seconds, so look again'] : []),
+    ...(isElecting ? [adviceForNoLeader(missing)] : []),
     ...adviceForWitness(overview),
-    // Without a majority an empty server cannot replace anything.
+    // Do not suggest replacing lost members while there is no quorum, because an empty server could
+    // not join.
     ...(lacking > 0 ? [] : members.filter(isDown).map(adviceForSilent)),
     ...members.flatMap(adviceForWorking),
     ...adviceForVersions(members),
   ];
   if (advice.length > 0 || survives !== 0 || members.some(mayRun)) return advice;
   if (voters.filter(({ isWitness }) => !isWitness).length === 1 && voters.length > 2) {
-    return ['the loss of the only server that is no witness stops the writes: add another'];
+    return ['only one server is not a witness, and losing it would stop all writes: add another'];
   }
-  // With enough voters, one of them has a full disk, and that condition has its own advice.
+  // The cluster cannot survive the loss of a voter even though it has three or more. The cause must
+  // be a full disk on one of them, and the advice for that is given elsewhere.
   if (voters.length > 2) return [];
-  return ['the loss of one server stops the writes: three voters survive it, so add servers'];
+  return ['losing one server would stop all writes: add servers until there are three voters'];
+}
+
+/**
+ * Returns the advice for when this server knows of no leader. The cluster may still have one among
+ * the voters that this server cannot reach.
+ */
+function adviceForNoLeader(missing: readonly MemberOverview[]): string {
+  if (missing.length === 0) {
+    return 'there is no leader: an election takes a few seconds, so check again';
+  }
+  const addresses = missing.map(({ address }) => address).join(' and ');
+  return `this server knows of no leader: if that lasts more than a few seconds, it may be cut off from the leader, so check the network to ${addresses}`;
 }
 
 function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>): string[] {
@@ -47,26 +62,26 @@ function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>):
   const next = members.find(({ answers, isWitness }) => answers && !isWitness);
   return [
     next === undefined
-      ? 'only witnesses answer, and they serve no clients: start another server'
-      : `the witness leads until ${next.address} has caught up: clients wait, so look again`,
+      ? 'only witnesses are reachable, and they serve no clients: start another server, or restart a witness without --witness'
+      : `the witness leads until ${next.address} has caught up: clients are waiting, so check again shortly`,
   ];
 }
 
-/** @param lacking how many of the missing voters must return, so that a majority is there */
+/** @param lacking how many of the missing voters must return to restore the quorum */
 function adviceForMajority(missing: readonly MemberOverview[], lacking: number): string {
   const withData = missing.filter(({ isEmpty }) => !isEmpty).map(({ address }) => address);
   if (withData.length < lacking) {
-    return 'nothing can be written, because too many voters have lost their data: `dqlited recover --help` says how to go on with the others';
+    return 'nothing can be written, because too many voters have lost their data: `dqlited recover --help` explains how to continue with the others';
   }
   const all = withData.length === lacking;
   const which = all ? withData.join(' and ') : `${lacking} of ${withData.join(', ')}`;
-  return `nothing can be written: start ${which}, with the data of before`;
+  return `nothing can be written: start ${which}, keeping the existing data, or check the network if ${withData.length === 1 ? 'it is' : 'they are'} running`;
 }
 
 function adviceForSilent({ address, isEmpty }: MemberOverview): string {
   return isEmpty
-    ? `${address} has lost its data: it takes its place again by itself, so look again`
-    : `${address} does not answer: start it, or start a new server with this address and the same --cluster`;
+    ? `${address} has lost its data: it rejoins automatically, so check again shortly`
+    : `${address} does not answer: if it is running, check the network; otherwise start it, or start a new server with this address and the same --cluster`;
 }
 
 function adviceForWorking({ address, answers, cannotReach, problem }: MemberOverview): string[] {

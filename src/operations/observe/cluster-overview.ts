@@ -1,40 +1,58 @@
 import type { Condition } from './condition-table.ts';
 
-/** A member, as the servers see it together. */
+/** The state of one member, combined from the reports of all servers. */
 export type MemberOverview = {
   readonly id: bigint;
   readonly address: string;
   readonly role: string;
-  /** See --witness. Absent, too, when the member does not answer. */
+  /** Set if the member is a witness (see --witness). Absent if the member doesn't respond. */
   readonly isWitness?: true;
-  /** Its data directory has files that differed from those of the cluster. */
+  /** Set if the member has moved files aside because they diverged from the cluster's data. */
   readonly hasSetAside?: true;
-  /** `leader`, `follower` and so on. Undefined when the member does not answer, or is a C server. */
+  /**
+   * The Raft state, such as `leader` or `follower`. Undefined if the member doesn't respond or is a
+   * C server.
+   */
   readonly state: string | undefined;
   readonly answers: boolean;
-  /** A server without data answers at its address. */
+  /** Whether a server without data responds at the member's address. */
   readonly isEmpty: boolean;
+  /** Set if a server of another cluster responds at the member's address. */
+  readonly isForeign?: true;
   readonly version: string | undefined;
-  /** How many entries of the log it does not have yet. From the leader, or from the member itself if the leader does not tell. */
+  /**
+   * The number of log entries that the member is missing, according to the leader or, failing that,
+   * to the member itself.
+   */
   readonly lag: number | undefined;
-  /** For how long its log has not followed the leader, or the leader has not heard of it. Undefined when it follows. */
+  /**
+   * How long the member has been lagging or out of contact with the leader. Undefined if it is
+   * keeping up.
+   */
   readonly behindMs: number | undefined;
-  /** Why its log does not follow. */
+  /** Why the member's log is not keeping up. */
   readonly problem: string | undefined;
-  /** The members to which it cannot connect, although they answer this server. */
+  /**
+   * The members that this member cannot connect to, even though the local server can reach them.
+   */
   readonly cannotReach: readonly string[];
 };
 
-/** The whole cluster, and what its operator can do. */
+/** The state of the whole cluster, with advice for its operator. */
 export type ClusterOverview = {
-  /** Its name. Undefined when it has none, or when this server has no cluster yet. */
+  /** The cluster's name. Undefined if it has none, or if this server has no cluster yet. */
   readonly cluster: string | undefined;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
   readonly members: readonly MemberOverview[];
-  /** How many more voters may fail before writes stop. Undefined: writes are not possible now. */
+  /**
+   * How many more voters can fail before writes stop. Undefined if writes are currently impossible.
+   */
   readonly survives: number | undefined;
-  /** What is wrong with the cluster or its members, the most urgent first. Absent before 0.3.0. */
+  /**
+   * The problems of the cluster and its members, most urgent first. Servers older than 0.3.0 omit
+   * this field.
+   */
   readonly conditions?: readonly Condition[];
-  /** What to do next, the most urgent first. Empty when all is well. */
+  /** The operator's next steps, most urgent first. Empty if the cluster is healthy. */
   readonly advice: readonly string[];
 };

@@ -1,14 +1,19 @@
-/** `critical`: clients are affected now, or data may be lost. `warning`: that is going to happen. */
+/**
+ * `critical` means that clients are affected now or that data may be lost. `warning` means that one
+ * of these may happen soon.
+ */
 export type Severity = 'critical' | 'warning';
 
-/** Everything that can be wrong with a cluster and needs an operator, the most urgent first. */
+/** All problems that need an operator's attention, most urgent first. */
 export const conditionTable = {
   ca_expired: { severity: 'critical', title: 'CA expired' },
   certificate_expired: { severity: 'critical', title: 'Certificate expired' },
+  cluster_split: { severity: 'critical', title: 'Cluster split' },
   disk_full: { severity: 'critical', title: 'Disk full' },
   no_leader: { severity: 'critical', title: 'No leader' },
   data_set_aside: { severity: 'critical', title: 'Data set aside' },
   no_spare_voter: { severity: 'warning', title: 'One failure from a stop' },
+  disk_damaged: { severity: 'warning', title: 'Disk damaged' },
   disk_nearly_full: { severity: 'warning', title: 'Disk nearly full' },
   archive_failing: { severity: 'warning', title: 'Archive failing' },
   archive_lagging: { severity: 'warning', title: 'Archive lagging' },
@@ -19,19 +24,22 @@ export const conditionTable = {
 
 export type ConditionName = keyof typeof conditionTable;
 
-/** Something that is wrong now. */
+/** An active problem. */
 export type Condition = {
-  /** A `ConditionName`, unless a member of a later release has reported it. */
+  /**
+   * The name of the condition. It is normally a `ConditionName`, but a member that runs a later
+   * release may report a name that this release does not know.
+   */
   readonly name: string;
   readonly severity: Severity;
-  /** The member that has it. Absent: it concerns the whole cluster. */
+  /** The affected member. Absent if the condition affects the whole cluster. */
   readonly address?: string;
   readonly cause: string;
   /** What the operator should do. */
   readonly next: string;
 };
 
-/** Makes a condition with the severity of its row. */
+/** Creates a condition with the severity from `conditionTable`. */
 export function condition(
   name: ConditionName,
   details: Omit<Condition, 'name' | 'severity'>,

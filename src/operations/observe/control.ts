@@ -10,10 +10,10 @@ import type { Operations } from './operations.ts';
 
 /** The name of a method of `Operations`. */
 export type Question = keyof Operations;
-/** What the method returns. */
+/** The result type of the `Operations` method named `Q`. */
 export type Answer<Q extends Question> = Awaited<ReturnType<Operations[Q]>>;
 
-/** Every question that programs may ask on the control socket. */
+/** The methods that can be called over the control socket. */
 const questions: { readonly [Q in Question]: true } = {
   status: true,
   overview: true,
@@ -32,21 +32,21 @@ const questions: { readonly [Q in Question]: true } = {
 };
 
 const SOCKET_NAME = 'control.sock';
-/** How many programs may ask at the same time. */
+/** The maximum number of concurrent control connections. */
 const MAX_CONTROL_CONNECTIONS = 16;
 
 /**
- * Options of msgpackr: objects are plain maps, which every msgpack library can read, and bigints stay bigints. Returns a new
- * object, because the streams change it.
+ * Returns msgpackr options that encode objects as plain maps, which any msgpack library can read,
+ * and preserve bigints. It returns a new object each time because the streams mutate it.
  */
 function packing(): { useRecords: boolean; largeBigIntToFloat: boolean } {
   return { useRecords: false, largeBigIntToFloat: false };
 }
 
 /**
- * Answers questions on a unix socket in the data directory. Only root and the user of the server may ask. A client sends a
- * msgpack value: a list with the name of a method of `Operations` and its arguments, or only the name. It gets the result as a
- * msgpack value.
+ * Serves `Operations` on a unix socket in the data directory. Only root and the server's user can
+ * connect. A request is a msgpack value: either an array of a method name and its arguments, or
+ * just the name. The response is the result as a msgpack value.
  */
 export async function serveControl(
   directory: string,
@@ -67,14 +67,15 @@ export async function serveControl(
 }
 
 /**
- * Listens on a socket to which only its owner can connect. The mode of a new socket depends on the umask. So the socket is
- * created in a folder that only the owner can enter, and leaves the folder when it has the right mode.
+ * Listens on a socket that only its owner can connect to. A new socket's mode depends on the umask,
+ * so the socket is created in a private directory and moved into place after the chmod.
  */
 async function listenForOwner(server: Server, path: string): Promise<void> {
-  // The path in the folder is not longer than the final path: the length of socket paths is limited.
+  // Unix socket paths are limited in length. The temporary directory and socket have short names,
+  // so that the temporary path is no longer than the final one.
   const folder = join(dirname(path), '.control');
   const inside = join(folder, 's');
-  // A server that was killed may have left its folder behind.
+  // A server that was killed may have left this directory behind.
   await rm(folder, { recursive: true, force: true });
   await mkdir(folder, { mode: 0o700 });
   await listening(server, inside);
@@ -100,7 +101,7 @@ function answer(socket: Socket, operations: Operations, logger: Logger): void {
   });
 }
 
-/** No server runs on these data directories. */
+/** Thrown when no server is running on any of the given data directories. */
 export class NotRunningError extends Failure {
   constructor(directories: readonly string[]) {
     const paths = directories.map((path) => resolve(path));
@@ -109,8 +110,9 @@ export class NotRunningError extends Failure {
 }
 
 /**
- * Asks the server that runs on `directory`.
- * @throws NotRunningError when no server runs there, Failure when the server does not answer within `timeoutMs`
+ * Calls a method on the server that is running on `directory`.
+ * @throws NotRunningError if no server is running there, Failure if it doesn't respond within
+ * `timeoutMs`
  */
 export function askControl<Q extends Question>(
   directory: string,
@@ -130,7 +132,7 @@ export function askControl<Q extends Question>(
       end();
       reject(why instanceof Failure ? why : new Failure(why));
     };
-    const busy = `the server on ${directory} did not answer within ${timeoutMs} ms: it runs a long statement, or it hangs; see its log`;
+    const busy = `the server on ${directory} did not answer within ${timeoutMs} ms: it is running a long statement, or has hung; see its log`;
     const timer = setTimeout(() => fail(busy), timeoutMs);
     socket.on('error', (error: NodeJS.ErrnoException) => fail(refusalOf(directory, error)));
     socket.on('close', () => {
@@ -163,7 +165,8 @@ function refusalOf(directory: string, { code, message }: NodeJS.ErrnoException):
 }
 
 /**
- * The path of a unix socket has at most 107 bytes. So this returns the absolute or the relative path, whichever is shorter.
+ * Returns the shorter of the absolute and the relative path, because a unix socket path is limited
+ * to 107 bytes.
  */
 function socketPath(directory: string): string {
   const path = join(directory, SOCKET_NAME);

@@ -1,40 +1,43 @@
 import type { Transition } from '../../raft/events.ts';
 import type { RaftStatus } from '../../raft/status.ts';
 
-/** Whether a server can do its work, and why not. */
+/** Whether a server is ready to serve, and if not, why. */
 export type Health = {
-  /** Load balancers may send clients to this server. */
+  /** Whether load balancers may send clients to this server. */
   readonly ready: boolean;
   readonly checks: readonly HealthCheck[];
 };
 
-/** One condition for a server that is ready. */
+/** One of the checks that a server must pass to be ready. */
 export type HealthCheck = {
   readonly name: 'leader' | 'log' | 'databases';
   readonly ok: boolean;
-  /** In one sentence: what this server does, or what it lacks. */
+  /** A one-sentence explanation of the result. */
   readonly message: string;
 };
 
-/** A follower keeps up when it has applied all but this many of the entries that the cluster has committed. */
+/** A follower is keeping up if no more than this many committed entries are still unapplied. */
 const MAX_LAG = 5000;
 
-/** What the health of a server is judged by. */
+/** The inputs to the health checks. */
 export interface HealthFacts {
   readonly transition: Transition;
   readonly raft: RaftStatus | undefined;
-  /** The leader that this server knows or has found. */
+  /** The leader that this server knows of or has discovered. */
   readonly leader: { readonly address: string } | undefined;
-  /** Why this server knows no leader. */
+  /** If this server knows of no leader, the reason why. */
   readonly noLeaderBecause: string | undefined;
-  /** Why this server has stopped applying its log. */
+  /** If this server has stopped applying its log, the reason why. */
   readonly stoppedBecause: string | undefined;
-  /** The databases are being restored from a snapshot. */
+  /** Whether the databases are being restored from a snapshot. */
   readonly restoring: boolean;
   readonly appliedIndex: number;
 }
 
-/** A server is ready when it leads or knows the leader, and keeps up with the log. */
+/**
+ * Runs the health checks. A server is ready if it is or knows the leader, keeps up with the log,
+ * and can serve its databases.
+ */
 export function healthOf(facts: HealthFacts): Health {
   const checks = [leaderCheck(facts), logCheck(facts), databasesCheck(facts)];
   return { ready: checks.every(({ ok }) => ok), checks };
@@ -45,7 +48,7 @@ function leaderCheck({ transition, leader, noLeaderBecause }: HealthFacts): Heal
   if (transition.state === 'leader') {
     const message = transition.ready
       ? 'this server leads'
-      : 'this server was elected, and still applies the log of earlier leaders';
+      : 'this server was elected, and is still applying the log of earlier leaders';
     return { name, ok: transition.ready, message };
   }
   if (leader !== undefined) return { name, ok: true, message: `${leader.address} leads` };
@@ -54,7 +57,8 @@ function leaderCheck({ transition, leader, noLeaderBecause }: HealthFacts): Heal
 
 function logCheck({ raft, appliedIndex }: HealthFacts): HealthCheck {
   const name = 'log';
-  if (raft === undefined) return { name, ok: false, message: 'this server still reads its log' };
+  if (raft === undefined)
+    return { name, ok: false, message: 'this server is still loading its log' };
   const lag = Math.max(0, raft.clusterCommit - appliedIndex);
   const message =
     lag === 0

@@ -1,33 +1,36 @@
 import type { Load } from './load.ts';
 import { type LoadRates, ratesBetween } from './load-rates.ts';
 
-/** The load of some seconds. */
-export type LoadMoment = {
-  /** When they ended, in milliseconds since 1970. */
+/** The load during one sampling interval. */
+export type LoadSample = {
+  /** The end of the interval, in milliseconds since the epoch. */
   readonly at: number;
   readonly rates: LoadRates;
 };
 
 const INTERVAL_MS = 10_000;
-/** Half an hour. */
+/** The number of samples to keep. At one sample every ten seconds, they cover half an hour. */
 const KEPT = 180;
 
-/** Remembers the load of the last half hour, for somebody who opens the console because something went wrong. */
+/**
+ * Keeps the load of the last half hour, so that an operator who opens the console after an incident
+ * can see what happened.
+ */
 export class LoadHistory {
-  readonly #moments: LoadMoment[] = [];
+  readonly #moments: LoadSample[] = [];
   readonly #read: () => Load;
   readonly #timer: NodeJS.Timeout;
   #before: Load;
 
-  /** @param read tells what the server has done since its start */
+  /** @param read returns the server's cumulative counters */
   constructor(read: () => Load) {
     this.#read = read;
     this.#before = read();
-    this.#timer = setInterval(() => this.#look(), INTERVAL_MS).unref();
+    this.#timer = setInterval(() => this.#sample(), INTERVAL_MS).unref();
   }
 
-  /** The oldest first. */
-  get moments(): readonly LoadMoment[] {
+  /** The samples, oldest first. */
+  get moments(): readonly LoadSample[] {
     return this.#moments;
   }
 
@@ -35,7 +38,7 @@ export class LoadHistory {
     clearInterval(this.#timer);
   }
 
-  #look(): void {
+  #sample(): void {
     const load = this.#read();
     this.#moments.push({ at: Date.now(), rates: ratesBetween(this.#before, load) });
     this.#before = load;

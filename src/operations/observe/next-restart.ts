@@ -1,18 +1,24 @@
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
-/** Whether a server can be restarted now, for example with a new version, while the cluster goes on. */
+/**
+ * Whether a server can be restarted now, for example to upgrade it, without interrupting the
+ * cluster.
+ */
 export type NextRestart = {
   readonly safe: boolean;
-  /** The server to restart next. Undefined when no member answers. */
+  /** The server to restart next. Undefined if no member responds. */
   readonly next: { readonly id: bigint; readonly address: string } | undefined;
-  /** One sentence: what to restart now, or why not to restart anything yet. */
+  /** A sentence that says what to restart now, or why nothing should be restarted yet. */
   readonly reason: string;
 };
 
-/** A member that lacks more entries than this still catches up. Under load a healthy one lacks some dozens. */
+/**
+ * A member that is missing more entries than this is still catching up. Under load, a healthy
+ * member lags by a few dozen.
+ */
 const MAX_LAG = 1000;
 
-/** Decides which server is restarted next, and whether that stops nothing. */
+/** Picks the next server in a rolling restart, and decides whether it is safe to restart it now. */
 export function nextRestart(overview: ClusterOverview): NextRestart {
   const { leader } = overview;
   const next = nextOf(overview);
@@ -22,13 +28,15 @@ export function nextRestart(overview: ClusterOverview): NextRestart {
     return { safe: false, next: named, reason: obstacle ?? 'no member answers' };
   }
   const remarks = remarksOn(overview, next);
-  const role = next.id === leader?.id ? 'the leader, which hands over when it stops' : next.role;
+  const role =
+    next.id === leader?.id ? 'the leader, which transfers leadership when it stops' : next.role;
   return { safe: true, next: named, reason: `restart ${next.address} next (${role})${remarks}` };
 }
 
 /**
- * The servers with the newest version are done. Members that tell no version come after the other old ones. The leader is the last
- * one, so that leadership moves only once.
+ * Picks the next server to restart. Outdated servers come first, followed by those that report no
+ * version. Servers on the newest version are considered only if there are no others. The leader
+ * goes last, so that leadership moves only once.
  */
 function nextOf({ leader, members }: ClusterOverview): MemberOverview | undefined {
   const known = members.filter(({ version }) => version);
@@ -45,12 +53,15 @@ function nextOf({ leader, members }: ClusterOverview): MemberOverview | undefine
   return candidates.find(({ id }) => id !== leader?.id) ?? candidates[0];
 }
 
-/** The first release of dqlited answers as a C server does. */
+/**
+ * Returns true if a member responds but reports no version. That is the case for C dqlite and for
+ * an early dqlited release (0.1.0, commit bad6df6a).
+ */
 function tellsNoVersion({ answers, version }: MemberOverview): boolean {
   return answers && !version;
 }
 
-/** What the operator should know besides the name of the next server. */
+/** Returns caveats to print after the name of the next server. */
 function remarksOn({ leader, members }: ClusterOverview, next: MemberOverview): string {
   if (members.every(({ version }) => version && version === next.version)) {
     return `, all servers run ${next.version}`;
@@ -58,42 +69,51 @@ function remarksOn({ leader, members }: ClusterOverview, next: MemberOverview): 
   const unchecked = members
     .filter(({ lag, role }) => lag === undefined && role === 'voter')
     .filter(({ id }) => id !== leader?.id && id !== next.id)
-    .map(({ address }) => `; ${address} answers, but nobody tells whether it has the whole log`);
-  const origin = tellsNoVersion(next) ? '; it runs the first release of dqlited, or C dqlite' : '';
+    .map(
+      ({ address }) => `; ${address} is reachable, but it is unknown whether it has the whole log`,
+    );
+  const origin = tellsNoVersion(next)
+    ? '; it runs an early build of dqlited 0.1.0, or C dqlite'
+    : '';
   return origin + unchecked.join('');
 }
 
-/** Why no server should be restarted now. Undefined when nothing speaks against it. */
+/** Returns the reason why no server should be restarted now, or undefined if there is none. */
 function obstacleOf(
   { advice, leader, members, survives }: ClusterOverview,
   next: MemberOverview | undefined,
 ): string | undefined {
   if (members.length === 0) return advice[0] ?? 'this server is not in a cluster';
   const silent = members.find(({ answers }) => !answers);
-  if (silent !== undefined) return `${silent.address} does not answer: start it first`;
-  if (leader === undefined) return 'no server leads: an election takes some seconds, so look again';
+  if (silent !== undefined)
+    return `${silent.address} does not answer: start it first, or check the network if it is running`;
+  if (leader === undefined)
+    return 'there is no leader: an election takes a few seconds, so check again';
   for (const { address, cannotReach, lag, problem, role, id, version } of members) {
     if (problem !== undefined) return `${address} does not follow the log: ${problem}`;
     if (lag !== undefined && lag > MAX_LAG) {
-      return `${address} still has to get ${lag} entries of the log: look again in a moment`;
+      return `${address} is still ${lag} log entries behind: check again in a moment`;
     }
-    // Under a leader of the first release, nobody can tell about the other members of that release.
+    // An unknown lag normally blocks the restart. Members that report no version are exempt,
+    // because they may run an early release (0.1.0, commit bad6df6a), and their lag cannot be
+    // determined if the leader runs that release too.
     if (lag === undefined && role !== 'spare' && id !== leader.id && version) {
-      return `the leader ${leader.address} does not say whether ${address} follows the log: look again, or let another server lead if it is a C server`;
+      return `the leader ${leader.address} does not say whether ${address} follows the log: check again, or transfer leadership if it is a C server`;
     }
     if (cannotReach.length > 0) {
-      return `${address} cannot reach ${cannotReach.join(', ')}: mend the network between them first`;
+      return `${address} cannot reach ${cannotReach.join(', ')}: fix the network between them first`;
     }
   }
   if (next?.role === 'voter' && (survives ?? 0) < 1) {
-    return `without ${next.address} no majority of the voters is left, so writes would wait for its return: three voters avoid that`;
+    return `without ${next.address} there is no quorum, so writes would wait for its return: three voters avoid that`;
   }
   return undefined;
 }
 
-/** Negative when `a` is older. */
+/** Returns a negative number if `a` is older than `b`. */
 function compareVersions(a: string, b: string): number {
-  // "~" sorts after "-", so that 1.0.0-rc.1 is older than 1.0.0.
+  // Append "~", which sorts after "-", so that a prerelease such as 1.0.0-rc.1 compares as older
+  // than 1.0.0.
   return collator.compare(`${a}~`, `${b}~`);
 }
 

@@ -5,40 +5,44 @@ import type { ClusterOverview } from './cluster-overview.ts';
 import type { Health } from './health.ts';
 import type { SettingStatus } from './live-settings.ts';
 import type { Load } from './load.ts';
-import type { LoadMoment } from './load-history.ts';
+import type { LoadSample } from './load-history.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
 import type { Status } from './status.ts';
 
 /**
- * What operators ask a running server, and what they make it do. The command line calls this on the control socket, and the
- * console over HTTP below `/api`.
+ * The operator's interface to a running server. The CLI calls it over the control socket, and the
+ * console over HTTP under `/api`.
  */
 export interface Operations {
   status(): Promise<Status>;
-  /** The whole cluster. Asks the other servers, which takes up to some seconds when one of them does not answer. */
+  /**
+   * Returns the state of the whole cluster. It queries the other servers, which can take a few
+   * seconds if one doesn't respond.
+   */
   overview(): Promise<ClusterOverview>;
   health(): Promise<Health>;
-  /** The metrics, as Prometheus reads them. */
+  /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string>;
-  /** Makes an invitation: see `dqlited cluster invite`. */
+  /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */
   invite(request: InvitationRequest): Promise<InvitationMade>;
   load(): Promise<Load>;
-  /** The load of the last half hour, the oldest first. */
-  history(): Promise<readonly LoadMoment[]>;
+  /** Returns the load of the last half hour, oldest first. */
+  history(): Promise<readonly LoadSample[]>;
   databases(): Promise<readonly DatabaseStatus[]>;
-  /** The connected clients. Those that do something come first. At most 1000. */
+  /** Returns up to 1000 connected clients, active ones first. */
   sessions(): Promise<readonly ClientStatus[]>;
   /**
-   * Ends a subscription, or the running statement of a client, or else its open transaction. `id` is the number of its connection. `by` is the name of
-   * the operator, for the audit trail.
+   * Terminates what a connection is doing: its subscription if it is one, otherwise its running
+   * statement or, if no statement is running, its open transaction. `id` is the connection id, and
+   * `by` is the operator's name for the audit trail.
    */
   kill(id: number, by?: string): Promise<{ readonly ended: Killed }>;
   slowStatements(): Promise<readonly SlowText[]>;
-  /** The last lines of the log, the newest first. */
+  /** Returns the most recent log lines, newest first. */
   log(): Promise<readonly LogEntry[]>;
   settings(): Promise<readonly SettingStatus[]>;
-  /** Changes a setting until the server ends. `problem` says why that is not possible. */
+  /** Changes a setting until the server restarts. On failure, `problem` holds the reason. */
   change(
     name: string,
     value: string,
@@ -46,23 +50,29 @@ export interface Operations {
   ): Promise<{ readonly problem: string | undefined }>;
 }
 
-/** A session or a subscription. The feed of a database is a subscription without `sql`. */
+/**
+ * The status of a client, which is either an SQL session or a subscription. A subscription is a
+ * live query if `sql` is set, and a change feed otherwise.
+ */
 export type ClientStatus = Omit<SessionStatus, 'doing'> & {
   readonly doing: SessionStatus['doing'] | 'subscription';
 };
 
-/** What `Operations.kill` has ended. */
+/** What `Operations.kill` terminated. */
 export type Killed = Interruption | 'subscription';
 
-/** For each kind of subscription: how many are open, and how many lines were sent. */
+/**
+ * For each kind of subscription (change feeds and live queries), how many are open and how many
+ * lines of output have been sent to subscribers.
+ */
 export type SubscriptionCounts = {
   readonly changes: { readonly open: number; readonly lines: number };
   readonly live: {
     readonly open: number;
     readonly lines: number;
-    /** How often live queries have run. */
+    /** The total number of live query executions. */
     readonly runs: number;
-    /** How many queries are running, and how many wait for their turn. */
+    /** The number of queries that are running, and the number that are queued. */
     readonly running: number;
     readonly waiting: number;
     /** The memory that counts against --max-live-memory. */
@@ -70,10 +80,10 @@ export type SubscriptionCounts = {
   };
 };
 
-/** A database, and its use since the start of the server. */
+/** A database, with its usage since the server started. */
 export type DatabaseStatus = Readonly<DatabaseUse> & {
   readonly name: string;
   readonly sizeBytes: number;
-  /** Concurrent transactions that have lost, by table. Older servers do not tell. */
+  /** The number of transaction conflicts, by table. Older servers don't report it. */
   readonly conflicts?: readonly { readonly table: string; readonly count: number }[];
 };

@@ -1,12 +1,12 @@
 import { type Condition, type ConditionName, condition } from './condition-table.ts';
 import type { ArchiveStatus } from './status.ts';
 
-/** When the certificates of a server expire, in milliseconds since 1970. */
+/** The expiry times of a server's certificates, in milliseconds since the epoch. */
 export type CertificateEnds = {
   readonly server?: number;
-  /** The CA that has signed the server's certificate. */
+  /** The CA that signed the server's certificate. */
   readonly ca?: number;
-  /** The certificate of --http-tls-cert. */
+  /** The --http-tls-cert certificate. */
   readonly http?: number;
 };
 
@@ -15,8 +15,10 @@ export interface OwnFacts {
   readonly address: string;
   readonly nowMs: number;
   readonly lacksSpace: boolean;
-  /** Undefined: the file system does not tell. */
+  /** Undefined if the file system doesn't report it. */
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  /** The number of corrupt regions found in the server's files since it started. */
+  readonly damagedPlaces: number;
   readonly archive: ArchiveStatus | undefined;
   readonly certificateEnds: CertificateEnds;
   readonly hasSetAside: boolean;
@@ -25,7 +27,10 @@ export interface OwnFacts {
 const MIB = 1024 ** 2;
 const DAY_MS = 24 * 3_600_000;
 
-/** A disk is nearly full below a tenth of its size, within these limits. */
+/**
+ * A disk is nearly full when its free space drops below a threshold. The threshold is a tenth of
+ * the disk's size (`share`), but at least `leastBytes` and at most `mostBytes`.
+ */
 const nearlyFull = { share: 0.1, leastBytes: 16 * MIB, mostBytes: 5 * 1024 * MIB } as const;
 
 const certificates = {
@@ -41,7 +46,8 @@ const certificates = {
     warningDays: 30,
     next: 'renew the certificates with `dqlited cert renew`, and copy each tls.crt to its server',
   },
-  // Public CAs renew about 30 days before the end, so until then nothing is wrong.
+  // Warn only 14 days ahead for this certificate. Certificates from public CAs are routinely
+  // renewed about 30 days before they expire, so an earlier warning would be noise.
   http: {
     what: 'the certificate of --http-tls-cert',
     names: ['certificate_expiring', 'certificate_expired'],
@@ -53,32 +59,41 @@ const certificates = {
   { what: string; names: readonly ConditionName[]; warningDays: number; next: string }
 >;
 
-/** The conditions that a server finds on itself. */
+/** Returns the conditions that a server can detect locally. */
 export function ownConditions(facts: OwnFacts): Condition[] {
   return [
     ...certificateConditions(facts),
     ...diskConditions(facts),
+    ...damageConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
     ...archiveConditions(facts),
   ];
 }
 
-/** A member has files that differed from those of the cluster. */
+/**
+ * Returns the condition for a member that has moved files aside because they diverged from the
+ * cluster's data.
+ */
 export function dataSetAside(address: string): Condition {
   return condition('data_set_aside', {
     address,
-    cause: 'it had other data than the cluster, and has set its files aside',
-    next: `${address} had other data than the cluster, which may have LOST ACKNOWLEDGED WRITES: \`dqlited status\` on that server says how to read the files that it has set aside`,
+    cause: 'its data diverged from the cluster, so it has set its files aside',
+    next: `${address} had data that diverged from the cluster, which may have LOST ACKNOWLEDGED WRITES: \`dqlited status\` on that server says how to read the files that it has set aside`,
   });
 }
 
-/** A member cannot report this itself, because nobody accepts its certificate any more. */
+/**
+ * Returns the condition for another member whose certificate has expired. That member cannot report
+ * it, because no server accepts its connections.
+ */
 export function expiredElsewhere(address: string): Condition {
   const cause = 'it is running, but its certificate or CA has expired';
   return condition('certificate_expired', { address, cause, next: certificates.server.next });
 }
 
-/** Whether the certificates with which this server talks to the others have expired. */
+/**
+ * Returns true if the certificate or the CA that this server uses for peer connections has expired.
+ */
 export function isLockedOut({ ca, server }: CertificateEnds, nowMs: number): boolean {
   return [ca, server].some((endMs) => endMs !== undefined && endMs < nowMs);
 }
@@ -95,8 +110,8 @@ function certificateConditions({ address, certificateEnds, nowMs }: OwnFacts): C
 
 function diskConditions({ address, lacksSpace, space }: OwnFacts): Condition[] {
   if (lacksSpace) {
-    const cause = 'its disk is full, so it stores no writes';
-    const next = `free space on the disk of ${address}, or enlarge it: it then takes writes again by itself`;
+    const cause = 'its disk is full, so it cannot store writes';
+    const next = `free space on the disk of ${address}, or enlarge it: writes then resume automatically`;
     return [condition('disk_full', { address, cause, next })];
   }
   if (space === undefined) return [];
@@ -108,10 +123,18 @@ function diskConditions({ address, lacksSpace, space }: OwnFacts): Condition[] {
   return [condition('disk_nearly_full', { address, cause, next })];
 }
 
+function damageConditions({ address, damagedPlaces }: OwnFacts): Condition[] {
+  if (damagedPlaces === 0) return [];
+  const places = damagedPlaces === 1 ? '1 place' : `${damagedPlaces} places`;
+  const cause = `its files have been found corrupt in ${places} since it started`;
+  const next = `replace the disk of ${address}: its log says which files were damaged, and whether they were repaired`;
+  return [condition('disk_damaged', { address, cause, next })];
+}
+
 function archiveConditions({ address, archive }: OwnFacts): Condition[] {
   if (archive === undefined) return [];
   const { ageMs, lags, problem, to, writer } = archive;
-  const next = `the newest writes are not backed up: \`dqlited check backup ${to}\` on ${writer ?? address} says what the archive lacks`;
+  const next = `the newest writes are not backed up: \`dqlited check backup ${to}\` on ${writer ?? address} diagnoses the problem`;
   const age =
     ageMs === undefined ? 'has not been written yet' : `is ${Math.round(ageMs / 1000)} s old`;
   const failing = { address, cause: `it cannot use the archive: ${problem}`, next };

@@ -1,12 +1,13 @@
 import { type Config, hasQuickFailover } from '../settings/config.ts';
 import { type Condition, condition } from './condition-table.ts';
 
-/** Values of settings by their flags. */
+/** The values of settings, keyed by flag. */
 export type SharedSettings = { readonly [flag: string]: string };
 
 /**
- * The settings that should be the same on all members, because the leader's value counts or because
- * any member may have to write the archive. Paths may differ, so they only count as set or not.
+ * Returns the settings that should be the same on all members, either because only the leader's
+ * value applies or because any member may have to write the archive. Paths can legitimately differ,
+ * so only their presence is compared.
  */
 export function sharedSettings(config: Config): SharedSettings {
   const presence = (value: unknown): string => (value === undefined ? 'not set' : 'set');
@@ -16,7 +17,8 @@ export function sharedSettings(config: Config): SharedSettings {
     '--standbys': String(config.standbys),
     '--no-role-management': config.roleManagement ? 'not set' : 'set',
   };
-  // A witness serves no clients, and need not write the archive.
+  // Omit the remaining settings on a witness, which serves no clients and doesn't have to write the
+  // archive.
   if (config.witness) return ofAll;
   const { backupKeep, backupKeyFile, backupTo, maxDatabaseSize } = config;
   return {
@@ -35,7 +37,7 @@ export function sharedSettings(config: Config): SharedSettings {
   };
 }
 
-/** One condition for each setting that differs among the members that have told theirs. */
+/** Returns one condition for each setting that differs among the members that reported theirs. */
 export function differingSettings(
   members: readonly { readonly address: string; readonly settings: SharedSettings }[],
 ): Condition[] {
@@ -49,7 +51,7 @@ export function differingSettings(
     });
     return condition('settings_differ', {
       cause: `${flag} is ${places.join('; ')}`,
-      next: `give all servers the same ${flag}, and restart them one after the other`,
+      next: `give all servers the same ${flag}, and restart them one at a time`,
     });
   });
 }

@@ -6,7 +6,7 @@ import type { Transition } from '../../raft/events.ts';
 import type { RaftStatus } from '../../raft/status.ts';
 import type { ServerStatus } from './status.ts';
 
-/** The members of the cluster, in the order in which they were added. */
+/** Returns the cluster's members in the order in which they were added. */
 export function serverStatuses(
   self: ServerId,
   { raft, peers }: Pick<RaftNodeStatus, 'raft' | 'peers'>,
@@ -28,8 +28,8 @@ export function serverStatuses(
 }
 
 /**
- * How many more voters may fail before the cluster cannot write any more. A voter counts as failed when the leader has no
- * connection to it, or when its log does not follow.
+ * Returns how many more voters can fail before the cluster loses its quorum. A voter counts as
+ * failed if the leader has no connection to it or its log is not keeping up.
  */
 export function toleratedFailures(servers: readonly ServerStatus[]): number {
   const voters = servers.filter(({ role }) => role === 'voter');
@@ -39,7 +39,7 @@ export function toleratedFailures(servers: readonly ServerStatus[]): number {
   return Math.max(0, voters.filter(works).length - needed);
 }
 
-/** Why this server knows no leader, in one sentence. Undefined when it knows a leader. */
+/** Explains in one sentence why this server has no leader. Returns undefined if it has one. */
 export function reasonForNoLeader(
   self: ServerId,
   transition: Transition,
@@ -47,7 +47,7 @@ export function reasonForNoLeader(
 ): string | undefined {
   const { raft, peers } = node;
   if (transition.leader !== undefined) return undefined;
-  if (raft === undefined) return 'this server still reads its log';
+  if (raft === undefined) return 'this server is still loading its log';
   const { servers } = raft.configuration;
   const member = servers.find(({ id }) => id === self);
   if (member === undefined) {
@@ -73,7 +73,7 @@ function electionText(raft: RaftStatus): string {
     return `an election is under way in term ${term}; this server has the votes of ${votes.join(', ')}`;
   }
   if (suspected !== undefined) {
-    return `server ${suspected}, the leader of term ${term}, has closed its connection: an election follows`;
+    return `server ${suspected}, the leader of term ${term}, has closed its connection: an election is about to start`;
   }
   const vote = votedFor === undefined ? 'has not voted' : `has voted for server ${votedFor}`;
   return `no leader has contacted this server in term ${term}; it ${vote}`;

@@ -1,8 +1,8 @@
-/** The shortest pause between two calls. */
+/** The minimum interval between two warnings. */
 const WARNING_INTERVAL_MS = 10_000;
 
-/** Returns a function that calls `warn`, but at most once in ten seconds. For warnings that could fill the log. */
-export function seldom<Details extends unknown[]>(
+/** Throttles `warn` to one call every ten seconds. Use it for warnings that could flood the log. */
+export function rateLimited<Details extends unknown[]>(
   warn: (...details: Details) => void,
 ): (...details: Details) => void {
   let warnedAt = Number.NEGATIVE_INFINITY;

@@ -14,7 +14,10 @@ import { DataDirectory } from '../../storage/directory/directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 
-/** What a recovery changes in a data directory. A dry run returns the same, and changes nothing. */
+/**
+ * The changes that a recovery makes to a data directory. A dry run returns the same without
+ * applying them.
+ */
 export interface Recovery {
   readonly directory: string;
   readonly identity: Identity | undefined;
@@ -23,33 +26,36 @@ export interface Recovery {
   /** The members after the recovery. */
   readonly after: readonly Server[];
   /**
-   * The newest entry before the recovery. Operators recover the server whose newest entry has the highest term and index.
+   * The last log entry before the recovery. Operators should recover the server whose last entry
+   * has the highest term and index.
    */
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The index of the added entry. */
+  /** The index of the configuration entry that the recovery appends to the log. */
   readonly index: Index;
-  /** The term of the added entry. */
+  /** The term of the configuration entry that the recovery appends to the log. */
   readonly term: Term;
-  /** The archive that the cluster will continue. Undefined: it begins its own. */
+  /** The archive that the recovered cluster continues. Undefined if it starts a new one. */
   readonly archive: string | undefined;
 }
 
 /**
- * The largest configuration that fits into one block of the log, with its headers. C dqlite reads the block in one piece.
+ * The largest configuration that fits in one log block along with its headers. C dqlite reads the
+ * block in one piece.
  */
 const MAX_CONFIGURATION_BYTES = 4056;
 
 /**
- * Gives a stopped server new members, without the agreement of the old members. This is for a cluster that has lost its
- * majority for good.
+ * Forces a new membership on a stopped server, without the consent of the old members. Use it when
+ * a cluster has permanently lost its quorum.
  *
- * Adds one entry with the members to the log, in a new term. So the entry is newer than all entries of the old members, and
- * no old member can win an election against this server. (C dqlite writes term 1 here, and an old member can win. It accepts
- * the higher term.) The entry depends only on the files in the directory and on `members`.
+ * It appends one configuration entry to the log, in a new term. The entry is therefore newer than
+ * any entry of the old members, so none of them can win an election against this server. (C
+ * dqlite's own recovery writes term 1, which lets an old member win, but it accepts a log with the
+ * higher term.) The entry depends only on the files in the directory and on `members`.
  *
- * @param members undefined: only the server of this directory, at its present address
- * @throws UsageError when the members are not valid, or when the directory is in use, damaged or empty
+ * @param members defaults to just this directory's server, at its current address
+ * @throws UsageError if the members are invalid, or the directory is in use, damaged or empty
  */
 export async function recoverDataDirectory(
   path: string,
@@ -61,7 +67,7 @@ export async function recoverDataDirectory(
   const directory = await DataDirectory.open(path);
   try {
     const recovery = await plan(directory, members);
-    if (!options.dryRun) await carryOut(directory, recovery);
+    if (!options.dryRun) await applyRecovery(directory, recovery);
     return recovery;
   } finally {
     await directory.close();
@@ -74,11 +80,12 @@ function checkMembers(members: readonly Server[]): void {
   }
   for (const key of ['id', 'address'] as const) {
     const seen = new Set(members.map((member) => member[key]));
-    if (seen.size < members.length) throw new UsageError(`two --member have the same ${key}`);
+    if (seen.size < members.length)
+      throw new UsageError(`two --member options have the same ${key}`);
   }
   if (encodeConfiguration({ servers: members }).length > MAX_CONFIGURATION_BYTES) {
     throw new UsageError(
-      'too many members for one entry of the log: name fewer, and add the others later',
+      'too many members for one log entry: name fewer, and add the others later',
     );
   }
 }
@@ -100,10 +107,12 @@ async function plan(
   const after = members ?? (identity && [{ ...identity, role: 'voter' } as const]);
   if (after === undefined) {
     throw new UsageError(
-      `${directory.path} does not say which server it belongs to: name it with --member ID=ADDRESS`,
+      `${directory.path} does not record which server it belongs to: name it with --member ID=ADDRESS`,
     );
   }
-  // Files that were set aside belong to a cluster that is still running, and writing its archive.
+  // An `aside-` directory holds data that a server set aside because it diverged from its cluster.
+  // That cluster is still running, so a cluster recovered from this data must not write to the same
+  // archive.
   const isAside = basename(directory.path).startsWith('aside-');
   if (identity !== undefined && !after.some(({ id }) => id === identity.id)) {
     throw new UsageError(
@@ -123,8 +132,11 @@ async function plan(
   };
 }
 
-/** Writes the changes. Opens the log like a starting server, which also repairs it after a crash. */
-async function carryOut(directory: DataDirectory, recovery: Recovery): Promise<void> {
+/**
+ * Applies the recovery. It opens the log the way a starting server does, which also repairs it
+ * after a crash.
+ */
+async function applyRecovery(directory: DataDirectory, recovery: Recovery): Promise<void> {
   const { after, archive, identity, index, term } = recovery;
   const options = {
     directory: directory.path,
@@ -147,7 +159,7 @@ async function carryOut(directory: DataDirectory, recovery: Recovery): Promise<v
   } finally {
     await store.close();
   }
-  // The old members still have the old name. They must not mix with the new ones when they start again.
+  // Rename the cluster, so that old members cannot mix with the new ones if they come back.
   await directory.writeFounding({
     cluster: newClusterName(),
     founders: [],

@@ -4,7 +4,7 @@ import { findArchive } from '../../archive/find-archive.ts';
 import { textOf } from '../../archive/names.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
-import { patienceMs, type Wish } from '../../archive/restore-plan.ts';
+import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore-plan.ts';
 import { UsageError } from '../../base/errors.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
@@ -13,14 +13,17 @@ import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { holdsSettings } from './restored-settings.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
-/** What is to be restored. */
-export interface RestoreRequest extends Omit<Wish, 'nowMs'> {
+/** Selects the archive and the point in time to restore. */
+export interface RestoreRequest extends Omit<RestoreTarget, 'nowMs'> {
   readonly place: ArchivePlace;
-  /** The name of the cluster. Undefined: the archive has only one. */
+  /** The name of the cluster. May be undefined if the archive holds only one. */
   readonly cluster: string | undefined;
 }
 
-/** Restores one database into an SQLite file. An older file is replaced at the end, and stays if anything fails. */
+/**
+ * Restores one database to an SQLite file. An existing file is replaced only at the end, so it
+ * survives any failure.
+ */
 export async function restoreToFile(
   request: RestoreRequest,
   database: string,
@@ -36,7 +39,7 @@ export async function restoreToFile(
     if (found === undefined) {
       const names = [...existing.keys()].map(textOfName).join(', ') || 'none';
       throw new UsageError(
-        `there was no database "${database}" at that moment; there were: ${names}`,
+        `there was no database "${database}" at that time; the databases were: ${names}`,
       );
     }
     found.finish();
@@ -46,34 +49,39 @@ export async function restoreToFile(
 }
 
 /**
- * Restores all databases into an empty data directory. The server that starts there is the only member of a new cluster.
- * @param address that of the server
- * @throws UsageError when the directory holds data
+ * Restores all databases into an empty data directory. A server started on that directory becomes
+ * the only member of a new cluster.
+ * @param address the address of that server
+ * @throws UsageError if the directory already holds data
  */
 export async function restoreToDirectory(
   request: RestoreRequest,
   directory: string,
   address: string,
-): Promise<Restored> {
+): Promise<Restored & { readonly databaseCount: number }> {
   const path = resolve(directory);
   await createFolder(path);
   await mustBeFresh(path);
   return withRestored(path, request, async (files, restored) => {
+    const databaseCount = files.existing.size;
     await fillDataDirectory(path, address, files);
-    return restored;
+    return { ...restored, databaseCount };
   });
 }
 
-/** Restores all databases into files, which exist until `use` has resolved. @param parent the directory for the files */
+/**
+ * Restores all databases to temporary files, which exist until `use` resolves.
+ * @param parent the directory in which to create them
+ */
 async function withRestored<T>(
   parent: string,
   { cluster, place, ...wish }: RestoreRequest,
   use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
 ): Promise<T> {
   const { beforeMs } = wish;
-  if (beforeMs !== undefined && beforeMs > Date.now() + patienceMs) {
+  if (beforeMs !== undefined && beforeMs > Date.now() + catchUpTimeoutMs) {
     throw new UsageError(
-      `${textOf(beforeMs)} is in the future: choose an earlier moment, or leave out --at for the newest state`,
+      `${textOf(beforeMs)} is in the future: choose an earlier time, or omit --at for the newest state`,
     );
   }
   const archive = await findArchive(place, cluster);

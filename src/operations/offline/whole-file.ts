@@ -3,15 +3,16 @@ import { readlink, realpath } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Failure, UsageError } from '../../base/errors.ts';
 
-/** SQLite lays the files with these endings over a database when it opens the database. */
+/** The suffixes of the files that SQLite applies to a database when it opens it. */
 const companionEndings = ['-wal', '-shm', '-journal'];
 
 /** The first bytes of every SQLite database. */
 const sqliteMagic = 'SQLite format 3\0';
 
 /**
- * The path that a new SQLite file gets: behind symbolic links, where SQLite looks for its journal.
- * @throws UsageError when a directory or a device is there
+ * Returns the real path for a new SQLite file. Symbolic links are resolved, since that is where
+ * SQLite looks for the journal.
+ * @throws UsageError if the path is a directory or a device
  */
 export async function targetOf(file: string): Promise<string> {
   try {
@@ -22,13 +23,14 @@ export async function targetOf(file: string): Promise<string> {
     const linked = await readlink(file).catch(() => undefined);
     return linked === undefined ? resolve(file) : targetOf(resolve(dirname(file), linked));
   }
-  throw new UsageError(`${file} is no regular file: name another one`);
+  throw new UsageError(`${file} is not a regular file: name another one`);
 }
 
 /**
- * Moves a complete SQLite file to `path`, whole and alone: the log and the journal of an older file there are removed. After a failure
- * the older file has them still. Synchronous, so that no signal handler runs between the steps.
- * @param finished a file that is flushed to the disk, on the same file system
+ * Moves a complete SQLite file to `path`, and removes the WAL and journal of any file that it
+ * replaces. If the move fails, the old file keeps its WAL and journal. The function is synchronous,
+ * so that no signal handler can run between the steps.
+ * @param finished a file on the same file system that has already been fsynced
  * @param path see `targetOf`
  */
 export function placeSqliteFile(finished: string, path: string): void {
@@ -45,7 +47,8 @@ export function placeSqliteFile(finished: string, path: string): void {
       renameSync(companion.from, companion.aside);
       moved.push(companion);
     }
-    // After a power failure the new file must not be there with the old log.
+    // Fsync the directory first, so that a power failure cannot leave the new file next to the old
+    // WAL.
     if (moved.length > 0) flush(directory);
     renameSync(finished, path);
   } catch (error) {
@@ -56,7 +59,10 @@ export function placeSqliteFile(finished: string, path: string): void {
   flush(directory);
 }
 
-/** Whether the file exists. @throws Failure when it is a database itself, which only has the name of a log */
+/**
+ * Returns true if `file`, the WAL or journal path of `database`, exists.
+ * @throws Failure if the file is actually a separate SQLite database that happens to have that name
+ */
 function isCompanion(file: string, database: string): boolean {
   let descriptor: number;
   try {
@@ -73,7 +79,7 @@ function isCompanion(file: string, database: string): boolean {
     closeSync(descriptor);
   }
   throw new Failure(
-    `${file} is a database, and SQLite would take it for the log of ${database}: name another file`,
+    `${file} is a database, and SQLite would mistake it for the log of ${database}: name another file`,
   );
 }
 

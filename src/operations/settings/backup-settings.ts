@@ -5,46 +5,46 @@ const second = 1000;
 const day = 24 * 3600 * second;
 
 /**
- * The settings of the group `backup`: see `settings`. In the file they may also stand below `backup:`, without the beginning of their
- * names.
+ * The backup settings. The configuration file may also nest them under `backup:`, without the
+ * `backup-` prefix.
  */
 export const backupSettings = {
   backupTo: optional({
     kind: archivePlace,
-    unset: 'no archive',
+    unset: 'none; backups are off',
     group: 'backup',
-    doc: 'Where the cluster keeps its archive, from which every moment can be restored',
-    note: 'A directory, or s3://BUCKET/PATH. Give all servers the same value: see docs/backup.md.',
+    doc: 'Location of the backup archive, which allows a restore to any point in time',
+    note: 'This is a directory or s3://BUCKET/PATH. Use the same value on every server. See [backups](backup.md).',
   }),
   backupInterval: setting({
     kind: duration(100, day),
     fallback: second,
     group: 'backup',
-    doc: 'How long a write may wait until it is in the archive',
-    note: 'Each interval with writes costs one request to the bucket.',
+    doc: 'How long a committed write may wait before it is archived',
+    note: 'Each interval that contains writes costs one request to the bucket.',
   }),
   backupKeep: setting({
     kind: duration(60 * second, 36_500 * day),
     fallback: 30 * day,
     group: 'backup',
-    doc: 'How far back the databases can be restored; older parts of the archive are removed',
+    doc: 'How far back databases can be restored; older parts of the archive are deleted',
   }),
   backupKeyFile: optional({
     kind: path('FILE'),
-    unset: 'the archive is not encrypted',
+    unset: 'none; the archive is not encrypted',
     group: 'backup',
-    doc: 'File with the key that encrypts the archive: 64 hexadecimal digits',
-    note: '`openssl rand -hex 32` makes one. Keep a copy elsewhere: restores need it.',
+    doc: 'File that contains the encryption key of the archive, as 64 hexadecimal digits',
+    note: 'Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it.',
   }),
   backupEndpoint: optional({
     kind: anyText('URL', 'a URL like https://s3.example.org'),
-    unset: 'that of Amazon',
+    unset: 'Amazon S3',
     group: 'backup',
-    doc: 'URL of the S3 server, if it is not that of Amazon',
+    doc: 'URL of an S3-compatible service to use instead of Amazon S3',
   }),
   backupRegion: optional({
     kind: anyText('REGION', 'a name like eu-central-1'),
-    unset: 'the region in the configuration of AWS',
+    unset: 'the region in the AWS configuration',
     group: 'backup',
     doc: 'Region of the bucket',
   }),

@@ -4,26 +4,28 @@ import { textOfFile } from '../../base/text-file.ts';
 import { parseYaml, scalarText, type YamlFile } from '../../base/yaml-file.ts';
 import { fileKeyOf, type SettingName, settingNamed, settingOf } from './options.ts';
 
-/** A setting as it stands in the file. */
+/** An unparsed setting from the configuration file. */
 export interface FileSetting {
   readonly text: string;
-  /** For messages: `id in cluster.yaml`. */
+  /** How error messages refer to the setting, for example `id in cluster.yaml`. */
   readonly spelling: string;
 }
 
-/** What the reader has to tell. After a problem the server does not start. */
+/**
+ * Collects diagnostics while the settings are read. Any problem prevents the server from starting.
+ */
 export interface Remarks {
   readonly problems: string[];
   readonly warnings: string[];
 }
 
-/** The settings in a configuration file, as text. */
+/** Reads the configuration file and returns its settings as unparsed strings. */
 export function readConfigFile(path: string, remarks: Remarks): Map<SettingName, FileSetting> {
   const found = new Map<SettingName, FileSetting>();
   const file = readYaml(path, remarks.problems);
   if (file === undefined || file.contents === null) return found;
   if (!isMap(file.contents)) {
-    remarks.problems.push(`${path} must hold "name: value" lines, with a blank behind the colon`);
+    remarks.problems.push(`${path} must hold "name: value" lines, with a space after the colon`);
     return found;
   }
   for (const { key, node, line } of entriesOf(file, file.contents.items, '')) {
@@ -31,7 +33,7 @@ export function readConfigFile(path: string, remarks: Remarks): Map<SettingName,
     const text = isSeq(node) ? node.items.map(scalarText).join(',') : scalarText(node);
     if (name === undefined || name === 'config') {
       remarks.problems.push(
-        `${path}, line ${line}, holds "${key}", which is no setting: see docs/configuration.md`,
+        `${path}, line ${line}, holds "${key}", which is not a setting: see docs/configuration.md`,
       );
     } else if (text === undefined) {
       remarks.problems.push(`${key} in ${path} must be ${settingOf(name).kind.allowed}`);
@@ -59,7 +61,7 @@ function readYaml(path: string, problems: string[]): YamlFile | undefined {
   return undefined;
 }
 
-/** `backup: { to: … }` is the same as `backup-to: …`. */
+/** Flattens nested mappings, so that `backup: { to: … }` is equivalent to `backup-to: …`. */
 function* entriesOf(
   file: YamlFile,
   pairs: readonly Pair[],

@@ -16,36 +16,45 @@ import type { Reading } from './setting-kinds.ts';
 import { defaultTlsDir, hasCertificate, problemOfTls } from './tls-files.ts';
 
 /**
- * Where the value of a setting comes from. It matters when the data directory says something else: then a default value is
- * ignored, and any other value is an error.
+ * The source of a setting's value. It matters when the value disagrees with what the data directory
+ * records: a default is then ignored, whereas an explicit value is an error.
  */
 export type Origin = 'flag' | 'variable' | 'file' | 'default';
 
-/** The value of every setting. The values are checked, and the object is frozen. */
+/** The validated value of every setting. The object is frozen. */
 export interface Config extends Settings {
   readonly origins: { readonly [Name in SettingName]: Origin };
-  /** The token in --join. `join` has its address instead. */
+  /**
+   * The invitation token passed to --join, if any. `join` then holds the address from the token.
+   */
   readonly joinToken: JoinToken | undefined;
-  /** The memory limit of the cgroup. Only a server that has the process to itself looks for one. */
+  /**
+   * The memory limit of the process's cgroup. It is not looked up for an embedded server, which
+   * shares its process with the application.
+   */
   readonly cgroupMemory?: number | undefined;
-  /** Sentences about values that may not be the ones that were meant. */
+  /** Warnings about values that are valid but probably not what the operator meant. */
   readonly warnings: readonly string[];
 }
 
-/** The settings that were given on the command line, as text. */
+/** The unparsed values of the command-line flags. */
 export type FlagTexts = { readonly [Name in SettingName]?: string };
 
 interface Given {
   readonly text: string;
   readonly origin: Origin;
-  /** The name that the operator has written, for messages: `--id`, `DQLITED_ID`, `id in cluster.yaml`. */
+  /**
+   * The setting as the operator wrote it, for error messages: `--id`, `DQLITED_ID` or
+   * `id in cluster.yaml`.
+   */
   readonly spelling: string;
 }
 
 /**
- * Collects the settings. A flag takes precedence over a variable of the environment, a variable over the file, the file over
- * the default. Unknown variables are ignored, because orchestrators set names like `DQLITED_PORT` on their own.
- * @throws UsageError that lists all mistakes
+ * Merges and validates the settings. Flags take precedence over environment variables, followed by
+ * the configuration file and then the defaults. Unknown variables are ignored, because
+ * orchestrators inject names such as `DQLITED_PORT`.
+ * @throws UsageError listing every invalid setting
  */
 export function loadConfig(
   flags: FlagTexts,
@@ -73,6 +82,7 @@ export function loadConfig(
   }
   if (problems.length === 0) {
     deriveSettings(values as unknown as DerivedSettings, problems);
+    fitLargestLiveResult(values, origins);
     fitIntoMemoryLimit(values, origins, problems);
     checkTogether(values as unknown as Settings, problems);
   }
@@ -90,7 +100,9 @@ function fromFlag(name: SettingName, flags: FlagTexts): Given | undefined {
   return text === undefined ? undefined : { text, origin: 'flag', spelling };
 }
 
-/** An empty variable counts as unset, because unit files and compose files cannot remove a variable. */
+/**
+ * Treats an empty variable as unset, because unit files and Compose files cannot remove a variable.
+ */
 function fromVariable(
   name: SettingName,
   environment: { readonly [variable: string]: string | undefined },
@@ -105,7 +117,10 @@ function fromFile(setting: FileSetting | undefined): Given | undefined {
   return setting && { ...setting, origin: 'file' };
 }
 
-/** LIBDQLITE_TRACE switches on the trace of C servers with any value except 0. This server also accepts names of parts. */
+/**
+ * Honors LIBDQLITE_TRACE. As in C dqlite, any value but 0 enables tracing. A list of the subsystems
+ * to trace is also accepted.
+ */
 function fromVariableOfC(
   name: SettingName,
   { LIBDQLITE_TRACE: text }: { readonly [variable: string]: string | undefined },
@@ -116,7 +131,7 @@ function fromVariableOfC(
   return { text: known ? text : '1', origin: 'variable', spelling: 'LIBDQLITE_TRACE' };
 }
 
-/** The settings that `deriveSettings` changes. */
+/** The settings that `deriveSettings` reads or modifies. */
 interface DerivedSettings {
   readonly dataDir: string;
   readonly cluster?: readonly string[] | undefined;
@@ -126,24 +141,39 @@ interface DerivedSettings {
   readonly tlsCert?: string | undefined;
 }
 
-/** Takes a token in --join apart, and finds the certificates that lie beside the data directory. */
+/** Parses an invitation token in --join, and looks for certificates next to the data directory. */
 function deriveSettings(settings: DerivedSettings, problems: string[]): void {
   const token = settings.join?.find(isToken);
   if (token !== undefined) {
     settings.joinToken = parseToken(token);
-    // With --cluster the server knows whom to join, and uses the token only for its certificate.
+    // With --cluster the server already knows its peers, and needs the token only to obtain a
+    // certificate.
     settings.join =
       settings.joinToken && !settings.cluster ? [settings.joinToken.address] : undefined;
-    // The token is not shown: most of its secret may be right.
+    // Do not echo the token: even a damaged one may contain most of the secret.
     const advice = 'copy the whole line that `dqlited cluster invite` has printed';
-    if (!settings.joinToken) problems.push(`a part of the token in --join is wrong: ${advice}`);
+    if (!settings.joinToken)
+      problems.push(`the token in --join is malformed or incomplete: ${advice}`);
   }
   const beside = defaultTlsDir(settings.dataDir);
   const isUsed = settings.joinToken !== undefined || hasCertificate(beside);
   if (isUsed && settings.tlsCert === undefined) settings.tlsDir ??= beside;
 }
 
-/** Lowers the defaults that would not fit into --memory-limit. What the operator has set stays. */
+/**
+ * Unless --max-live-memory was set explicitly, raises it to at least four times --max-message-size,
+ * so that a live query can hold a result of the maximum message size.
+ */
+function fitLargestLiveResult(
+  values: Record<string, unknown>,
+  origins: Readonly<Record<string, Origin>>,
+): void {
+  const { maxLiveMemory, maxMessageSize } = values as unknown as Settings;
+  if (origins.maxLiveMemory !== 'default') return;
+  values.maxLiveMemory = Math.max(maxLiveMemory, 4 * maxMessageSize);
+}
+
+/** Lowers the defaults that would not fit within --memory-limit. Explicit values are left alone. */
 function fitIntoMemoryLimit(
   values: Record<string, unknown>,
   origins: Readonly<Record<string, Origin>>,
@@ -165,7 +195,7 @@ function fitIntoMemoryLimit(
   }
 }
 
-/** Checks the rules that involve several settings. */
+/** Validates the constraints that span several settings. */
 function checkTogether(settings: Settings, problems: string[]): void {
   if (settings.snapshotTrailing < settings.snapshotThreshold) {
     problems.push(
@@ -174,7 +204,7 @@ function checkTogether(settings: Settings, problems: string[]): void {
   }
   if (settings.voters % 2 === 0) {
     problems.push(
-      `--voters must be odd, not ${settings.voters}: one voter less survives as many failures`,
+      `--voters must be odd, not ${settings.voters}: a cluster with one voter fewer tolerates just as many failures`,
     );
   }
   const incomplete = settings.cluster?.find((one) => !/^@|:\d+$/.test(one));
@@ -182,7 +212,7 @@ function checkTogether(settings: Settings, problems: string[]): void {
     problems.push(`--cluster ${incomplete} has no port: write ${incomplete}:9001`);
   }
   if (settings.cluster !== undefined && settings.join !== undefined) {
-    problems.push('--join is not needed with --cluster: leave it out');
+    problems.push('--join is not needed with --cluster: omit it');
   }
   const tlsProblem = problemOfTls(settings);
   if (tlsProblem !== undefined) problems.push(tlsProblem);
@@ -214,17 +244,23 @@ function listed(problems: readonly string[]): string {
   return `${problems.length} settings need attention:\n${problems.map((line) => `  ${line}`).join('\n')}`;
 }
 
-/** Whether the election timeout adapts, with `electionTimeoutMs` as its upper bound. */
+/**
+ * Returns true if the election timeout is adaptive, which is the case unless the operator has set
+ * --network-latency. `electionTimeoutMs` is then only its upper bound.
+ */
 export function hasQuickFailover({ origins }: Config): boolean {
   return origins.networkLatency === 'default';
 }
 
-/** The election timeout. It is 15 times the network latency, as in C dqlite. */
+/** Returns the election timeout, which is 15 times the network latency, as in C dqlite. */
 export function electionTimeoutMs({ networkLatency }: Config): number {
   return 15 * networkLatency;
 }
 
-/** How the server divides --memory-limit, or else the limit of its cgroup. Undefined if it has neither. */
+/**
+ * Returns the budget derived from --memory-limit or, failing that, from the cgroup's limit. Returns
+ * undefined if there is no limit.
+ */
 export function memoryBudget({
   cgroupMemory,
   memory,
@@ -235,8 +271,9 @@ export function memoryBudget({
 }
 
 /**
- * The resident memory near which the server refuses work. An embedded server has no such limit,
- * because the memory of its process also belongs to the application.
+ * Returns the memory limit (resident set size) that this server enforces by rejecting work as it
+ * approaches the limit. An embedded server enforces no limit, because it shares the memory of its
+ * process with the application.
  */
 export function enforcedMemoryLimit(server: {
   readonly config: Config;

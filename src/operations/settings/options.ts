@@ -21,72 +21,75 @@ import { webSettings } from './web-settings.ts';
 const hour = 3_600_000;
 const gibibyte = 1024 ** 3;
 
-/** Every setting of `dqlited start`. Flag, environment variable and file key are made from the name of the row. */
+/**
+ * Every setting of `dqlited start`. The flag, the environment variable and the key in the
+ * configuration file are all derived from the property name.
+ */
 export const settings = {
   address: setting({
     kind: address,
     fallback: '127.0.0.1:9001',
     group: 'server',
     doc: 'Address at which clients and other servers reach this server',
-    note: 'Clients compare addresses as strings: give exactly the one that they dial, never 0.0.0.0.',
+    note: 'Clients compare addresses as strings, so use exactly the address that they dial, never 0.0.0.0.',
   }),
   listen: optional({
     kind: address,
     unset: 'the value of --address',
     group: 'server',
-    doc: 'Address on which this server listens, if it is not --address',
-    note: 'For example 0.0.0.0:9001 in a container.',
+    doc: 'Address to listen on, if it differs from --address',
+    note: 'For example, 0.0.0.0:9001 in a container.',
   }),
   http: optional({
     kind: address,
-    unset: 'none: HTTP is spoken on the port for all clients',
+    unset: 'none; HTTP is served on the main port',
     group: 'server',
-    doc: 'Address on which this server listens for HTTP alone',
-    note: 'Without TLS, programs on other machines get only metrics and health there.',
+    doc: 'Additional address to listen on, for HTTP only',
+    note: 'Without TLS, other machines can reach only the metrics and health endpoints there.',
   }),
   httpOnMainPort: setting({
     kind: flag,
     fallback: true,
     flag: '--no-http',
     group: 'server',
-    doc: 'Whether this server speaks HTTP on the port for all clients',
-    note: 'The address of --http speaks it in any case.',
+    doc: 'Whether the main port serves HTTP; it does unless you pass --no-http',
+    note: 'The address given with --http serves HTTP either way.',
   }),
   doubleQuotedStrings: setting({
     kind: flag,
     fallback: true,
     flag: '--no-double-quoted-strings',
     group: 'server',
-    doc: 'Whether an unknown name in double quotes counts as a string',
-    note: 'Switch it off on all servers, so that a misspelt column is an error. Views and triggers that rely on it then fail.',
+    doc: 'Whether an unknown "identifier" is read as a string; on by default',
+    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error. Views and triggers that rely on such strings then fail.',
   }),
   extendedErrorCodes: setting({
     kind: flag,
     fallback: false,
     group: 'server',
-    doc: 'Whether clients of libSQL get SQLITE_CONSTRAINT_UNIQUE instead of SQLITE_CONSTRAINT',
-    note: 'The same for all extended result codes.',
+    doc: 'Report extended result codes, such as SQLITE_CONSTRAINT_UNIQUE, to libSQL clients',
+    note: 'By default they get the primary code, such as SQLITE_CONSTRAINT.',
   }),
   dataDir: setting({
     kind: path('DIR'),
     fallback: 'data',
     group: 'server',
-    doc: 'Data directory: holds the log, the snapshots, and the id and address of this server',
-    note: 'The server creates a missing directory.',
+    doc: 'Directory for the Raft log, the snapshots, and the id and address of this server',
+    note: 'It is created if it does not exist.',
   }),
   id: optional({
     kind: unsigned64(1n),
-    unset: '1 for the first server of a cluster, a generated number for the others',
+    unset: '1 for the first server of a cluster, generated for the others',
     group: 'server',
-    doc: 'Id of this server in the cluster; it never changes',
-    note: 'It has no effect with --cluster. Never use an id again, not even after the data directory was emptied.',
+    doc: 'Permanent id of this server in the cluster',
+    note: 'It is ignored with --cluster. Never reuse an id, even after wiping the data directory.',
   }),
   failureDomain: setting({
     kind: unsigned64(0n),
     fallback: 0n,
     group: 'server',
-    doc: 'Number of the rack, zone or site of this server',
-    note: 'The leader spreads the voters over the failure domains.',
+    doc: 'Number that identifies the rack, zone or site of this server',
+    note: 'The leader spreads the voters across failure domains.',
   }),
   ...securitySettings,
   ...webSettings,
@@ -95,258 +98,259 @@ export const settings = {
     kind: integer('N', 1, 1_000_000_000),
     fallback: 4096,
     group: 'storage',
-    doc: 'Number of log entries after which the server writes a snapshot',
-    note: 'A smaller one means faster restarts, and more writing.',
+    doc: 'Number of log entries after which the server takes a snapshot',
+    note: 'A lower value makes restarts faster, at the cost of more disk writes.',
   }),
   snapshotTrailing: setting({
     kind: integer('N', 4, 1_000_000_000),
     fallback: 8192,
     group: 'storage',
-    doc: 'Number of log entries that stay in the log after a snapshot; at least --snapshot-threshold',
-    note: 'A follower that lacks more gets pages instead.',
+    doc: 'Number of log entries to retain after a snapshot; at least --snapshot-threshold',
+    note: 'A follower that falls further behind is sent database pages instead of log entries.',
   }),
   maxLogSize: setting({
     kind: size(1024 ** 2, 64 * gibibyte),
     fallback: 128 * 1024 ** 2,
     group: 'storage',
-    doc: 'Size of the log, in bytes, after which the server writes a snapshot',
-    note: 'After a snapshot at most this much of the older log stays; with databases above 64 MiB, up to their size. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.',
+    doc: 'Size of the log at which the server takes a snapshot',
+    note: 'This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.',
   }),
   maxCatchUpLog: setting({
     kind: size(0, 1024 * gibibyte),
     fallback: 4 * gibibyte,
     group: 'storage',
-    doc: 'How much older log the leader keeps for a server that catches up after a snapshot, in bytes',
-    note: 'A server that lacks more gets another snapshot. The leader keeps nothing for it while the disk is full.',
+    doc: 'Maximum amount of old log that the leader retains for a server that is catching up',
+    note: 'It lets a server that has received a snapshot continue from the log. A server that falls further behind is sent another snapshot. The leader retains nothing extra while its disk is full.',
   }),
   autoRecovery: setting({
     kind: flag,
     fallback: false,
     group: 'storage',
-    doc: 'Whether a server with a damaged log moves the damaged files aside and starts',
-    note: 'If not, it refuses to start. This server may lose acknowledged writes: use the setting only when other servers have them.',
+    doc: 'If the log is damaged, move the damaged files aside and start anyway',
+    note: 'By default the server refuses to start. With this setting it may lose acknowledged writes, so use it only when other servers have them.',
   }),
   scrubInterval: setting({
     kind: duration(0, 365 * 24 * hour),
     fallback: 7 * 24 * hour,
     group: 'storage',
-    doc: 'How often the server reads all of its files to find what the disk has lost; 0: never',
-    note: 'The first time is an hour after its start. Damage is repaired from memory or other servers.',
+    doc: 'How often to read all data files to detect disk corruption; 0 disables scrubbing',
+    note: 'The first scrub runs an hour after startup. Damage is repaired from memory or from other servers.',
   }),
   changesKeep: setting({
     kind: duration(1000, 365 * 24 * hour),
     fallback: 24 * hour,
     group: 'storage',
-    doc: 'How long the change feeds keep a commit',
+    doc: 'How long change feeds retain a commit',
   }),
   changesMaxSize: setting({
     kind: size(64 * 1024, 1024 * gibibyte),
     fallback: gibibyte,
     group: 'storage',
-    doc: 'Disk space for all change feeds; beyond it the oldest commits leave early',
+    doc: 'Disk space for all change feeds; the oldest commits are evicted when it runs out',
   }),
   ...backupSettings,
   busyTimeout: setting({
     kind: time('MS', 0, hour),
     fallback: 5000,
     group: 'limits',
-    doc: 'How long a write waits for other writers before "database is locked", in milliseconds',
+    doc: 'How long a write waits for the write lock before it fails with "database is locked"',
     live: true,
   }),
   idleTransactionTimeout: setting({
     kind: time('MS', 0, 24 * hour),
     fallback: 30_000,
     group: 'limits',
-    doc: 'An open transaction without requests is rolled back after this time, in ms; 0: never',
-    note: 'An open transaction keeps other writers waiting, or old pages in memory.',
+    doc: 'Roll back a transaction that has been idle for this long; 0 disables the timeout',
+    note: 'An open transaction blocks other writers, or pins old pages in memory.',
     live: true,
   }),
   statementTimeout: setting({
     kind: time('MS', 0, 24 * hour),
     fallback: 60_000,
     group: 'limits',
-    doc: 'A statement is interrupted after this time, in milliseconds; 0: never',
-    note: 'Raise it before you index a large table.',
+    doc: 'Interrupt a statement that runs for longer than this; 0 disables the timeout',
+    note: 'Raise it before you build an index on a large table.',
     live: true,
   }),
   maxConnections: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 20_000,
     group: 'limits',
-    doc: 'Largest number of clients that have a database open at the same time',
-    note: 'The server accepts 64 connections more, for other servers and for operators. When there are too many, it closes connections on which no request has arrived. Each connection needs a file descriptor: see LimitNOFILE.',
+    doc: 'Maximum number of client connections that have a database open',
+    note: 'The server accepts 64 additional connections for other servers and for operators. When it has too many, it closes those that have not sent a request yet. Each connection needs a file descriptor, so check LimitNOFILE.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),
     fallback: 10_000,
     group: 'limits',
-    doc: 'Largest number of open feeds and live queries',
+    doc: 'Maximum number of open change feeds and live queries',
   }),
   liveInterval: setting({
     kind: time('MS', 1, hour),
     fallback: 20,
     group: 'limits',
-    doc: 'Shortest pause between two runs of a live query, in milliseconds',
+    doc: 'Minimum pause between two runs of a live query',
   }),
   maxLiveRuns: setting({
     kind: integer('N', 1, 10_000),
     fallback: 32,
     group: 'limits',
-    doc: 'Largest number of live queries that run at the same time; the others wait for their turn',
-    note: 'Only a quarter of them may have a large result or take long, so that small queries stay prompt.',
+    doc: 'Maximum number of live queries that execute at once; the rest are queued',
+    note: 'At most a quarter of them may be slow or have a large result, so that small queries stay responsive.',
   }),
   maxLiveMemory: setting({
     kind: size(1024 ** 2, 64 * gibibyte),
     fallback: 256 * 1024 ** 2,
     group: 'limits',
-    doc: 'Memory for the results of all live queries together',
-    note: 'When it is used up, the server evicts results that it has already sent. If that is not enough, a query ends with BUSY. One result may take 7/16 of it.',
+    doc: 'Total memory for the results of live queries',
+    note: 'When it runs out, the server evicts results that it has already sent. If that is not enough, a query fails with BUSY. A single result may use 7/16 of this limit. The default is raised to four times --max-message-size if that is larger.',
   }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,
     group: 'limits',
-    doc: 'TLS handshakes a second with the clients of one address that show no accepted certificate',
-    note: 'Further ones wait. Raise it when many clients with passwords come through one proxy, with a connection for each request.',
+    doc: 'Maximum TLS handshakes per second from one address, for clients without a valid certificate',
+    note: 'Excess handshakes are delayed. Raise the limit if many password clients share one proxy and open a connection for each request.',
   }),
   maxMessageSize: setting({
     kind: size(65_536, gibibyte),
     fallback: 64 * 1024 ** 2,
     group: 'limits',
-    doc: 'Longest message of a client; after a longer message the connection is closed',
+    doc: 'Maximum size of a client message; a larger one closes the connection',
   }),
   maxClientMemory: setting({
     kind: size(1024 ** 2, gibibyte),
     fallback: 512 * 1024 ** 2,
     group: 'limits',
-    doc: 'Memory for messages, prepared statements and unread answers of all clients together',
-    note: 'When it is used up, the client that holds the most fails or is disconnected.',
+    doc: 'Total memory for the requests, prepared statements and unread responses of all clients',
+    note: 'When it runs out, the client that holds the most gets an error or is disconnected.',
   }),
   maxStatementSize: setting({
     kind: size(1000, gibibyte),
     fallback: 16 * 1024 ** 2,
     group: 'limits',
-    doc: 'Longest SQL statement; a longer statement fails',
+    doc: 'Maximum length of an SQL statement',
   }),
   maxValueSize: setting({
     kind: size(4096, gibibyte - 1),
     fallback: 256 * 1024 ** 2,
     group: 'limits',
-    doc: 'Longest text, blob or row',
+    doc: 'Maximum size of a string, blob or row',
   }),
   maxTemporarySize: setting({
     kind: size(1024 ** 2, 2 ** 40),
     fallback: 2 * gibibyte,
     group: 'limits',
-    doc: 'Room for temporary tables, sorting and long values of all clients together',
-    note: 'It is in memory, and on the disk when that is full. A statement that would need more fails alone. Statements that write to a database may use as much of the disk as is free.',
+    doc: 'Total space for temporary tables, sorting and large values, across all clients',
+    note: 'The space is in memory and spills to disk. A statement that would exceed the limit fails without affecting others. Statements that write to a database may use whatever disk space is free.',
   }),
   maxStatements: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 10_000,
     group: 'limits',
-    doc: 'Largest number of prepared statements of one connection',
+    doc: 'Maximum number of prepared statements per connection',
   }),
   maxDatabases: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 100_000,
     group: 'limits',
-    doc: 'Largest number of databases',
-    note: 'One that was only opened does not count. Each takes about 20 KB of memory, and its contents.',
+    doc: 'Maximum number of databases',
+    note: 'A database that has been opened but never written to does not count. Each database takes about 20 KB of memory in addition to its content.',
   }),
   memoryLimit: optional({
-    // `loadConfig` checks the lower bound, because it depends on --memory.
+    // Parsing accepts any size, because the smallest valid limit depends on --memory. `loadConfig`
+    // checks the lower bound once both settings are known.
     kind: { ...size(leastMemoryLimit, 2 ** 44), read: size(0, 2 ** 44).read },
-    unset: 'none; the server sizes itself for the limit of its cgroup',
+    unset: 'none; the server sizes itself to the limit of its cgroup',
     group: 'limits',
-    doc: 'Memory for the whole process; near this limit new requests wait, and then fail',
-    note: 'It lowers the defaults of --memory, --sql-threads and several limits on clients: see [the memory limit](operations.md#the-memory-limit).',
+    doc: 'Memory limit for the whole process; near it, new requests wait and eventually fail',
+    note: 'Setting it lowers the defaults of --memory, --sql-threads and several client limits. See [the memory limit](memory.md#the-memory-limit).',
   }),
   memory: optional({
     kind: size(1024 ** 2, 2 ** 44),
-    unset: 'half of the memory of the machine, or a share of the memory limit; 16 MiB on a witness',
+    unset: 'half of the RAM, or a share of the memory limit; 16 MiB on a witness',
     group: 'limits',
-    doc: 'Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them',
-    note: 'A small write fails if the pages that changed since the last checkpoint would take twice this memory. To bound the whole process, set --memory-limit instead.',
+    doc: 'Size of the page cache; pages that do not fit are read from disk on demand',
+    note: 'A small write fails if the pages changed since the last checkpoint would take up twice this amount. To limit the whole process, set --memory-limit instead.',
   }),
   maxDatabaseSize: optional({
     kind: size(65_536, 2 ** 44),
-    unset: 'no limit but the disk',
+    unset: 'limited only by the disk',
     group: 'limits',
-    doc: 'Largest size of one database; a write that needs more fails',
-    note: 'The limit of the leader counts.',
+    doc: 'Maximum size of a database; a write that would exceed it fails',
+    note: 'Only the value on the leader applies.',
   }),
   maxTransactionPages: optional({
     kind: integer('N', 16, 2 ** 31),
-    unset: 'no limit but --memory',
+    unset: 'limited only by --memory',
     group: 'limits',
-    doc: 'Largest number of pages that one transaction may change; a page has 4096 bytes',
+    doc: 'Maximum number of 4096-byte pages that one transaction may change',
     note: 'See also [large transactions](operations.md#large-transactions).',
   }),
   maxUncommittedTransactions: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 4096,
     group: 'limits',
-    doc: 'Transactions of one database that may wait for their commit before further writers wait',
+    doc: 'Maximum number of commits in flight per database; further writers wait',
   }),
   maxUncommittedPages: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 32_768,
     group: 'limits',
-    doc: 'Pages of one database that uncommitted transactions may have changed before further writers wait',
+    doc: 'Maximum number of changed pages in flight per database; further writers wait',
   }),
   maxReturningSize: setting({
     kind: size(4096, gibibyte),
     fallback: 16 * 1024 ** 2,
     group: 'limits',
-    doc: 'Largest result of a writing statement with RETURNING',
+    doc: 'Maximum size of the result of a write with RETURNING',
   }),
   queryStallTimeout: setting({
     kind: time('MS', 0, 24 * hour),
     fallback: 60_000,
     group: 'limits',
-    doc: 'A query whose client reads no rows is ended after this time, in milliseconds; 0: never',
+    doc: 'Abort a query whose client has read no rows for this long; 0 disables the timeout',
     live: true,
   }),
   engine: setting({
     kind: choice(['sqlite-wasm', 'wa-sqlite']),
     fallback: 'sqlite-wasm',
     group: 'storage',
-    doc: 'Build of SQLite that runs the statements',
-    note: 'With wa-sqlite clients do not get the types of date and boolean columns.',
+    doc: 'SQLite build that executes statements',
+    note: 'With wa-sqlite, clients do not receive the declared types of date and boolean columns.',
   }),
   diskBackend: setting({
     kind: choice(['auto', 'io_uring', 'thread', 'node']),
     fallback: 'auto',
     group: 'storage',
-    doc: 'How the server writes its log; auto takes the fastest way that works on this machine',
+    doc: 'I/O backend for writing the log; auto picks the fastest one available',
   }),
   stopTimeout: setting({
     kind: time('MS', 0, hour),
     fallback: 10_000,
     group: 'operation',
-    doc: 'How long a stopping server waits for requests that are under way, in milliseconds',
+    doc: 'How long to wait for requests in flight during shutdown',
   }),
   sqlThreads: setting({
     kind: integer('COUNT', 0, 256),
     fallback: 32,
     group: 'operation',
-    doc: 'Threads for long SQL statements, started when they are needed; 0: all run on the main thread',
-    note: 'When all are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.',
+    doc: 'Maximum number of threads for long statements; 0 runs everything on the main thread',
+    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client.',
   }),
   commitDelay: setting({
     kind: time('MS', 0, 1000),
     fallback: 5,
     group: 'operation',
-    doc: 'How long a commit may wait for the next transactions of a long queue, in milliseconds; 0: never',
-    note: 'A commit waits only while at least four other sessions wait for the write lock of its database. Their transactions then share one write to the disks, and the queue moves faster.',
+    doc: 'How long a commit may wait to be batched with queued transactions; 0 disables the delay',
+    note: 'A commit is delayed only while at least four other sessions are waiting for the write lock of its database. Their transactions then share one disk write, which drains the queue faster.',
   }),
   busyPoll: optional({
     kind: time('US', 0, 10_000),
-    unset: '100, or 0 with only one processor',
+    unset: '100, or 0 on a single CPU',
     group: 'operation',
-    doc: 'How long the server stays awake for the next request after an answer, in microseconds; 0: never',
-    note: 'The server stays awake only while requests arrive that quickly. Clients that wait for each answer get faster, for processor time that would be idle.',
+    doc: 'How long to poll for the next request after a response, in microseconds; 0 disables polling',
+    note: 'The server polls only while requests keep arriving within this time. Polling spends otherwise idle CPU time to cut the latency of clients that send one request at a time.',
   }),
   logLevel: setting({
     kind: choice(['error', 'warn', 'info', 'debug', 'trace', 'silent'], {
@@ -355,30 +359,30 @@ export const settings = {
     }),
     fallback: 'info',
     group: 'operation',
-    doc: 'Lowest level of the log on stderr; a terminal gets readable text, others get JSON lines',
-    note: 'trace means debug together with --trace 1.',
+    doc: 'Minimum level to log on stderr; the log is text on a terminal and JSON lines otherwise',
+    note: 'The level trace is equivalent to debug combined with --trace 1.',
     live: true,
   }),
   trace: setting({
     kind: traced,
     fallback: [],
     group: 'operation',
-    doc: 'Trace on stderr: 1, or some of requests,sql,raft,peers,disk,snapshots,parameters',
-    note: 'See docs/tracing.md. Without this setting LIBDQLITE_TRACE applies.',
+    doc: 'Trace to stderr: 1, or any of requests,sql,raft,peers,disk,snapshots,parameters',
+    note: 'See [tracing](tracing.md). If this setting is absent, LIBDQLITE_TRACE applies.',
   }),
   slowStatement: setting({
     kind: time('MS', 0, 24 * hour),
     fallback: 1000,
     group: 'operation',
-    doc: 'Statements that take longer than this, in milliseconds, are logged as warnings; 0: none',
-    note: 'The time includes waiting. The log gets the beginning of the SQL text, with the values in it, but no parameters.',
+    doc: 'Log a warning for statements that take longer than this; 0 disables the warning',
+    note: 'The time includes waiting. The log shows the beginning of the SQL, including literals, but no bound parameters.',
     live: true,
   }),
   config: optional({
     kind: path('FILE'),
-    unset: 'no file',
+    unset: 'none',
     group: 'operation',
-    doc: 'YAML file with lines "name: value"; the names are those of the flags, without --',
+    doc: 'YAML configuration file; its keys are the flag names without the leading --',
   }),
 } as const satisfies Record<string, Setting<never> | Setting>;
 
@@ -389,34 +393,37 @@ type ValueOf<S> = S extends { kind: SettingKind<infer T>; fallback: infer F }
     : T
   : never;
 
-/** Every setting with its value. */
+/** The parsed value of every setting. */
 export type Settings = { readonly [Name in SettingName]: ValueOf<(typeof settings)[Name]> };
 
-/** The names in the order of the table. */
+/** The names of all settings, in declaration order. */
 export const settingNames = Object.keys(settings) as SettingName[];
 
-/** The row of one setting, without the type of its value. */
+/** Returns the definition of a setting, with the type of its value erased. */
 export function settingOf(name: SettingName): Setting {
   return settings[name] as Setting;
 }
 
-/** The key in the configuration file: `data-dir`. */
+/** Returns a setting's key in the configuration file, such as `data-dir`. */
 export function fileKeyOf(name: SettingName): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-/** The setting that a key names: `data-dir`, `data_dir`, `dataDir` and `--data-dir` are the same. */
+/** Looks up a setting by key. `data-dir`, `data_dir`, `dataDir` and `--data-dir` are equivalent. */
 export function settingNamed(key: string): SettingName | undefined {
   const letters = key.replace(/[-_. ]/g, '').toLowerCase();
   return settingNames.find((name) => name.toLowerCase() === letters);
 }
 
-/** The environment variable: `DQLITED_DATA_DIR`. */
+/** Returns a setting's environment variable, such as `DQLITED_DATA_DIR`. */
 export function variableOf(name: SettingName): string {
   return `DQLITED_${fileKeyOf(name).replaceAll('-', '_').toUpperCase()}`;
 }
 
-/** The flag with its placeholder, as `--help` shows it. A flag that is true by default has the form `--no-bootstrap`. */
+/**
+ * Returns a setting's flag and placeholder, as shown by `--help`. A boolean that defaults to true
+ * gets a negated flag, such as `--no-bootstrap`.
+ */
 export function flagOf(name: SettingName): string {
   const { kind, fallback, flag: own } = settingOf(name);
   if (own !== undefined) return own;

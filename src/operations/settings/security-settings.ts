@@ -1,60 +1,61 @@
 import { choice, flag, integer, path, paths } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
-/** The settings that say who may connect. */
+/** The settings for TLS and access control. */
 export const securitySettings = {
   tlsDir: optional({
     kind: path('DIR'),
-    unset: 'the path of the data directory with "-tls" behind it, if there are certificates',
+    unset: 'the path of the data directory plus "-tls", if it contains certificates',
     group: 'security',
-    doc: 'Directory with tls.crt, tls.key and ca.crt, in place of the next three settings',
-    note: '`dqlited cert init` makes one for each server. It lies outside the data directory, and survives its loss.',
+    doc: 'Directory with tls.crt, tls.key and ca.crt; replaces --tls-cert, --tls-key and --tls-ca',
+    note: '`dqlited cert init` creates one for each server. It is kept outside the data directory, so that it survives the loss of the data.',
   }),
   tlsCert: optional({
     kind: path('FILE'),
-    unset: 'none: connections are in plain text',
+    unset: 'none; connections are not encrypted',
     group: 'security',
-    doc: 'Certificate of this server, with those that lead to its CA; switches on TLS',
-    note: 'PEM files: `dqlited cert init` makes them. They are read again when one changes, and on SIGHUP.',
+    doc: 'Certificate chain of this server; enables TLS',
+    note: '`dqlited cert init` creates the PEM files. The server reloads them when one of them changes, and on SIGHUP.',
   }),
   tlsKey: optional({
     kind: path('FILE'),
     unset: 'none',
     group: 'security',
-    doc: 'Private key of the certificate',
+    doc: 'Private key for --tls-cert',
   }),
   tlsCa: optional({
     kind: paths,
     unset: 'none',
     group: 'security',
-    doc: 'Certificates of the CAs that sign the certificates of servers and clients',
-    note: 'While you change the CA, give both, as two files or in one file.',
+    doc: 'CA certificates for verifying other servers and clients',
+    note: 'While you rotate the CA, supply both the old and the new one, in one file or in two.',
   }),
   tls: setting({
     kind: choice(['required', 'optional']),
     fallback: 'required',
     group: 'security',
-    doc: 'With a certificate: whether this server refuses connections in plain text',
-    note: 'optional is for the change to TLS: this server then also dials others in plain text if they speak no TLS.',
+    doc: 'Whether a server that has a certificate also accepts unencrypted connections',
+    note: 'Use optional while you migrate a cluster to TLS. The server then also falls back to plain text when it dials a peer that does not support TLS.',
   }),
   access: optional({
     kind: path('FILE'),
-    unset: 'none: everybody who is let in may do everything',
+    unset: 'none; every client that can connect has full access',
     group: 'security',
-    doc: 'YAML file that says who may do what: see docs/security.md',
+    doc: 'YAML file that defines users and their permissions',
+    note: 'See [security](security.md).',
   }),
   maxWrongPasswords: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 10,
     group: 'security',
-    doc: 'Wrong passwords a second that one address may send; after more, it cannot connect for 10 s',
-    note: 'Members, and addresses with a login in the last day, can always connect.',
+    doc: 'Failed logins per second allowed from one address before it is locked out for 10 s',
+    note: 'Cluster members, and addresses that have logged in within the last day, can always connect.',
   }),
   insecure: setting({
     kind: flag,
     fallback: false,
     group: 'security',
-    doc: "Serve dqlite's protocol to other machines without TLS: whoever reaches the port may do everything",
-    note: 'For a trusted network. Over HTTP, other machines still get only metrics and health.',
+    doc: 'Serve the dqlite protocol to other machines without TLS, giving them full access',
+    note: 'Use it only on a trusted network. Over HTTP, other machines can still reach only the metrics and health endpoints.',
   }),
 } as const;

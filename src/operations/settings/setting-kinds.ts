@@ -5,28 +5,38 @@ import { isToken } from '../../security/certificates/token.ts';
 import { readPath } from './home-path.ts';
 
 /**
- * The value of a setting, or the values that are allowed: the message says "must be" before `expected`. A warning follows the name
- * of the setting, and says that the value may not be the one that was meant.
+ * The result of parsing a setting: either its value, or a description of the valid values that
+ * completes the phrase "must be …". A warning flags a value that is probably a mistake, and is
+ * printed after the name of the setting.
  */
 export type Reading<T> =
   { readonly value: T; readonly warning?: string } | { readonly expected: string };
 
-/** How operators write a setting. Flags, variables and the file use the same form. */
+/**
+ * The syntax of a setting's value, which is the same in flags, environment variables and the
+ * configuration file.
+ */
 export interface SettingKind<T> {
-  /** The placeholder in `--help`, like `MS`. */
+  /** The placeholder in `--help`, such as `MS`. */
   readonly placeholder: string;
-  /** The allowed values, for the reference and for messages: "an integer from 1 to 100". */
+  /**
+   * Describes the valid values for error messages and the reference: "an integer from 1 to 100".
+   */
   readonly allowed: string;
-  /** Replaces `allowed` in the reference, which explains the common kinds once. Empty: the placeholder says enough. */
+  /**
+   * A shorter form of `allowed`, for the configuration reference. The reference explains common
+   * kinds of value in one place, so it need not repeat the details for each setting. Empty if the
+   * placeholder is self-explanatory.
+   */
   readonly brief?: string;
-  /** The type in TypeScript, for applications that start a server in themselves. */
+  /** The TypeScript type of the setting for an embedded server. */
   readonly type: string;
   read(text: string): Reading<T>;
-  /** The inverse of `read`. `--help` and the reference show default values with it. */
+  /** The inverse of `read`, used to show defaults in `--help` and the reference. */
   print(value: T): string;
 }
 
-/** An integer from `min` to `max`, both included. `unit` is its placeholder. */
+/** An integer from `min` to `max` inclusive. `unit` is used as the placeholder. */
 export function integer(unit: string, min: number, max: number): SettingKind<number> {
   const allowed = `an integer from ${min} to ${max}`;
   return {
@@ -41,7 +51,7 @@ export function integer(unit: string, min: number, max: number): SettingKind<num
   };
 }
 
-/** A text without the blanks, line ends and quotes that files of variables leave around it. */
+/** Strips the whitespace and quotes that environment files tend to leave around a value. */
 function bare(text: string): string {
   return text.trim().replace(/^(["'])(.*)\1$/, '$2');
 }
@@ -57,7 +67,7 @@ function within(
 
 const sizeUnits = ['', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
-/** A number of bytes from `min` to `max`, both included: "1073741824" or "1GiB". */
+/** A size in bytes from `min` to `max` inclusive, written as "1073741824" or "1GiB". */
 export function size(min: number, max: number): SettingKind<number> {
   const allowed = `a size from ${printSize(min)} to ${printSize(max)}, in bytes or like 64MiB`;
   return {
@@ -72,7 +82,7 @@ export function size(min: number, max: number): SettingKind<number> {
   };
 }
 
-/** In the largest unit that needs no fraction. */
+/** Formats a size in the largest unit that divides it evenly. */
 function printSize(bytes: number): string {
   let power = 0;
   while (bytes >= 1024 ** (power + 1) && bytes % 1024 ** (power + 1) === 0) power++;
@@ -85,7 +95,7 @@ export function unsigned64(min: bigint): SettingKind<bigint> {
   return {
     placeholder: 'N',
     allowed,
-    brief: `${min} to 2^64 - 1, also as 0x2a`,
+    brief: `${min} to 2^64 - 1, in decimal or hexadecimal (0x2a)`,
     type: 'number | bigint',
     read(written) {
       const text = bare(written);
@@ -99,17 +109,23 @@ export function unsigned64(min: bigint): SettingKind<bigint> {
 
 const addressForms = 'HOST:PORT, [IPV6]:PORT or @NAME (an abstract unix socket)';
 
-/** The ports of URLs that name none. */
+/** The default port of each URL scheme. */
 const portsOfSchemes: { readonly [scheme: string]: string } = { http: ':80', https: ':443' };
 
-/** The address in a URL of a server, like `http://HOST:PORT/app/`. Other texts stay as they are. */
+/**
+ * Extracts the address from a server URL such as `http://HOST:PORT/app/`. Any other string is
+ * returned unchanged.
+ */
 function withoutUrl(text: string): string {
   const [, scheme, host = ''] = /^(https?|dqlite|libsql|tcp):\/\/([^/?#]+)/i.exec(text) ?? [];
   if (scheme === undefined) return text;
   return /:\d+$/.test(host) ? host : host + (portsOfSchemes[scheme.toLowerCase()] ?? '');
 }
 
-/** An address, or a URL with one. Its spelling is kept, because clusters compare addresses as strings. */
+/**
+ * An address, or a URL that contains one. It is not normalized, because clusters compare addresses
+ * as strings.
+ */
 export const address: SettingKind<string> = {
   placeholder: 'ADDRESS',
   allowed: addressForms,
@@ -122,7 +138,7 @@ export const address: SettingKind<string> = {
   print: String,
 };
 
-/** Hosts that mean all interfaces of a machine. A server can listen on them, but no other machine can dial them. */
+/** The wildcard hosts. A server can listen on them, but no other machine can dial them. */
 export const wildcardHosts: readonly string[] = ['0.0.0.0', '::'];
 
 /** The address of a member in the cluster's configuration. Other machines must be able to dial it. */
@@ -144,14 +160,17 @@ export const memberAddress: SettingKind<string> = {
   print: String,
 };
 
-/** Addresses or URLs, separated by commas or blanks. In the file they may also be a YAML list. */
+/**
+ * Addresses or URLs, separated by commas or spaces. The configuration file also accepts a YAML
+ * list.
+ */
 export const addresses: SettingKind<readonly string[]> = {
   placeholder: 'ADDRESS[,ADDRESS…]',
   allowed: `one or more of ${addressForms}, separated by commas`,
   brief: '',
   type: 'string | readonly string[]',
   read(text) {
-    // The URL of the client library has several servers, and a database behind the last one.
+    // A dqlite:// URL lists several servers and ends with a database name, which is dropped here.
     const value = bare(text)
       .replace(/^dqlite:\/\/([^/?]*)(\/[^:]*|\/?[^:]*\?.*)?$/i, '$1')
       .split(',')
@@ -165,7 +184,7 @@ export const addresses: SettingKind<readonly string[]> = {
   print: (value) => value.join(','),
 };
 
-/** What a server joins: addresses, or a token, which has an address in it. */
+/** The value of --join: either addresses, or an invitation token that contains an address. */
 export const joinTarget: SettingKind<readonly string[]> = {
   ...addresses,
   placeholder: 'ADDRESS[,ADDRESS…]|TOKEN',
@@ -174,7 +193,7 @@ export const joinTarget: SettingKind<readonly string[]> = {
   read: (text) => (isToken(bare(text)) ? { value: [bare(text)] } : addresses.read(text)),
 };
 
-/** Any text that is not empty. `allowed` says what it stands for. */
+/** Any non-empty string. `allowed` describes the expected value. */
 export function anyText(placeholder: string, allowed: string): SettingKind<string> {
   return {
     placeholder,
@@ -185,11 +204,14 @@ export function anyText(placeholder: string, allowed: string): SettingKind<strin
   };
 }
 
-/** The milliseconds of the units that a number without a unit can have. */
+/** The units that a bare number can stand for, each with its length in milliseconds. */
 const plainUnitsMs = { MS: 1, US: 0.001, SECONDS: 1000 } as const;
 const plainUnitNames = { MS: 'milliseconds', US: 'microseconds', SECONDS: 'seconds' } as const;
 
-/** A time, as a number of `unit` from `min` to `max`. Operators write that number, or a time with a unit: `5s`. */
+/**
+ * A duration from `min` to `max`, measured in `unit`. It is written as a bare number or with an
+ * explicit unit, such as `5s`.
+ */
 export function time(
   unit: keyof typeof plainUnitsMs,
   min: number,
@@ -204,7 +226,8 @@ export function time(
     read(written) {
       const text = bare(written);
       const exact = parseCount(text) ?? (parseTime(text) ?? Number.NaN) / plainUnitsMs[unit];
-      // For many settings 0 means "never", so no other time may be rounded to it.
+      // For many settings 0 means "never", so reject a positive duration that is so small that it
+      // would be rounded to 0.
       return within(exact > 0 && exact < 0.5 ? undefined : Math.round(exact), min, max, allowed);
     },
     print: String,
@@ -223,14 +246,17 @@ export function path(placeholder: string): SettingKind<string> {
 
 const unitsMs = { ms: 1, s: 1000, min: 60_000, h: 3_600_000, day: 86_400_000 } as const;
 
-/** In the largest unit that needs no fraction. */
+/** Formats a duration in the largest unit that divides it evenly. */
 function printTime(ms: number): string {
   const [unit, unitMs] = Object.entries(unitsMs).findLast(([, one]) => ms % one === 0) ?? ['ms', 1];
   const count = ms / unitMs;
   return `${count} ${unit}${unit === 'day' && count !== 1 ? 's' : ''}`;
 }
 
-/** A long time, like `30 days`. A number alone is in milliseconds, as in other settings, but gets a warning: few people mean that. */
+/**
+ * A duration that is typically long, such as `30 days`. A bare number means milliseconds, as in
+ * other settings, but triggers a warning because that is rarely intended.
+ */
 export function duration(minMs: number, maxMs: number): SettingKind<number> {
   const allowed = `a time from ${printTime(minMs)} to ${printTime(maxMs)}, like "500 ms", "10 s", "5 min", "12 h" or "30 days"`;
   return {
@@ -250,14 +276,15 @@ export function duration(minMs: number, maxMs: number): SettingKind<number> {
   };
 }
 
-/** Where an archive lies. */
+/** The location of a backup archive: a directory or an S3 URL. */
 export const archivePlace: SettingKind<string> = {
   placeholder: 'DIR|URL',
   allowed: 'a directory, or s3://BUCKET/PATH',
   brief: '',
   type: 'string',
   read(text) {
-    // A mistyped URL must not become a directory on the disk of the server. `./s3:x` is one.
+    // A mistyped URL must not silently become a local directory. A directory with such a name can
+    // still be written as `./s3:x`.
     const isLikeUrl = text.includes('://') || /^(s3[an]?|gs|https?|file|arn):|^s3\/\//i.test(text);
     const isPlace = /^s3:\/\/[^/]+/.test(text) || !(text === '' || isLikeUrl);
     return isPlace && !text.includes('\0') ? readPath(text) : { expected: this.allowed };
@@ -265,7 +292,7 @@ export const archivePlace: SettingKind<string> = {
   print: String,
 };
 
-/** Paths, separated by commas. In the file they may also be a YAML list. */
+/** Comma-separated paths. The configuration file also accepts a YAML list. */
 export const paths: SettingKind<readonly string[]> = {
   placeholder: 'FILE[,FILE…]',
   allowed: 'one or more paths, separated by commas',
@@ -279,7 +306,10 @@ export const paths: SettingKind<readonly string[]> = {
   print: (value) => value.join(','),
 };
 
-/** One word out of `words`, in any letter case. @param others further names for some of the words */
+/**
+ * One of `words`, matched case-insensitively.
+ * @param others aliases for some of the words
+ */
 export function choice<const Word extends string>(
   words: readonly Word[],
   others: { readonly [name: string]: NoInfer<Word> } = {},
@@ -299,7 +329,7 @@ export function choice<const Word extends string>(
   };
 }
 
-/** True or false. On the command line the flag has no value. */
+/** A boolean. On the command line, the flag takes no value. */
 export const flag: SettingKind<boolean> = {
   placeholder: '',
   allowed: 'true or false',
@@ -312,11 +342,14 @@ export const flag: SettingKind<boolean> = {
   print: String,
 };
 
-/** Parts of the trace, separated by commas. In the file they may also be a YAML list. */
+/**
+ * A comma-separated list of the subsystems to trace. The configuration file also accepts a YAML
+ * list.
+ */
 export const traced: SettingKind<readonly TracePart[]> = {
   placeholder: '1|PART[,PART…]',
   allowed: `1 (all but parameters), 0 (nothing) or parts, separated by commas: ${tracePartNames.join(', ')}`,
-  brief: '1: all but parameters; 0: nothing',
+  brief: '1 for every part except parameters, 0 for none, or a list of parts',
   type: 'string | readonly string[]',
   read(text) {
     const parts = new Set<TracePart>();

@@ -2,16 +2,16 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileNames } from '../../security/certificates/files.ts';
 
-/** The files with which a program proves who it is, and by which it knows others. All are in PEM form. */
+/** The PEM files with which a program authenticates itself and verifies its peers. */
 export type TlsFiles = {
-  /** The certificate, with the certificates behind it that lead to its CA. */
+  /** The certificate, followed by the rest of its chain. */
   readonly cert: string;
   readonly key: string;
-  /** The certificates of the trusted CAs: several files, or several certificates in a file. */
+  /** The trusted CA certificates. Each file may contain several. */
   readonly ca: readonly string[];
 };
 
-/** The settings for TLS, as servers and commands have them. */
+/** The TLS settings shared by the server and the client commands. */
 export interface TlsSettings {
   readonly tlsDir?: string | undefined;
   readonly tlsCert?: string | undefined;
@@ -20,7 +20,7 @@ export interface TlsSettings {
   readonly tls?: 'required' | 'optional' | undefined;
 }
 
-/** The files for TLS. Undefined: without TLS. */
+/** Resolves the settings to file paths. Returns undefined if TLS is not configured. */
 export function tlsFilesOf({ tlsCa, tlsCert, tlsDir, tlsKey }: TlsSettings): TlsFiles | undefined {
   if (tlsDir !== undefined) {
     const [cert, key, ca] = [fileNames.certificate, fileNames.key, fileNames.authority].map(
@@ -32,24 +32,28 @@ export function tlsFilesOf({ tlsCa, tlsCert, tlsDir, tlsKey }: TlsSettings): Tls
   return { cert: tlsCert, key: tlsKey, ca: tlsCa };
 }
 
-/** Why the settings for TLS do not fit together. Undefined when they do. */
+/** Returns an error message if the TLS settings are inconsistent, and undefined otherwise. */
 export function problemOfTls(settings: TlsSettings): string | undefined {
   const { tls, tlsCa, tlsCert, tlsDir, tlsKey } = settings;
   const given = [tlsCert, tlsKey, tlsCa].filter((value) => value !== undefined);
   if (tlsDir !== undefined) {
-    return given.length > 0 ? 'give --tls-dir alone, or the files of TLS one by one' : undefined;
+    return given.length > 0
+      ? 'pass either --tls-dir or the individual TLS files, not both'
+      : undefined;
   }
   if (given.length === 3) return undefined;
   if (given.length > 0) return 'TLS needs --tls-cert, --tls-key and --tls-ca together';
   return tls === 'optional' ? '--tls optional needs certificates: see --tls-dir' : undefined;
 }
 
-/** Where a server has its certificates when the settings do not say it: beside the data directory, so that they outlive it. */
+/**
+ * Returns the default certificate directory. It is a sibling of the data directory, so that wiping
+ * the data does not delete the certificates.
+ */
 export function defaultTlsDir(dataDir: string): string {
   return `${resolve(dataDir)}-tls`;
 }
 
-/** Whether there is a certificate in a directory. */
 export function hasCertificate(directory: string): boolean {
   return existsSync(join(directory, fileNames.certificate));
 }

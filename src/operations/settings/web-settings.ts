@@ -2,7 +2,10 @@ import { isIP } from 'node:net';
 import { flag, path, paths, type SettingKind } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
-/** Items, separated by commas. @param readItem returns the usual spelling of an item, or undefined */
+/**
+ * A comma-separated list.
+ * @param readItem returns the normalized form of an item, or undefined if it is invalid
+ */
 function listOf(
   item: string,
   items: string,
@@ -38,57 +41,57 @@ function readNetwork(text: string): string | undefined {
   return version !== 0 && Number(bits) <= (version === 4 ? 32 : 128) ? text : undefined;
 }
 
-/** The settings for HTTP on the internet, and behind a proxy. */
+/** The settings for serving HTTP on the internet or behind a proxy. */
 export const webSettings = {
   jwtKeyFile: optional({
     kind: paths,
-    unset: 'none: there are no tokens',
+    unset: 'none; tokens are not accepted',
     group: 'security',
-    doc: 'Ed25519 public keys that sign the tokens of clients: see docs/security.md',
-    note: 'Data then needs a token, a password or a certificate, also on this machine.',
+    doc: 'Ed25519 public keys for verifying the signed tokens (JWTs) of clients',
+    note: 'With this setting, even local clients need a token, a password or a certificate to access data. See [security](security.md).',
   }),
   jwtAudience: optional({
     kind: listOf('NAME', 'audiences like https://db.example.com', (text) => text || undefined),
-    unset: 'none: tokens with the claim aud are refused',
+    unset: 'none; tokens with an aud claim are rejected',
     group: 'security',
-    doc: 'Audiences that stand for this cluster in the claim aud of a token',
-    note: 'A token without that claim is accepted in any case.',
+    doc: 'Values of the aud claim that identify this cluster',
+    note: 'A token without an aud claim is always accepted.',
   }),
   httpTlsCert: optional({
     kind: path('FILE'),
-    unset: 'that of --tls-cert',
+    unset: 'the value of --tls-cert',
     group: 'security',
-    doc: 'Certificate for the address of --http, with those that lead to its CA',
+    doc: 'Certificate chain for the address given with --http',
   }),
   httpTlsKey: optional({
     kind: path('FILE'),
     unset: 'none',
     group: 'security',
-    doc: 'Private key of the certificate for --http',
+    doc: 'Private key for --http-tls-cert',
   }),
   httpHost: optional({
     kind: listOf('NAME', 'host names like db.example.com or *.example.com', readHostName),
     unset: 'none',
     group: 'security',
-    doc: 'Further host names under which this server answers HTTP without TLS',
+    doc: 'Additional host names that the server accepts in plain HTTP requests',
   }),
   httpOrigin: optional({
     kind: listOf('ORIGIN', 'origins like https://app.example.com', readOrigin),
     unset: 'none',
     group: 'security',
-    doc: 'Web pages that may use HTTP and WebSockets',
+    doc: 'Origins of web pages that may send HTTP requests and open WebSockets',
   }),
   trustedProxy: optional({
     kind: listOf('ADDRESS', 'IP addresses, or networks like 10.0.0.0/24', readNetwork),
     unset: 'none',
     group: 'security',
-    doc: 'Proxies that may bring clients over plain HTTP, and whose X-Forwarded-For counts',
-    note: 'Their clients need a password or a token.',
+    doc: 'Proxies that may forward clients over plain HTTP, and whose X-Forwarded-For is trusted',
+    note: 'Clients that connect through them need a password or a token.',
   }),
   databaseByHost: setting({
     kind: flag,
     fallback: false,
     group: 'server',
-    doc: 'Whether the first label of the host names the database of a URL that names none',
+    doc: 'Use the first label of the host name as the database if the request names no other',
   }),
 } as const;

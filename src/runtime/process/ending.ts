@@ -1,18 +1,19 @@
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
+import { killProcess } from './standard-streams.ts';
 
-/** How long threads may take to end after the server has stopped. */
+/** How long worker threads may take to exit after the server has stopped. */
 const threadsEndMs = 5000;
-/** How long the event loop may take to run empty after that. */
+/** How long the event loop may take to drain once the worker threads have exited. */
 const loopEndsMs = 1000;
 
-/** Makes sure that the process of a stopping server ends, whatever is stuck or was left open. */
-export class Ending {
+/** Ensures that the process exits on shutdown, even if something hangs or was left open. */
+export class ShutdownWatchdog {
   readonly #logger: Logger;
   readonly #workers = new Set<Worker>();
   #deadline: NodeJS.Timeout | undefined;
 
-  /** Create it before the server starts, so that it sees the server's threads. */
+  /** Construct this before the server starts, so that it can track the server's threads. */
   constructor(logger: Logger) {
     this.#logger = logger;
     process.on('worker', (worker) => {
@@ -22,26 +23,29 @@ export class Ending {
   }
 
   /**
-   * Kills the process unless `finish` is called in time. That is as safe as a crash, whereas
-   * `process.exit` waits for all threads and may never return.
+   * Kills the process unless `finish` is called in time. SIGKILL is as safe as any crash, whereas
+   * `process.exit` waits for all threads and may hang.
    */
   killAfter(ms: number, reason: string): void {
     clearTimeout(this.#deadline);
     this.#deadline = setTimeout(() => {
-      this.#logger.error({ reason, waitedMs: ms }, 'the stop does not finish: killing the process');
-      process.kill(process.pid, 'SIGKILL');
+      this.#logger.error({ reason, waitedMs: ms }, 'shutdown timed out: killing the process');
+      killProcess();
     }, ms);
   }
 
-  /** Ends the remaining threads, and then the process. Call it when all files are closed. */
+  /**
+   * Terminates the remaining threads and lets the process exit. Call this after all files are
+   * closed.
+   */
   async finish(): Promise<void> {
-    this.killAfter(threadsEndMs, 'a thread does not end');
+    this.killAfter(threadsEndMs, 'a thread did not exit');
     await Promise.all([...this.#workers].map((worker) => worker.terminate()));
     clearTimeout(this.#deadline);
-    // Normally the process ends by itself before this timer fires.
+    // Normally the process exits on its own before this timer fires.
     setTimeout(() => {
       const open = process.getActiveResourcesInfo();
-      this.#logger.warn({ open }, 'something is still open after the stop: exiting anyway');
+      this.#logger.warn({ open }, 'resources are still open after shutdown: exiting anyway');
       process.exit();
     }, loopEndsMs).unref();
   }

@@ -1,11 +1,12 @@
 import { stat } from 'node:fs/promises';
 
-/** How often the files are looked at. */
+/** The polling interval. */
 const PERIOD_MS = 1000;
 
 /**
- * Calls `changed` some seconds after files have changed, and once for files that are replaced one after the other. Looks at the
- * files by their paths: certificates are often behind symbolic links that are replaced, for which the kernel reports no event.
+ * Calls `changed` a few seconds after files change, debouncing files that are replaced in quick
+ * succession. It polls by path, because certificates are often rotated by swapping a symbolic link,
+ * which triggers no file event.
  */
 export class FileWatch {
   readonly #paths: readonly string[];
@@ -17,19 +18,19 @@ export class FileWatch {
   constructor(paths: readonly string[], changed: () => void) {
     this.#paths = paths;
     this.#changed = changed;
-    this.#timer = setInterval(() => void this.#look(), PERIOD_MS).unref();
-    void this.#look();
+    this.#timer = setInterval(() => void this.#poll(), PERIOD_MS).unref();
+    void this.#poll();
   }
 
   close(): void {
     clearInterval(this.#timer);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const before = this.#latest;
     this.#latest = (await Promise.all(this.#paths.map(stateOf))).join();
     this.#known ??= this.#latest;
-    // Another file may follow: waits until nothing has changed since the last look.
+    // Debounce: wait until two consecutive polls agree, since another file may be about to change.
     if (this.#latest === this.#known || this.#latest !== before) return;
     this.#known = this.#latest;
     this.#changed();

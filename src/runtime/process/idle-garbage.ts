@@ -1,26 +1,37 @@
 import { performance } from 'node:perf_hooks';
 import { measureMemory } from 'node:vm';
 
-/** How often a thread looks whether it is idle. */
-const lookEveryMs = 5000;
-/** An idle thread works for a smaller share of the time. */
+/** The interval at which a thread checks whether it is idle. */
+const checkIntervalMs = 5000;
+/** A thread counts as idle if its event loop utilization is below this. */
 const idleShare = 0.02;
-/** After less work there is nothing worth collecting. */
+/**
+ * An idle thread runs a garbage collection only if it has been busy for at least this long since
+ * its last one. After less work, there is too little garbage to be worth collecting.
+ */
 const leastWorkMs = 300;
-/** How often `after` is called. */
+/**
+ * The number of idle checks, following a garbage collection, at which the `IdleWork.after` hook is
+ * called.
+ */
 const callsAfterwards = 6;
 
-/** Gives more memory back. */
+/** Hooks that release additional memory when a thread is idle. */
 export interface IdleWork {
-  /** Drops what an idle thread does not need. Called before its garbage is collected. */
+  /** Called before the collection, to drop whatever an idle thread does not need. */
   readonly before?: () => void;
-  /** Called several times in the half minute after a collection, while other threads collect theirs. */
+  /**
+   * Called several times in the 30 seconds after this thread's garbage collection. One call is not
+   * enough, because other threads run their own collections during that time and may free more
+   * memory.
+   */
   readonly after?: () => void;
 }
 
 /**
- * Collects the garbage of this thread once whenever it has worked and is idle now. V8 collects only while a thread works. The memory of
- * dropped databases is free when all threads that have seen it have collected their garbage, so an idle server would keep it for ever.
+ * Runs one garbage collection each time this thread goes from busy to idle. V8 collects only while
+ * a thread is active. The memory of a dropped database is not freed until every thread that
+ * referenced it has collected, so an idle server would hold it forever.
  */
 export function collectWhenIdle({ after, before }: IdleWork = {}): void {
   let workedMs = 0;
@@ -43,15 +54,16 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
     workedMs = 0;
     last = performance.eventLoopUtilization();
   };
-  setInterval(look, lookEveryMs).unref();
+  setInterval(look, checkIntervalMs).unref();
 }
 
 /**
- * Collects all garbage of this thread, in small steps. V8 does that before it measures the memory. Its function `gc` would also drop the
- * optimized code of the server, because an idle server has no objects of the classes that this code uses.
+ * Runs a full, incremental garbage collection on this thread, as a side effect of `measureMemory`.
+ * V8's `gc` function is avoided because it also discards hidden classes that have no instances. An
+ * idle server has no request objects, so the code that handles them would be deoptimized.
  */
 export function collectGarbage(): Promise<unknown> {
-  // Node.js warns that the measurement is experimental, which is of no use to an operator.
+  // Suppress the warning that `measureMemory` is experimental, which is of no use to an operator.
   const { emitWarning } = process;
   process.emitWarning = () => {};
   try {

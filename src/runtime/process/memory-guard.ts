@@ -1,46 +1,63 @@
 import type { Clock, Timer } from '../../base/clock.ts';
+import { MemoryReservations } from './memory-reservations.ts';
 
-/** How often the guard reads the resident memory of the process. */
+/** The interval at which the guard polls the process's resident memory. */
 export const guardIntervalMs = 25;
-/** Requests share a reading for this long, because each costs several system calls. */
+/** A reading is cached for this long, because each costs several system calls. */
 const readingLastsMs = 1;
-/** Giving memory back costs CPU time, so the guard pauses this long between two attempts. */
+/** The minimum interval between attempts to reclaim memory, which cost CPU time. */
 const reclaimPauseMs = { usual: 1000, urgent: 100 } as const;
-/** Requests that leave the queue in one interval once there is room again. */
+/**
+ * Once memory is available again, the number of queued requests to admit each time the guard polls
+ * the memory usage.
+ */
 const releasedTogether = 64;
 
-/** The shares of the limit at which a server takes each measure. */
+/** The fractions of the memory limit at which each measure takes effect. */
 export const memoryMarks = {
-  /** Give back the memory that nothing needs. */
+  /** Above this fraction of the memory limit, release unused memory. */
   reclaim: 0.7,
-  /** Admit one request per interval, and do not let SQLite's heaps grow. */
+  /**
+   * Above this fraction of the memory limit, admit only one request per polling interval, and stop
+   * SQLite's heaps from growing.
+   */
   throttle: 0.8,
-  /** Admit no request. The rest is for work that cannot be refused, such as replication. */
+  /**
+   * Above this fraction of the memory limit, admit no requests at all. The remaining memory is
+   * reserved for work that cannot be rejected, such as replication.
+   */
   stop: 0.88,
 } as const;
 
-/** See `MemoryQueue`. */
+/**
+ * The methods that the guard uses to control the queue in which requests wait for memory. They are
+ * documented in `MemoryQueue`.
+ */
 interface GuardedQueue {
   isMemoryShort: () => boolean;
+  reserve: MemoryReservations['reserve'] | undefined;
   hold(count: number): void;
   release(count: number): void;
 }
 
-/** The dependencies of `MemoryGuard`. */
 export interface MemoryGuardDependencies {
   readonly clock: Clock;
   readonly limitBytes: number;
   readonly residentBytes: () => number;
   /** Frees garbage, idle threads and spare buffers. */
   readonly reclaim: () => Promise<void>;
-  /** Where requests wait for memory. Undefined if the server applies no backpressure. */
+  /**
+   * The queue in which requests wait for memory. Undefined if the server applies no backpressure.
+   */
   readonly queue: GuardedQueue | undefined;
-  /** Called in each interval in which requests are held back. */
+  /** Called in each interval in which requests are throttled. */
   readonly onThrottle: (residentBytes: number) => void;
 }
 
-/** Watches the resident memory of the process, and acts before it reaches the limit. */
+/** Monitors the process's resident memory, and intervenes before it reaches the limit. */
 export class MemoryGuard {
+  /** Reserved memory counts toward the `memoryMarks` thresholds as if it were already resident. */
+  readonly reservations: MemoryReservations;
   readonly #deps: MemoryGuardDependencies;
   #timer: Timer;
   #reclaimedAt = Number.NEGATIVE_INFINITY;
@@ -49,8 +66,12 @@ export class MemoryGuard {
 
   constructor(deps: MemoryGuardDependencies) {
     this.#deps = deps;
+    const headroomBytes = (): number => memoryMarks.throttle * deps.limitBytes - this.#resident();
+    const reservations = new MemoryReservations({ ...deps, headroomBytes });
+    this.reservations = reservations;
     if (deps.queue !== undefined) {
-      deps.queue.isMemoryShort = () => this.#resident() >= memoryMarks.throttle * deps.limitBytes;
+      deps.queue.isMemoryShort = () => headroomBytes() <= reservations.reservedBytes;
+      deps.queue.reserve = (bytes) => reservations.reserve(bytes);
     }
     this.#timer = deps.clock.after(guardIntervalMs, () => this.#check());
   }
@@ -72,8 +93,9 @@ export class MemoryGuard {
     const { clock, limitBytes, onThrottle, queue } = this.#deps;
     this.#timer = clock.after(guardIntervalMs, () => this.#check());
     const bytes = this.#resident();
-    const share = bytes / limitBytes;
-    // A server may stay above the first mark for good, and should not spend its time collecting.
+    const share = (bytes + this.reservations.reservedBytes) / limitBytes;
+    // Rate-limit reclaiming, because a server may stay above the `reclaim` threshold permanently
+    // and should not spend all its time on garbage collection.
     const pauseMs = share >= memoryMarks.throttle ? reclaimPauseMs.urgent : reclaimPauseMs.usual;
     const isDue = clock.now() - this.#reclaimedAt >= pauseMs;
     if (share >= memoryMarks.reclaim && isDue) void this.#reclaim();

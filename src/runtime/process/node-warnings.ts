@@ -1,25 +1,25 @@
 import type { Logger } from '../../base/logger.ts';
 
-/** The warnings that `keepNodeWarnings` has kept. */
+/** The warnings buffered by `keepNodeWarnings`. */
 const kept: Error[] = [];
 
 /**
- * Writes the warnings of Node.js (deprecations, leaks) on the calling thread to the log. By default Node prints them to
- * stderr as plain text, between the JSON lines of the log.
+ * Routes this thread's Node.js warnings, such as deprecations and leaks, to the log. By default
+ * they go to stderr as plain text, interleaved with the JSON log lines.
  */
 export function logNodeWarnings(logger: Logger): void {
-  const log = (warning: Error): void => logger.warn({ err: warning }, 'warning of Node.js');
+  const log = (warning: Error): void => logger.warn({ err: warning }, 'Node.js warning');
   listen(log);
   for (const warning of kept.splice(0)) log(warning);
 }
 
-/** Keeps the warnings of Node.js until there is a logger: `logNodeWarnings` writes them then. */
+/** Buffers Node.js warnings until a logger exists and `logNodeWarnings` can write them. */
 export function keepNodeWarnings(): void {
   listen((warning) => kept.push(warning));
 }
 
 function listen(listener: (warning: Error) => void): void {
-  // At first the only listener is the one of Node that prints the warnings.
+  // Remove Node's default listener, which prints warnings to stderr. It is initially the only one.
   process.removeAllListeners('warning');
   process.on('warning', listener);
 }

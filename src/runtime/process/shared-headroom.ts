@@ -2,13 +2,38 @@ import { system } from '../../native/system.ts';
 import { memoryMarks } from './memory-guard.ts';
 
 const KIB = 1024;
-/** A thread fills the memory that it was granted within about this time. */
+/**
+ * When a thread is allowed to grow its SQLite heap, the granted bytes are subtracted from the
+ * available memory for this long. By then the thread has normally written to the new memory, so it
+ * shows up in the resident set size instead.
+ */
 const fillMs = 200;
 
-/** The room below the memory limit, as all threads see it. It can be sent to a thread. */
+/**
+ * The growth of a SQLite heap is ordinary if it adds at most `stepBytes` and leaves the heap at
+ * most `heapBytes` large. Any long statement needs that much for its page caches and its sorter,
+ * whereas only large values need more. Ordinary growth is allowed until the process is closer to
+ * its memory limit (`memoryMarks.stop`) than other growth is, so that a statement does not fail
+ * merely because a snapshot has briefly raised memory usage.
+ */
+const ordinaryGrowth = { stepBytes: 8 * KIB * KIB, heapBytes: 40 * KIB * KIB } as const;
+
+/**
+ * Returns the threshold, as a fraction of the memory limit, up to which a SQLite heap may grow by
+ * `bytes` to a new size of `sizeBytes`.
+ */
+export function markForGrowth(bytes: number, sizeBytes: number): number {
+  const isOrdinary = bytes <= ordinaryGrowth.stepBytes && sizeBytes <= ordinaryGrowth.heapBytes;
+  return isOrdinary ? memoryMarks.stop : memoryMarks.throttle;
+}
+
+/** The headroom below the memory limit, shared by all threads. It can be sent to a worker. */
 export interface SharedHeadroom {
   readonly limitBytes: number;
-  /** When the recent grants began, in units of `fillMs`, and their sum in KiB. */
+  /**
+   * Two counters in shared memory: the number of the current time window (each lasts `fillMs`), and
+   * the KiB of heap growth granted to all threads during that window.
+   */
   readonly grants: Int32Array;
 }
 
@@ -17,15 +42,21 @@ export function sharedHeadroom(limitBytes: number): SharedHeadroom {
 }
 
 /**
- * Whether a heap of SQLite may grow by `bytes`. New memory is not resident until it is written, so
- * recent grants count too: otherwise several threads could each be given the same room.
+ * Returns true if a SQLite heap may grow by `bytes` to `sizeBytes`, and records the grant. New
+ * memory is not resident until it is written, so recent grants are counted too. Otherwise several
+ * threads could claim the same headroom.
  */
-export function takeHeadroom({ grants, limitBytes }: SharedHeadroom, bytes: number): boolean {
+export function takeHeadroom(
+  { grants, limitBytes }: SharedHeadroom,
+  bytes: number,
+  sizeBytes: number,
+): boolean {
   const period = Number(process.hrtime.bigint() / BigInt(fillMs * 1e6)) | 0;
   if (Atomics.exchange(grants, 0, period) !== period) Atomics.store(grants, 1, 0);
   const size = Math.ceil(bytes / KIB);
   const grantedBytes = (Atomics.add(grants, 1, size) + size) * KIB;
-  if (system.residentBytes() + grantedBytes <= memoryMarks.throttle * limitBytes) return true;
+  if (system.residentBytes() + grantedBytes <= markForGrowth(bytes, sizeBytes) * limitBytes)
+    return true;
   Atomics.sub(grants, 1, size);
   return false;
 }

@@ -1,17 +1,34 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { collectGarbage } from './idle-garbage.ts';
 
-/** How often a thread looks at its buffers. */
-const lookEveryMs = 50;
+/** The interval at which a thread checks its external buffer memory. */
+const checkIntervalMs = 50;
 
-/** Keeps the young generation of all threads at its first size. It would grow to 32 MiB each. */
+/**
+ * Keeps every thread's young generation at its initial size, rather than letting each grow to 32
+ * MiB. V8 resets this flag for the whole process whenever it creates a heap for a new worker, so it
+ * must be set again afterwards.
+ */
 export function keepYoungHeapSmall(): void {
   setFlagsFromString('--semi-space-growth-factor=1');
 }
 
 /**
- * Collects the garbage of this thread early, for a server that has little memory and can afford the time.
- * @param mostNewBytes how many new buffers start a collection. By itself V8 waits for 64 MiB, on each thread
+ * Calls `keepYoungHeapSmall` again whenever this thread starts a worker, because creating the
+ * worker's heap resets the V8 flag.
+ */
+export function keepYoungHeapSmallWithThreads(): void {
+  process.on('worker', (worker) => {
+    // Also listen for `exit`, because a worker that is terminated during startup creates a heap but
+    // never emits `online`.
+    worker.once('online', keepYoungHeapSmall).once('exit', keepYoungHeapSmall);
+  });
+}
+
+/**
+ * Collects this thread's garbage early, trading CPU time for memory on a small server.
+ * @param mostNewBytes the growth in buffer memory that triggers a collection. V8's own threshold is
+ * 64 MiB per thread
  * @param after called after each collection
  */
 export function collectEarly(mostNewBytes: number, after?: () => void): void {
@@ -24,7 +41,7 @@ export function collectEarly(mostNewBytes: number, after?: () => void): void {
       after?.();
       leastBytes = Number.POSITIVE_INFINITY;
     }
-    setTimeout(look, lookEveryMs).unref();
+    setTimeout(look, checkIntervalMs).unref();
   };
   void look();
 }

@@ -5,36 +5,41 @@ import type { ThreadTimes } from '../../native/operating-system.ts';
 import { system } from '../../native/system.ts';
 import { nodeClock } from './node-clock.ts';
 
-/** The activity of a thread for most of a long turn. `blocked`: it waited for the disk or for another thread. */
+/**
+ * The main cause of a long event loop turn. `blocked` means that the thread was waiting for the
+ * disk or for another thread.
+ */
 export type TurnReason = 'running' | 'garbage collection' | 'no free processor' | 'blocked';
 
-/** A time in which a thread did not come back to its event loop. Everything that was due on the thread had to wait. */
+/** An event loop stall, during which all other work on the thread had to wait. */
 export type LongTurn = {
-  /** At least this long. */
+  /** A lower bound on the duration. */
   readonly ms: number;
-  /** Undefined: the system does not tell. */
+  /** Undefined if the operating system does not report thread times. */
   readonly because: TurnReason | undefined;
 };
 
-/** The dependencies of a watch. */
 export interface TurnWatchDependencies {
   readonly clock: Pick<Clock, 'after' | 'now'>;
-  /** Undefined: the system does not tell. */
+  /** Returns the thread's scheduler times, or undefined if they are unavailable. */
   readonly times: () => ThreadTimes | undefined;
   readonly onClose?: () => void;
 }
 
-/** How often the watch looks at a thread that works. A turn that is shorter may remain unseen. */
-const lookEveryMs = 20;
-/** The same for an idle thread: a server that has nothing to do should sleep. */
-const idleLookEveryMs = 250;
-/** An idle thread runs for a smaller share of the time. */
+/**
+ * How often a timer checks for event loop stalls while the thread is busy. Stalls shorter than this
+ * may go unnoticed.
+ */
+const sampleIntervalMs = 20;
+/** The sampling interval for an idle thread, which is longer so that an idle server can sleep. */
+const idleSampleIntervalMs = 250;
+/** A thread counts as idle if it runs for less than this fraction of the time. */
 const idleShare = 0.02;
-/** Longer turns than this are forgotten after it. */
+/** How long an event loop stall is remembered for reporting. */
 const rememberedMs = 60_000;
 
 interface Turn {
-  /** When the watch was due. */
+  /** When the sampling timer was due. */
   readonly from: number;
   readonly until: number;
   readonly spent: ThreadTimes | undefined;
@@ -46,10 +51,14 @@ interface Collection {
   readonly until: number;
 }
 
-/** Measures the longest turn of the event loop of one thread in the last minute. */
+/** Tracks the longest turn of a thread's event loop in the last minute. */
 export class TurnWatch {
   readonly #deps: TurnWatchDependencies;
-  /** Of the last minute, each longer than all that came later: the first one is the longest. */
+  /**
+   * The event loop turns of the last minute that could still become the longest as older ones
+   * expire. A turn is kept only if it is longer than every later turn, so the first element is the
+   * longest.
+   */
   readonly #turns: Turn[] = [];
   readonly #collections: Collection[] = [];
   #timer: Timer | undefined;
@@ -60,7 +69,7 @@ export class TurnWatch {
     this.#deps = deps;
     this.#dueAt = deps.clock.now();
     this.#before = deps.times();
-    this.#lookIn(lookEveryMs);
+    this.#scheduleSample(sampleIntervalMs);
   }
 
   /** The longest turn of the last minute. */
@@ -71,7 +80,7 @@ export class TurnWatch {
     return { ms: lengthOf(turn), because: this.#reasonFor(turn) };
   }
 
-  /** The thread has collected garbage. It may be told after the turn. */
+  /** Records a garbage collection, which may be reported after the turn in which it occurred. */
   collected(from: number, ms: number): void {
     if (ms >= 1) this.#collections.push({ from, until: from + ms });
   }
@@ -81,26 +90,26 @@ export class TurnWatch {
     this.#deps.onClose?.();
   }
 
-  #lookIn(ms: number): void {
+  #scheduleSample(ms: number): void {
     const { clock } = this.#deps;
     this.#dueAt = (clock.now() + ms) as Instant;
-    this.#timer = clock.after(ms, () => this.#look(ms));
+    this.#timer = clock.after(ms, () => this.#sample(ms));
   }
 
-  #look(everyMs: number): void {
+  #sample(everyMs: number): void {
     const { clock, times } = this.#deps;
     const until = clock.now();
     const now = times();
     const spent = now && this.#before && difference(now, this.#before);
     this.#before = now;
-    // Node's timers can fire a fraction of a millisecond early, and a turn cannot be negative.
+    // Timers can fire a fraction of a millisecond early, so clamp the duration at zero.
     const turn = { from: Math.min(this.#dueAt, until), until, spent };
     const shorter = this.#turns.findIndex((one) => lengthOf(one) <= lengthOf(turn));
     if (shorter >= 0) this.#turns.length = shorter;
     this.#turns.push(turn);
     this.#forget();
     const isIdle = spent !== undefined && spent.ranMs < idleShare * everyMs;
-    this.#lookIn(isIdle ? idleLookEveryMs : lookEveryMs);
+    this.#scheduleSample(isIdle ? idleSampleIntervalMs : sampleIntervalMs);
   }
 
   #forget(): void {
@@ -132,7 +141,7 @@ function difference(now: ThreadTimes, before: ThreadTimes): ThreadTimes {
   return { ranMs: now.ranMs - before.ranMs, waitedMs: now.waitedMs - before.waitedMs };
 }
 
-/** Watches the thread that calls this. The watch does not keep the thread alive. */
+/** Starts watching the calling thread. The watch does not keep the thread alive. */
 export function watchTurns(): TurnWatch {
   const clock: TurnWatchDependencies['clock'] = {
     now: nodeClock.now,

@@ -2,15 +2,18 @@ import type { Logger } from '../../base/logger.ts';
 import { nextTurn } from '../../base/next-turn.ts';
 import { nodeClock } from './node-clock.ts';
 
-/** How long a warm-up uses its thread, in time slices. Other work runs between them. */
+/**
+ * The total time budget of a warm-up, and the length of each slice. Other work runs between slices.
+ */
 const TOTAL_MS = 150;
 const SLICE_MS = 2;
 
 /**
- * Repeats an exercise while the server starts. The JavaScript engine compiles code well only when it has run often, and without a warm-up
- * the first clients would wait for this. When the warm-up fails, for example for lack of memory, only the first requests take longer.
+ * Runs a workload repeatedly during startup to warm up the JIT compiler, so that the first clients
+ * do not hit unoptimized code. If the warm-up fails, for example for lack of memory, the first
+ * requests are merely slower.
  *
- * @param begin prepares the exercise, and returns it
+ * @param begin sets up the workload and returns it
  */
 export async function warmUp(
   begin: () => Promise<() => Promise<void> | void>,
@@ -27,13 +30,14 @@ export async function warmUp(
       usedMs += nodeClock.now() - beganAt;
     }
   } catch (error) {
-    logger.debug({ err: error }, 'the warm-up before the first requests has failed');
+    logger.debug({ err: error }, 'the startup warm-up failed');
   }
 }
 
 /**
- * When a thread transfers its first buffer, V8 drops all optimized code that uses typed arrays. Each server transfers buffers sooner or
- * later, so the first transfer must come before the warm-up.
+ * Transfers a dummy buffer. The first time a thread transfers an ArrayBuffer, V8 deoptimizes all
+ * code that uses typed arrays. Every server transfers one eventually, so do it before the JIT
+ * warm-up, whose work would otherwise be lost.
  */
 function transferOnce(): void {
   const buffer = new ArrayBuffer(8);

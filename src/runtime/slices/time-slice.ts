@@ -1,43 +1,62 @@
 /**
- * Long work of front ends runs on the main thread, and gives way so that other clients are answered. All requests share one time
- * slice in each turn of the event loop: the wait of a short request does not grow with the number of long ones.
+ * The length of a time slice. Long-running front end work runs on the main thread, and yields after
+ * this time so that other clients are served. All requests share one slice per turn of the event
+ * loop, so the latency of a short request does not grow with the number of long ones.
  */
 
 const SLICE_MS = 4;
 
-/** The clock is read after this much work, so short requests seldom read it. The unit is the work for one byte. */
-const WORK_BETWEEN_LOOKS = 16 * 1024;
+/**
+ * The clock is checked only after this much work, so short requests rarely read it. One unit of
+ * work corresponds to processing one byte.
+ */
+const WORK_BETWEEN_CLOCK_CHECKS = 16 * 1024;
 
-/** The work of a small step, such as a statement, a value or a row, beside that for its bytes. */
+/** The fixed cost of a small step such as a statement, value or row, in addition to its bytes. */
 export const STEP_WORK = 64;
 
-/** For work that may have taken any time, such as a statement in SQLite. */
-export const UNKNOWN_WORK = WORK_BETWEEN_LOOKS;
+/**
+ * The cost to charge for work of unknown duration, such as a SQLite statement. It forces a clock
+ * check.
+ */
+export const UNKNOWN_WORK = WORK_BETWEEN_CLOCK_CHECKS;
 
-/** Work that can be interrupted. Each `yield` tells how much was done since the last one. */
+/**
+ * An interruptible computation. Each `yield` reports the amount of work done since the previous
+ * one.
+ */
 export type Work<Result> = Generator<number, Result, undefined>;
 
-let workSinceLook = 0;
-/** Undefined: no slice has begun in this turn. */
+let workSinceClockCheck = 0;
+/**
+ * When the current time slice ends. Undefined if no slice has started in this turn of the event
+ * loop.
+ */
 let sliceEndsAt: number | undefined;
 
-/** Call this after each step of long work, and wait for the promise if there is one. */
-export function giveWay(work: number): Promise<void> | undefined {
-  workSinceLook += work;
-  if (workSinceLook < WORK_BETWEEN_LOOKS) return undefined;
-  workSinceLook = 0;
+/**
+ * Accounts for a step of long-running work. If the time slice is used up, returns a promise that
+ * the caller must await.
+ */
+export function yieldIfSliceExpired(work: number): Promise<void> | undefined {
+  workSinceClockCheck += work;
+  if (workSinceClockCheck < WORK_BETWEEN_CLOCK_CHECKS) return undefined;
+  workSinceClockCheck = 0;
   if (sliceEndsAt === undefined) beginSlice();
   else if (performance.now() >= sliceEndsAt) return nextSlice();
   return undefined;
 }
 
-/** Does work to its end, and gives way between its steps. */
+/** Runs `work` to completion, yielding to the event loop between steps as needed. */
 export async function inSlices<Result>(work: Work<Result>): Promise<Result> {
-  return atOnceIfShort(work);
+  return syncOrInSlices(work);
 }
 
-/** Like `inSlices`, but returns a promise only when the work had to give way. For the path of every request. */
-export function atOnceIfShort<Result>(work: Work<Result>): Result | Promise<Result> {
+/**
+ * Like `inSlices`, but returns synchronously unless the work had to yield. Meant for the hot
+ * request path.
+ */
+export function syncOrInSlices<Result>(work: Work<Result>): Result | Promise<Result> {
   const step = untilPause(work);
   return step instanceof Promise ? afterPause(work, step) : step.value;
 }
@@ -52,7 +71,7 @@ function untilPause<Result>(work: Work<Result>): IteratorReturnResult<Result> | 
   for (;;) {
     const step = work.next();
     if (step.done === true) return step;
-    const pause = giveWay(step.value);
+    const pause = yieldIfSliceExpired(step.value);
     if (pause !== undefined) return pause;
   }
 }

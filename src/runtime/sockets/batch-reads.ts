@@ -4,9 +4,13 @@ import type { Reading } from './reading.ts';
 import { copyToSlab } from './slab-copies.ts';
 import { endStream, type SocketBatch } from './socket-batch.ts';
 import { type SocketHandle, takeHandle } from './socket-handle.ts';
-import { readForOthers } from './static-reads.ts';
+import { handOverSocket } from './static-reads.ts';
 
-/** Reads a connection in plain text together with others: see `StartReading`. Undefined: this socket must be read by itself. */
+/**
+ * Starts reading a plaintext connection through the native addon, which reads many sockets in one
+ * batch (see `StartReading`). Returns undefined if the addon cannot read this socket, so that it
+ * must be read individually.
+ */
 export function readInBatch(
   batch: SocketBatch,
   accepted: Socket,
@@ -39,14 +43,17 @@ export function readInBatch(
     readNow: () => inbox.takeNow(batched.readNow()),
     handOver() {
       batched.leave();
-      const other = readForOthers(socket);
+      const other = handOverSocket(socket);
       other.unshift(inbox.take());
       return other;
     },
   };
 }
 
-/** A socket that Node writes but does not read. Calls `beforeClose` before it closes the descriptor. */
+/**
+ * A socket that Node.js writes to but does not read from. It calls `beforeClose` before closing the
+ * descriptor.
+ */
 class UnreadSocket extends Socket {
   readonly #beforeClose: () => void;
 

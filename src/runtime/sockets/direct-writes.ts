@@ -3,48 +3,63 @@ import { assert } from '../../base/assert.ts';
 import { binding, handleOf, type StreamHandle, type WriteRequest } from './stream-binding.ts';
 
 /**
- * Writes to a socket without Node's stream. An answer nearly always fits into the kernel's buffer, and then the work of the
- * stream costs more than the write itself.
+ * Writes to a socket directly, bypassing the Node.js stream. A response almost always fits in the
+ * kernel's send buffer, and the stream's overhead then exceeds the cost of the write itself.
  */
 
-/** Writes to one connection. Do not write to the socket in any other way: the order of the bytes would be lost. */
+/**
+ * The writer for one connection. Do not write to the socket in any other way, or data will be
+ * reordered.
+ */
 export interface ConnectionWriter {
-  /** Bytes that wait until the kernel has room for them. */
+  /** The number of bytes waiting for room in the kernel's send buffer. */
   readonly bufferedBytes: number;
-  /** Sends bytes. True: the caller may change them now. Does nothing when the socket is closing. */
+  /** Whether every write has completed, so that another writer may take over the socket. */
+  readonly isIdle: boolean;
+  /**
+   * Sends bytes. Returns true if the caller may reuse the buffer immediately. Does nothing if the
+   * socket is closing.
+   */
   write(bytes: Uint8Array): boolean;
-  /** Ends the connection behind what was written. */
+  /** Ends the connection after all pending data has been sent. */
   end(): void;
 }
 
-/** Writes to a connection in plain text. */
+/** The writer for a plaintext connection. */
 export class SocketWriter implements ConnectionWriter {
   readonly #socket: Socket;
   readonly #drained: () => void;
   readonly #direct: boolean;
   #pendingBytes = 0;
-  /** For writes through the stream. */
+  /** The completion callback for writes that go through the stream. */
   readonly #written = (): void => {
     if (this.#socket.writableLength === 0 && !this.#socket.destroyed) this.#drained();
   };
-  /** Used again for the next write, as long as the kernel takes each write at once. */
+  /** Reused for the next write, as long as writes complete synchronously. */
   #request: WriteRequest | undefined;
 
-  /** @param drained called when the kernel has taken everything, after it could not take a write at once */
+  /**
+   * @param drained called once all data has been handed to the kernel, after a write that could not
+   * complete immediately
+   */
   constructor(socket: Socket, drained: () => void) {
     this.#socket = socket;
     this.#drained = drained;
     this.#direct = canWriteDirectly(socket);
   }
 
-  /** Bytes that wait until the kernel has room for them. */
+  /** The number of bytes waiting for room in the kernel's send buffer. */
   get bufferedBytes(): number {
     return this.#direct ? this.#pendingBytes : this.#socket.writableLength;
   }
 
+  get isIdle(): boolean {
+    return this.bufferedBytes === 0;
+  }
+
   /**
-   * Sends bytes. True: the kernel has all of them. False: they still wait, and the caller must not change them. Does nothing
-   * when the socket is closing.
+   * Sends bytes. Returns true if the kernel accepted all of them. Otherwise they are still pending,
+   * and the caller must not modify them. Does nothing if the socket is closing.
    */
   write(bytes: Uint8Array): boolean {
     if (!this.#direct) {
@@ -61,7 +76,7 @@ export class SocketWriter implements ConnectionWriter {
     this.#socket.end();
   }
 
-  /** Sends several pieces with one call of the kernel. Otherwise like `write`. */
+  /** Like `write`, but sends several buffers with one system call. */
   writeAll(pieces: readonly Uint8Array[]): boolean {
     const [first] = pieces;
     if (first === undefined) return true;
@@ -102,7 +117,9 @@ export class SocketWriter implements ConnectionWriter {
     return false;
   }
 
-  /** The kernel's buffer is full. libuv writes the rest when there is room. */
+  /**
+   * Tracks a write that did not fit in the send buffer. libuv writes the rest when there is room.
+   */
   #pending(request: WriteRequest, bytes: Uint8Array | readonly Uint8Array[]): void {
     const length = lengthOf(bytes);
     this.#request = undefined;
@@ -121,7 +138,10 @@ function lengthOf(bytes: Uint8Array | readonly Uint8Array[]): number {
   return bytes.reduce((sum, { length }) => sum + length, 0);
 }
 
-/** Whether a SocketWriter for this socket works without the stream. TLS takes one write at a time, which the stream sees to. */
+/**
+ * Returns true if a SocketWriter can bypass this socket's stream. TLS allows only one write at a
+ * time, and relies on the stream to enforce that.
+ */
 export function canWriteDirectly(socket: Socket): boolean {
   if ('encrypted' in socket) return false;
   const handle = handleOf(socket);

@@ -1,32 +1,47 @@
 import type { Socket } from 'node:net';
 import type { NativeAddon } from '../../native/addon.ts';
 
-/** Decrypts and encrypts for one TLS connection, with the OpenSSL of Node. */
+/** Encrypts and decrypts the records of one TLS connection, using the OpenSSL in Node.js. */
 export type TlsRecords = InstanceType<NativeAddon['TlsRecords']>;
 
-/** Reads one accepted connection. */
+/** The read side of one accepted connection. */
 export interface Reading {
-  /** Replaces the socket that was accepted. Write to it, close it and listen to its events, but do not read from it. */
+  /**
+   * Replaces the accepted socket. Use it to write, close and listen for events, but do not read
+   * from it.
+   */
   readonly socket: Socket;
-  /** For `TlsWriter`. Undefined unless the addon decrypts for this connection. */
+  /** For use by `TlsWriter`. Undefined unless the addon decrypts this connection. */
   readonly tlsRecords?: TlsRecords | undefined;
-  /** After this call `receive` is not called until `resume`. */
+  /** Stops calls to `receive` until `resume`. */
   pause(): void;
   resume(): void;
   /**
-   * Reads the bytes that have arrived, without waiting for the event loop. Returns an empty buffer when nothing has arrived,
-   * and undefined when the client has closed the connection. `receive` does not get these bytes.
+   * Polls for data without going through the event loop, and without passing it to `receive`.
+   * Returns an empty buffer if none is available, or undefined if the client has closed the
+   * connection.
    */
   readNow(): Buffer | undefined;
   /**
-   * Ends this reading, and returns an ordinary socket for another owner. The new socket starts to read when it gets its
-   * first `data` listener. `socket` emits `close`.
+   * Stops reading and returns a new, ordinary socket for the same connection, for use by a new
+   * owner. The new socket starts reading when its first `data` listener is added. The old socket
+   * (the `socket` property) emits `close`.
    */
   handOver(): Socket;
 }
 
 /**
- * Starts to read a socket that was accepted with `pauseOnConnect`. Calls `receive` for all bytes that arrive. `receive` may
- * keep the bytes. Do not use `accepted` after this call: use `socket` of the result.
+ * Starts reading a socket that was accepted with `pauseOnConnect`, and passes all data to
+ * `receive`, which may retain it. After this call, use the result's `socket` instead of `accepted`.
  */
 export type StartReading = (accepted: Socket, receive: (bytes: Buffer) => void) => Reading;
+
+/** Stops `reading`, and returns its socket, paused, for a new owner. */
+export function releaseSocket(reading: Reading): Socket {
+  reading.socket.removeAllListeners('data').removeAllListeners('drain');
+  const socket = reading.handOver();
+  // An unhandled `error` event would crash the process, and the new owner attaches its listeners
+  // only later.
+  socket.on('error', () => {});
+  return socket;
+}

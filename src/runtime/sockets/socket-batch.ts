@@ -3,50 +3,71 @@ import { getSystemErrorName } from 'node:util';
 import type { NativeAddon } from '../../native/addon.ts';
 import { descriptorOf } from './socket-handle.ts';
 
-/** Most bytes that are read in one turn of the event loop. The rest stays in the sockets until the next turn. */
+/**
+ * The maximum number of bytes read per turn of the event loop. The rest stays in the sockets until
+ * the next turn.
+ */
 const batchBytes = 256 * 1024;
-/** Room for two numbers for each socket that is read in one turn. The addon reads at most 64 sockets at once. */
+/**
+ * The length of the array in which the addon reports its reads. It reads up to 64 sockets per turn
+ * of the event loop, and uses two slots for each: the socket's number and the result.
+ */
 const piecesLength = 128;
 
 const scratch = Buffer.alloc(4096);
 
-/** Gets the bytes of one socket of a `SocketBatch`. */
+/** The receiver for one socket in a `SocketBatch`. */
 export interface BatchMember {
-  /** Keeps the bytes of `source` from `start` to `end`, which are valid only during this call. Must not serve a request. */
+  /**
+   * Buffers a range of `source`, which is valid only during this call. Must not process any
+   * request.
+   */
   keep(source: Buffer, start: number, end: number): void;
-  /** Passes on the bytes that were kept. */
+  /** Delivers the buffered data. */
   deliver(): void;
-  /** The other end sends nothing more. @param error undefined at the end of the stream */
+  /**
+   * Called when the peer will send no more data.
+   * @param error undefined for a clean end of stream
+   */
   ended(error: Error | undefined): void;
 }
 
-/** One socket of a `SocketBatch`. After `leave` its methods do nothing. */
+/** A handle to one socket in a `SocketBatch`. Its methods do nothing after `leave`. */
 export interface BatchedSocket {
   start(): void;
   stop(): void;
-  /** Calls `keep` of the member with bytes that have arrived, if there are any. False: the other end has gone. */
+  /**
+   * Passes any available data to the member's `keep`. Returns false if the peer has disconnected.
+   */
   readNow(): boolean;
-  /** Call this before the descriptor is closed, or read in another way. */
+  /**
+   * Removes the socket from the batch. Call this before closing the descriptor or reading it in
+   * another way.
+   */
   leave(): void;
 }
 
 /**
- * Reads many sockets with the addon, without libuv and Node's streams. In each turn of the event loop the addon reads all sockets
- * that have data, and calls this class once. Also saves a network packet for each request: the answer acknowledges the request
+ * Reads many sockets through the addon, bypassing libuv and Node.js streams. In each turn of the
+ * event loop, the addon reads all readable sockets and then makes a single callback. It also saves
+ * one packet per request, because the TCP acknowledgement piggybacks on the response
  * (docs/design/front-ends.md).
  */
 export class SocketBatch {
   readonly #reader: InstanceType<NativeAddon['SocketReader']>;
   readonly #bytes = Buffer.allocUnsafeSlow(batchBytes);
   readonly #pieces = new Int32Array(piecesLength);
-  /** The index is the number that the addon has given the socket. */
+  /** Indexed by the number that the addon assigned to each socket. */
   readonly #members: (BatchMember | undefined)[] = [];
 
   constructor({ SocketReader }: NativeAddon) {
-    this.#reader = new SocketReader((count) => this.#found(count), this.#bytes, this.#pieces);
+    this.#reader = new SocketReader((count) => this.#onReadable(count), this.#bytes, this.#pieces);
   }
 
-  /** Adds a socket, which is read after `start`. Undefined: the addon cannot read this socket. */
+  /**
+   * Adds a socket, which is not read until `start`. Returns undefined if the addon cannot read this
+   * socket.
+   */
   add(socket: Socket, member: BatchMember): BatchedSocket | undefined {
     const number = this.#numberFor(socket);
     if (number === undefined) return undefined;
@@ -86,13 +107,14 @@ export class SocketBatch {
   }
 
   /**
-   * The addon has read `count` sockets. `#pieces` holds the number of each socket, and how many bytes came from it, or 0 at the end of
-   * the stream, or a negative errno.
+   * Called after the addon has read `count` sockets. For each, `#pieces` holds its number and the
+   * result: a byte count, 0 for end of stream, or a negative errno.
    *
-   * All members get their bytes before a request is served. That request may start a statement of another member, whose `readNow`
-   * must not overtake these bytes.
+   * The data of every socket must be buffered before any request is processed. Processing one
+   * connection's request may start a statement on another connection. If that statement polled its
+   * socket with `readNow`, it would otherwise receive newer data ahead of the data in this batch.
    */
-  #found(count: number): void {
+  #onReadable(count: number): void {
     const pieces = this.#pieces;
     let start = 0;
     for (let at = 0; at < 2 * count; at += 2) {
@@ -113,7 +135,10 @@ function readFailure(errno: number): Error {
   return new Error(`read failed: ${getSystemErrorName(errno)}`);
 }
 
-/** Ends the reading side of a socket as Node does. Without an error, bytes that were written before still reach the other end. */
+/**
+ * Ends the read side of a socket as Node.js does. Unless there is an error, pending writes still
+ * reach the peer.
+ */
 export function endStream(socket: Socket, error?: Error): void {
   if (error !== undefined) {
     socket.destroy(error);

@@ -5,17 +5,18 @@ import { copyToSlab } from './slab-copies.ts';
 import { canReadIntoMemory, takeHandle } from './socket-handle.ts';
 
 /**
- * Reads sockets into memory that is used again. By default Node allocates 64 KiB for each read and shrinks them afterwards,
- * which is a quarter of the cost of a small request.
+ * Reads sockets into a reusable buffer. By default, Node.js allocates 64 KiB per read and then
+ * shrinks it, which accounts for a quarter of the cost of a small request.
  *
- * Node has the option `onread` for this, but only for sockets that connect, not for accepted sockets. So the handle of an
- * accepted socket moves to a new socket with this option. Where this is not possible Node's stream reads the socket.
+ * The `onread` option avoids that, but is available only for outgoing connections. An accepted
+ * socket's handle is therefore moved to a new socket that has the option. If that is impossible,
+ * the socket is read through its stream.
  */
 
-/** All connections share this memory: the bytes of one read are copied before the next read. */
+/** The buffer shared by all connections. Each read is copied out before the next one. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Reads one socket by itself, through Node's stream. */
+/** Reads one socket individually through Node.js, rather than in a batch. */
 export function readStatically(accepted: Socket, receive: (bytes: Buffer) => void): Reading {
   const socket = statically(accepted, receive);
   return {
@@ -25,7 +26,7 @@ export function readStatically(accepted: Socket, receive: (bytes: Buffer) => voi
     readNow: () => readNow(socket),
     handOver: () => {
       socket.pause();
-      return readForOthers(socket);
+      return handOverSocket(socket);
     },
   };
 }
@@ -44,24 +45,29 @@ function statically(accepted: Socket, receive: (bytes: Buffer) => void): Socket 
       return true;
     },
   };
-  // The types of Node allow `onread` only for sockets that connect.
+  // The cast is needed because the Node.js type definitions allow `onread` only for outgoing
+  // connections.
   return new Socket({ handle, onread, readable: true, writable: true } as object);
 }
 
 /**
- * Moves a connection to an ordinary socket for another owner. The new socket starts to read when it gets its first `data`
- * listener, or bytes by `unshift`. `socket` emits `close`, unless its handle cannot be moved: then the result is `socket` itself.
+ * Moves a connection from `socket` to a new, ordinary socket for use by a new owner, and returns
+ * the new socket. The new socket starts reading when its first `data` listener is added or
+ * `unshift` is called, and the old one emits `close`. If the handle cannot be moved, returns
+ * `socket` itself.
  */
-export function readForOthers(socket: Socket): Socket {
+export function handOverSocket(socket: Socket): Socket {
   const handle = takeHandle(socket);
   if (handle === undefined) return socket;
-  // The owner gets `close`. The connection stays open, because `socket` has no handle any more.
+  // This emits `close` to the old owner. The connection stays open, because `socket` no longer has
+  // the handle.
   socket.destroy();
   const onread = {
     buffer: readBuffer,
     callback(count: number): boolean {
       const bytes = copyToSlab(readBuffer, 0, count);
-      // Without a listener, or behind bytes that wait for it, the stream keeps the bytes.
+      // Let the stream buffer the data if there is no listener yet or earlier data is still
+      // buffered.
       if (other.readableFlowing !== true || other.readableLength > 0) return other.push(bytes);
       other.emit('data', bytes);
       return true;
@@ -72,14 +78,17 @@ export function readForOthers(socket: Socket): Socket {
   return other;
 }
 
-/** Bytes from peers stay in the slab that they are read into: the log keeps entries there, without a copy. */
+/**
+ * The size of the slabs that peer connections read into. The data stays in its slab, so that the
+ * log can keep entries without copying them.
+ */
 const peerSlabBytes = 1024 * 1024;
-/** A new slab begins when the current slab has less room than this. */
+/** A new slab is allocated when the current one has less room than this. */
 const smallestReadBytes = 64 * 1024;
 
 /**
- * Makes a socket for a connection with large messages. It emits `data` with buffers that never change, so that the receiver
- * can keep them without a copy.
+ * Creates a socket for a connection that carries large messages. Its `data` buffers are never
+ * overwritten, so the receiver can keep them without copying.
  */
 export function readIntoSlabs(handle: object): Socket {
   let room = Buffer.alloc(0);
@@ -96,7 +105,7 @@ export function readIntoSlabs(handle: object): Socket {
     },
   };
   const ordinary = !canReadIntoMemory(handle);
-  // The socket starts to read when it gets its first `data` listener. So no bytes are lost before.
+  // Reading does not start until the first `data` listener is added, so no data is lost.
   const options = ordinary ? { handle } : { handle, onread, manualStart: true };
   const socket = new Socket(options as object);
   return socket;

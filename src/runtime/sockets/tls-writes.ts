@@ -9,8 +9,9 @@ const nothing = Buffer.alloc(0);
 type Connection = Pick<Reading, 'socket' | 'tlsRecords'>;
 
 /**
- * Writes to a TLS connection: through the addon as long as the kernel takes all bytes at once, and otherwise through Node's handle. That
- * handle takes one write in each turn of the event loop. The next ones wait here.
+ * The writer for a TLS connection. It writes through the addon as long as the kernel accepts
+ * everything immediately, and otherwise through the Node.js handle. That handle allows one write
+ * per turn of the event loop, so further writes are queued here.
  */
 export class TlsWriter implements ConnectionWriter {
   readonly #socket: Socket;
@@ -19,12 +20,17 @@ export class TlsWriter implements ConnectionWriter {
   readonly #drained: () => void;
   readonly #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** Bytes of the present write that the kernel did not take at once. */
+  /** The size of the current write, if the kernel did not accept it immediately. */
   #pendingBytes = 0;
   #isWriting = false;
   #isEnding = false;
 
-  /** Undefined: the connection must be written through its stream. @param drained see `SocketWriter` */
+  /**
+   * Creates a writer. Returns undefined if the connection must be written through its Node.js
+   * stream.
+   * @param drained called once all data has been handed to the kernel, after a write that could not
+   * complete immediately
+   */
   static for(connection: Connection, drained: () => void): TlsWriter | undefined {
     const handle = tlsHandleOf(connection.socket);
     return handle && new TlsWriter(connection, handle, drained);
@@ -39,6 +45,10 @@ export class TlsWriter implements ConnectionWriter {
 
   get bufferedBytes(): number {
     return this.#pendingBytes + this.#waitingBytes;
+  }
+
+  get isIdle(): boolean {
+    return !this.#isWriting;
   }
 
   write(bytes: Uint8Array): boolean {
@@ -63,7 +73,9 @@ export class TlsWriter implements ConnectionWriter {
     const request = new binding.WriteWrap();
     this.#isWriting = true;
     request.oncomplete = (status) => this.#written(status);
-    // An empty write sends the encrypted bytes that the addon has left.
+    // If the native addon has already encrypted the data but could not send all of it, write an
+    // empty buffer, which makes Node.js flush the remaining encrypted bytes. Otherwise, let Node.js
+    // encrypt and send the data itself.
     const failure = this.#handle.writeBuffer(request, leftBytes > 0 ? nothing : bytes);
     if (failure !== 0) this.#socket.destroy(new Error(`write failed with ${failure}`));
     else if (this.#handle._parent.writeQueueSize > 0) this.#pendingBytes = bytes.length;

@@ -8,15 +8,15 @@ import { endUse, newUse } from '../../vfs/files/temporary-space.ts';
 import type { SqlThreadData, SqlWorkerMessage } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/** The worker runs from source if this file does, and from the compiled bundle otherwise. */
 const isSource = import.meta.url.endsWith('.ts');
 
-/** SQLite's recursion needs more stack than a thread has by default. */
+/** The stack size of an SQL thread. SQLite's recursion needs more than a worker's default. */
 const STACK_MIB = 4;
 
 /**
- * Makes SQL threads that are threads of the process. Their program is read now, although the first thread may start weeks later: by then
- * an upgrade may have replaced the file with one that this server does not understand.
+ * Returns a factory for SQL worker threads. Their code is read now, because the first thread may
+ * start weeks later, after an upgrade has replaced the file with an incompatible one.
  */
 export function sqlThreadCreator(
   data: Omit<SqlThreadData, 'slice'>,
@@ -35,7 +35,8 @@ export function sqlThreadCreator(
       workerData: { ...data, limits, slice } satisfies SqlThreadData,
       resourceLimits: { stackSizeMb: STACK_MIB },
     });
-    // A start takes more time than many statements. Small requests do not wait for it.
+    // Lower the priority right away. Thread startup costs more than many statements, and must not
+    // delay small requests.
     for (const thread of system.threads()) {
       if (!others.has(thread)) system.setThreadPriority(statementPriority, thread);
     }
@@ -44,14 +45,14 @@ export function sqlThreadCreator(
       else if (message.type === 'cannotRead') events.cannotRead(message.slot);
       else events.heard(message);
     });
-    worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread has failed'));
+    worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread failed'));
     worker.on('exit', () => {
       endUse(temporaryUse);
       events.ended();
     });
     worker.unref();
     return {
-      // The values of parameters may be long. They move to the thread without another copy.
+      // Parameter values may be large, so transfer them rather than copy them again.
       post: (message) => {
         worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []);
       },
@@ -60,7 +61,10 @@ export function sqlThreadCreator(
   };
 }
 
-/** This memory belongs to nobody else: the main thread has copied the values for the job. */
+/**
+ * Returns the buffer to transfer. Nothing else references it, because the main thread copied the
+ * values for this job.
+ */
 function valuesOf({ values }: Job): ArrayBuffer {
   return values.buffer as ArrayBuffer;
 }

@@ -1,13 +1,14 @@
 import { sliceState, sliceWord } from '../../sql/thread/time-slices.ts';
 
 /**
- * How often a statement leaves its processor, and for how long. Linux lets a thread that has just woken wait for up to 4 ms when all
- * processors are busy. It finds an idle one at once.
+ * A long statement briefly gives up its CPU every `pauseEveryMs`, for `pauseMs`, so that threads
+ * with short requests can run. When all CPUs are busy, Linux can delay a newly woken thread by up
+ * to 4 ms, whereas an idle CPU runs it immediately.
  */
 const pauseEveryMs = 0.5;
 const pauseMs = 0.02;
 
-/** Makes the statement of this thread wait while others have their time slices: see `TimeSlices`. */
+/** Blocks this thread's statement during other threads' time slices (see `TimeSlices`). */
 export class SliceGate {
   readonly #words: Int32Array;
   #leftAt = 0;
@@ -16,11 +17,11 @@ export class SliceGate {
     this.#words = words;
   }
 
-  /** Call it often while a statement runs. It returns when the statement may use a processor. */
+  /** Blocks until the statement may use a CPU. Call this frequently while a statement runs. */
   await(): void {
     const words = this.#words;
     let present = Atomics.load(words, sliceWord.state);
-    if (present === sliceState.giveWay && performance.now() >= this.#leftAt + pauseEveryMs) {
+    if (present === sliceState.runAndYield && performance.now() >= this.#leftAt + pauseEveryMs) {
       Atomics.wait(words, sliceWord.state, present, pauseMs);
       this.#leftAt = performance.now();
     }
@@ -30,21 +31,24 @@ export class SliceGate {
     }
   }
 
-  /** Handles a message. Until the next one this thread needs no processor. */
+  /**
+   * Calls `run` to handle a message from the main thread. Afterwards, marks this SQL thread as
+   * needing no CPU until the next message arrives.
+   */
   work(run: () => void): void {
-    Atomics.store(this.#words, sliceWord.rests, 0);
+    Atomics.store(this.#words, sliceWord.blocked, 0);
     try {
       run();
     } finally {
-      Atomics.store(this.#words, sliceWord.rests, 1);
+      Atomics.store(this.#words, sliceWord.blocked, 1);
     }
   }
 
-  /** Reads from the disk, which needs no processor. */
-  rest<Result>(read: () => Result): Result {
-    Atomics.store(this.#words, sliceWord.rests, 1);
+  /** Performs a disk read, during which this thread is marked as needing no CPU. */
+  withoutCpu<Result>(read: () => Result): Result {
+    Atomics.store(this.#words, sliceWord.blocked, 1);
     const result = read();
-    Atomics.store(this.#words, sliceWord.rests, 0);
+    Atomics.store(this.#words, sliceWord.blocked, 0);
     return result;
   }
 }

@@ -3,6 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { system } from '../../native/system.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
+import { transferListOf } from '../../sql/thread/running-statement.ts';
 import { StatementRunner } from '../../sql/thread/statement-runner.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import { NodeScratchFile } from '../../storage/disk/scratch-file.ts';
@@ -16,46 +17,50 @@ import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { SliceGate } from './slice-gate.ts';
 import { statementPriority } from './statement-priority.ts';
 
-/** What an SQL thread is started with. */
+/** The startup parameters of an SQL thread. */
 export interface SqlThreadData {
   readonly engine: CompiledEngine;
   readonly limits: Partial<EngineLimits>;
   readonly pageLimits: PageStoreLimits;
   /** Undefined if the process has no memory limit to enforce. */
   readonly headroom?: SharedHeadroom | undefined;
-  /** Where the thread puts what does not fit into the memory. */
+  /** The directory for data that the thread spills to disk. */
   readonly directory: string;
-  /** See `sliceWord`. */
+  /**
+   * The shared memory through which the main thread assigns time slices to this thread. `sliceWord`
+   * describes its layout.
+   */
   readonly slice: Int32Array;
 }
 
-/** What an SQL thread posts: see `SqlThreadEvents`. */
+/** A message posted by an SQL thread (see `SqlThreadEvents`). */
 export type SqlWorkerMessage =
   | FromSqlThread
   | { readonly type: 'ready' }
   | { readonly type: 'cannotRead'; readonly slot: number };
 
-/** Pages that a statement keeps in its cache: 8 MiB. */
+/** The size of a statement's page cache, in pages. At 4 KiB per page, this is 8 MiB. */
 const cachePages = 2048;
 
-/** An SQL thread. */
+/** The entry point of an SQL thread. */
 function run(port: MessagePort, data: SqlThreadData): void {
   const { directory, engine, headroom, limits, pageLimits } = data;
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
-  const mayGrow = headroom && ((bytes: number) => takeHeadroom(headroom, bytes));
+  const mayGrow =
+    headroom && ((bytes: number, size: number) => takeHeadroom(headroom, bytes, size));
   const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
     store: threadStore(pageLimits, crc),
     pages: new SharedPages({
       ...logReading,
-      read: (...where) => slice.rest(() => logReading.read(...where)),
+      read: (...where) => slice.withoutCpu(() => logReading.read(...where)),
       ask: (slot) => post({ type: 'cannotRead', slot }),
     }),
     spillFile: (descriptor) => new NodeScratchFile(directory, descriptor),
-    post,
+    post: (message) => port.postMessage(message, transferListOf(message)),
     onProgress: () => slice.await(),
   });
   port.on('message', (message: ToSqlThread) => {

@@ -10,15 +10,15 @@ import {
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type PasswordHash, parsePasswordHash } from './password-hash.ts';
 
-/** What the access file says of one name. */
+/** The permissions and password hash that the access file assigns to one name. */
 export interface AccessEntry {
   readonly rights: Rights;
   readonly password: PasswordHash | undefined;
-  /** The entry as it was written, to find out what has changed. */
+  /** The entry as written in the file, used to detect changes on reload. */
   readonly text: string;
 }
 
-/** The entries of an access file by their names. */
+/** The entries of an access file, keyed by name. */
 export type AccessEntries = ReadonlyMap<string, AccessEntry>;
 
 const roles: { readonly [role: string]: Rights | undefined } = {
@@ -26,14 +26,15 @@ const roles: { readonly [role: string]: Rights | undefined } = {
   admin: { ...noRights, known: true, changesCluster: true, rightTo: () => 'write' },
 };
 
-/** Stands for all databases. */
+/** The wildcard that matches every database. */
 const allDatabases = '*';
 
-const entryForm = 'server, admin, or rights to databases like { shop: write }';
+const entryForm = 'server, admin, or database permissions such as { shop: write }';
 
 /**
- * Reads an access file. Each line has a name, and what the name may do: `server`, `admin`, or databases with the right to each.
- * @throws UsageError that says where the mistake is, and what should be there
+ * Parses an access file. Each line maps a name to its permissions: `server`, `admin`, or a list of
+ * databases with the access level for each.
+ * @throws UsageError with the offending line and the expected form
  */
 export function parseAccessFile(text: string, path: string): AccessEntries {
   const { contents, lineOf, mistake: found } = parseYaml(text);
@@ -61,7 +62,10 @@ export function parseAccessFile(text: string, path: string): AccessEntries {
   return entries;
 }
 
-/** Throws an error with the line. It must not show values: somebody may have written a password in the wrong place. */
+/**
+ * Throws an error that cites the line. The message must not quote values, because a password may
+ * have been written in the wrong place.
+ */
 type Fail = (what: string) => never;
 
 function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEntry, 'text'> {
@@ -75,21 +79,24 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
   let password: PasswordHash | undefined;
   for (const { key, value } of node.items) {
     const [what, text] = [scalarText(key) ?? '', scalarText(value) ?? ''];
-    // Without the blank, the value is a part of the name, and may be a password.
+    // Without a space after the colon, YAML parses the value as part of the key. The value may be a
+    // password, so don't quote the key.
     if (text === '')
-      return fail(`"${name}" has a name without a value: a blank must follow each colon`);
+      return fail(`"${name}" has a name without a value: a space must follow each colon`);
     const right = text.toLowerCase();
-    // A database may have one of the names `role` and `password`.
+    // A key is normally a database name, but `role` and `password` are keywords. A database may
+    // have one of those names too, so first check whether the value is an access level (`read` or
+    // `write`), and only then treat the key as a keyword.
     if (right === 'read' || right === 'write') databases.set(nameOfText(what), right);
     else if (what.toLowerCase() === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
     else if (what.toLowerCase() === 'password') {
       password = parsePasswordHash(text);
       const next = '`dqlited access password` prints the text for a password';
-      if (password === undefined) return fail(`the password of "${name}" is no hash: ${next}`);
-    } else return fail(`the right of "${name}" to "${what}" must be read or write`);
+      if (password === undefined) return fail(`the password of "${name}" is not a hash: ${next}`);
+    } else return fail(`the permission of "${name}" for "${what}" must be read or write`);
   }
   if (role !== undefined && databases.size > 0) {
-    return fail(`"${name}" has a role, which says everything: leave out its databases`);
+    return fail(`"${name}" has a role, which covers all databases: remove its list of databases`);
   }
   return { rights: role ?? rightsTo(databases), password };
 }

@@ -16,20 +16,24 @@ import { PasswordThread } from './password-thread.ts';
 
 const wrongPassword = 'wrong name or password';
 const reasons: Readonly<Record<PasswordVerdict, string>> = {
-  // The text may be the password of another user.
+  // A login can be refused even though the verdict is `right`. To keep the timing uniform, an
+  // unknown user's password is compared with another user's hash, and may happen to match. Report
+  // that as a wrong password, so that the match is not revealed.
   right: wrongPassword,
   wrong: wrongPassword,
   later: 'too many passwords',
   crowded: 'too many passwords',
 };
 
-/** How long a client waits for the answer to a wrong password. */
+/** How long the response to a wrong password is delayed. */
 const REFUSAL_AFTER_MS = 1000;
 
-/** The result of a login: who the user is, or why he is not let in. */
+/**
+ * The result of a login: the user's identity, `wrong` if the name or password is incorrect, or
+ * `later` if too many password checks are pending and the client should retry.
+ */
 export type Login = Identity | 'wrong' | 'later';
 
-/** The dependencies of `Access`. */
 export interface AccessDependencies {
   readonly audit: Audit;
   readonly lockout: Lockout;
@@ -37,8 +41,9 @@ export interface AccessDependencies {
 }
 
 /**
- * Who may do what, by the access file. The file is read again when it changes, and the new rights apply to the next request of
- * every client, also of those that are connected. A file with a mistake is reported, and the old rights stay.
+ * Authorizes clients according to the access file. The file is reloaded when it changes, and the
+ * new permissions apply from each client's next request, even on existing connections. If the new
+ * file is invalid, the error is logged and the old permissions remain in effect.
  */
 export class Access {
   readonly #path: string;
@@ -49,10 +54,10 @@ export class Access {
   readonly #passwords = new PasswordChecks(this.#passwordThread.compare);
   readonly #watch: FileWatch;
   #entries: AccessEntries;
-  /** Notified when the file has changed what anybody may do. */
+  /** Notified when a reload has changed any entry. */
   readonly changes = new Listeners();
 
-  /** @throws UsageError when the file cannot be used */
+  /** @throws UsageError if the file is unreadable or invalid */
   static async open(path: string, deps: AccessDependencies): Promise<Access> {
     return new Access(path, await readEntries(path), deps);
   }
@@ -67,8 +72,10 @@ export class Access {
   }
 
   /**
-   * The identity of a client that has shown its name. Its rights follow the file.
-   * @param password the client has shown it: another one in the file takes all rights away
+   * Returns the identity of an authenticated client. Its permissions track later changes to the
+   * access file.
+   * @param password the password hash that the client's login was verified against. If the user's
+   * hash in the file changes later, the client loses all its permissions
    */
   identify(name: string, proof: Identity['proof'], password?: PasswordHash): Identity {
     return new NamedIdentity({ name, proof }, password, () => this.#entries);
@@ -80,28 +87,32 @@ export class Access {
     return entries.map(([name]) => name);
   }
 
-  /** Checks the name and the password of a user. Passwords that were used lately are checked at once. */
+  /** Verifies a user's name and password. Recently used passwords are answered from a cache. */
   async logIn({ client, ...attempt }: LoginAttempt): Promise<Login> {
     const { user } = attempt;
     const stored = this.#entries.get(user)?.password;
-    // A login takes as long for a user who does not exist: the password is compared with that of somebody else.
+    // For an unknown user, compare against another user's hash, so that timing doesn't reveal which
+    // users exist.
     const compared = stored ?? this.#anyPassword();
     if (compared === undefined) return 'wrong';
-    // All users who do not exist count as one name. So invented names give no more attempts.
+    // All unknown users share one name for rate limiting, so making up names gains no extra
+    // attempts.
     const known = { ...attempt, client: networkOf(client), user: stored === undefined ? '' : user };
     const { isNew, verdict } = await this.#passwords.check(known, compared);
     const isUser = verdict === 'right' && stored !== undefined;
-    // An unknown name may be a password or a token in the wrong place.
+    // Keep unknown names out of the audit trail: they may be a password or a token entered in the
+    // wrong field.
     const name = this.#entries.has(user) ? user : '(unknown)';
     const who = { name, proof: 'password', client };
     if (!isUser) this.#audit.record('refused', { ...who, reason: reasons[verdict] });
     else if (isNew) this.#audit.connected(who);
     if (isUser) {
-      this.#lockout.letIn(client);
+      this.#lockout.recordLogin(client);
       return this.identify(user, 'password', stored);
     }
     if (verdict !== 'crowded') this.#lockout.wrongPassword(client);
-    // The client waits for each answer. So somebody who tries passwords causes little work.
+    // Delaying the response slows down a client that guesses passwords, and limits the work it
+    // causes.
     await pause(REFUSAL_AFTER_MS);
     return verdict === 'later' || verdict === 'crowded' ? 'later' : 'wrong';
   }
@@ -111,7 +122,7 @@ export class Access {
     return undefined;
   }
 
-  /** Reads the file again. */
+  /** Reloads the access file. */
   async reload(): Promise<void> {
     try {
       const entries = await readEntries(this.#path);
@@ -122,7 +133,10 @@ export class Access {
       this.changes.notify();
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
-      this.#logger.error({ err: error }, 'the access file cannot be used: the old rights stay');
+      this.#logger.error(
+        { err: error },
+        'cannot load the access file: keeping the previous permissions',
+      );
     }
   }
 
@@ -172,7 +186,9 @@ async function readEntries(path: string): Promise<AccessEntries> {
   return parseAccessFile(text, path);
 }
 
-/** The names whose entries differ. Undefined: none does. */
+/**
+ * Returns the names that were added, removed or changed, or undefined if the entries are the same.
+ */
 function changesBetween(before: AccessEntries, after: AccessEntries) {
   const added = [...after.keys()].filter((name) => !before.has(name));
   const removed = [...before.keys()].filter((name) => !after.has(name));

@@ -19,35 +19,37 @@ import type { Access, AccessDependencies } from './access.ts';
 import { Lockout } from './lockout.ts';
 import type { Tokens } from './tokens.ts';
 
-/** The application that has started this server in itself. */
+/** The identity of the application in which this server is embedded. */
 const application: Identity = { name: 'application', proof: 'same process', rights: undefined };
 
-/** The settings of `ClientAccess`. */
 export interface AccessSettings {
-  /** The access file, if there is one. */
+  /** The path of the access file, if any. */
   readonly access: string | undefined;
-  /** The files with the keys that sign tokens, if there are any. */
+  /** The files with the public keys that verify tokens, if any. */
   readonly jwtKeyFile?: readonly string[] | undefined;
-  /** The audiences that tokens may name. */
+  /** The accepted values of a token's `aud` claim. */
   readonly jwtAudience?: readonly string[] | undefined;
   readonly maxWrongPasswords: number;
 }
 
-/** Finds out who the clients of a server are, and writes the audit trail. */
+/** Authenticates the clients of a server and writes the audit trail. */
 export class ClientAccess {
   readonly audit: Audit;
   readonly lockout: Lockout;
-  /** Notified when the access file has changed what anybody may do. */
+  /** Notified when the permissions in the access file change. */
   readonly changes = new Listeners();
-  /** The access file. Undefined: everybody who is let in may do everything. */
+  /** Undefined without an access file, in which case every admitted client has full permissions. */
   readonly #access: Access | undefined;
   readonly #tokens: Tokens | undefined;
-  /** Connections of other servers that stay on the main thread, with the names of their certificates. */
+  /**
+   * The peer connections that are served on the main thread, each mapped to the name in its
+   * certificate.
+   */
   readonly #servers = new Map<Socket, string>();
 
   /**
-   * Reads the access file and the keys for tokens, if there are any. The code for each is loaded only then.
-   * @throws UsageError when a file cannot be used
+   * Reads the access file and the token keys, if configured. The code for each is loaded on demand.
+   * @throws UsageError if a file is unreadable or invalid
    */
   static async open(
     {
@@ -94,24 +96,25 @@ export class ClientAccess {
     });
   }
 
-  /** There are names with rights of their own, and users with passwords. */
+  /** Whether an access file defines per-name permissions and password users. */
   get isRestricted(): boolean {
     return this.#access !== undefined;
   }
 
-  /** There are keys for tokens. */
+  /** Whether token keys are configured. */
   get takesTokens(): boolean {
     return this.#tokens !== undefined;
   }
 
-  /** Clients without a certificate can show who they are. */
+  /** Whether a client without a certificate can authenticate, by password or by token. */
   get takesLogins(): boolean {
     return this.isRestricted || this.takesTokens;
   }
 
-  /** Who has connected. Call it once for each connection. */
+  /** Identifies the client of a new connection. Call it once per connection. */
   identify({ address, tls, transport }: ClientOrigin): Identity {
-    // It has the data directory and the key of this server, and could do everything in any case.
+    // The embedding application can read this server's data directory and key, so restricting it
+    // would be pointless.
     if (transport === 'thread') return application;
     const without = transport === 'unix' ? 'unix socket' : 'nothing';
     const proof = tls?.certificate === undefined ? without : 'certificate';
@@ -122,36 +125,47 @@ export class ClientAccess {
       rights: this.#rightsWithoutFile(tls),
     };
     const isKnown = identity.rights?.known !== false;
-    if (proof === 'certificate' && isKnown) this.lockout.letIn(address);
-    // Without an access file and a certificate there is nothing to tell of a client.
+    if (proof === 'certificate' && isKnown) this.lockout.recordLogin(address);
+    // Without an access file or a certificate, the client is anonymous and there is nothing to
+    // audit.
     if (this.isRestricted || proof === 'certificate') {
       this.audit.connected({ name, proof, client: address });
     }
     return identity;
   }
 
-  /** With keys for tokens, data needs a credential. Without TLS the other servers have none, and cannot be told from clients. */
+  /**
+   * Returns a client's permissions when there is no access file. Once token keys are configured,
+   * access to data requires a credential. Without TLS, however, peers have no credential and are
+   * indistinguishable from clients, so plaintext connections are given the permissions of a server.
+   */
   #rightsWithoutFile(tls: ClientOrigin['tls']): Rights | undefined {
     if (!this.takesTokens || tls?.certificate !== undefined) return undefined;
     return tls === undefined ? serverRights : noRights;
   }
 
-  /** The names that may connect as servers of the cluster. Undefined: everybody with an accepted certificate may. */
+  /**
+   * The names that may connect as servers of the cluster. If undefined, any accepted certificate
+   * will do.
+   */
   get serverNames(): readonly string[] | undefined {
     return this.#access?.serverNames;
   }
 
-  /** Closes the connection of another server as soon as its name may not be one any more. */
+  /** Closes a peer's connection as soon as the access file no longer lists its name as a server. */
   watchServer(socket: Socket, { tls }: ClientOrigin): void {
     this.#servers.set(socket, tls?.certificate?.name ?? anybody.name);
     socket.once('close', () => this.#servers.delete(socket));
   }
 
-  /** The identity of a user for whom another server speaks. */
+  /** Returns the identity of a user on whose behalf another server acts. */
   readonly identifyUser = (user: string): Identity =>
     this.#access?.identify(user, 'server') ?? { name: user, proof: 'server', rights: undefined };
 
-  /** The identity of a client without a login, whose HTTP request another server has forwarded. */
+  /**
+   * Returns the identity of a client that did not log in and whose HTTP request was forwarded by
+   * another server.
+   */
   identifyForwarded({ name, proof }: Pick<Identity, 'name' | 'proof'>): Identity {
     if (proof === application.proof) return application;
     const isAnybody = proof === anybody.proof && !this.isRestricted;
@@ -160,8 +174,9 @@ export class ClientAccess {
   }
 
   /**
-   * The identity of the holder of a token, which another server has checked. A key that this server
-   * has never had is accepted, because a new key reaches the servers one after the other.
+   * Returns the identity for a token that another server has verified. The token is accepted even
+   * if this server has never seen its signing key, because a new key is rolled out to one server at
+   * a time. It is rejected if this server has removed that key.
    */
   readonly identifyGrant = (grant: Grant): Identity =>
     new TokenIdentity(
@@ -169,7 +184,7 @@ export class ClientAccess {
       () => !hasExpired(grant, Date.now()) && this.#tokens?.hasRemoved(grant.key) !== true,
     );
 
-  /** Checks a password or a token: see `SharedDependencies.logIn`. */
+  /** Verifies a password or a token. See `SharedDependencies.logIn`. */
   readonly logIn = async (login: Login, client: string): Promise<Identity | undefined> => {
     if (login.user === '' && this.#tokens !== undefined) {
       return this.#tokens.logIn(login.password, client);
@@ -180,11 +195,11 @@ export class ClientAccess {
     throw DqliteError.of(found === 'later' ? 'tooManyLogins' : 'wrongLogin');
   };
 
-  /** For the gateway. */
+  /** Records an audit event from the gateway. */
   readonly onAudit = ({ details, event, ...who }: AuditEvent): void =>
     this.audit.record(event, { ...who, ...details });
 
-  /** Reads the access file and the keys again. */
+  /** Reloads the access file and the token keys. */
   async reload(): Promise<void> {
     await Promise.all([this.#access?.reload(), this.#tokens?.reload()]);
   }

@@ -2,12 +2,14 @@ import { lookup } from 'node:dns/promises';
 import { networkOf, networkOfHost, parseAddress } from '../../base/address.ts';
 import type { Clock } from '../../base/clock.ts';
 
-/** The dependencies of `Lockout`. */
 export interface LockoutDependencies {
   readonly clock: Pick<Clock, 'now'>;
-  /** Wrong passwords in a second that one address may send. */
+  /** The number of wrong passwords per second that one address may send. */
   readonly maxWrongPasswords: number;
-  /** An address is locked out. Called again only after it was quiet for a minute. */
+  /**
+   * Called when an address is locked out. If the address is locked out again within a minute of the
+   * end of its previous lockout, this is not called again.
+   */
   readonly onLocked: (address: string) => void;
 }
 
@@ -15,9 +17,9 @@ export interface LockoutDependencies {
 const LOCKED_MS = 10_000;
 const WINDOW_MS = 1000;
 const QUIET_MS = 60_000;
-/** An address with a client that was let in is never locked out for this time. */
+/** How long an address is exempt from lockout after one of its clients has authenticated. */
 const KNOWN_MS = 24 * 3_600_000;
-/** How many addresses are remembered. */
+/** The maximum number of addresses to track. */
 const MAX_REMEMBERED = 10_000;
 const never = Number.NEGATIVE_INFINITY;
 
@@ -28,38 +30,43 @@ interface Tries {
 }
 
 /**
- * Addresses that send so many wrong passwords that the work would disturb others. The server closes their connections at once, before TLS.
- * Addresses of members and of clients that have logged in are never locked out: somebody behind the same proxy could shut them out.
+ * Locks out addresses that send so many wrong passwords that checking them would slow down other
+ * clients. The server closes connections from such an address immediately, before the TLS
+ * handshake. The addresses of members and of authenticated clients are exempt, since otherwise an
+ * attacker behind the same proxy could lock them out.
  */
 export class Lockout {
   #members: readonly string[] = [];
   readonly #deps: LockoutDependencies;
   readonly #tries = new Recent<Tries>();
-  /** When a client of the address was let in. */
+  /** The last time that a client authenticated, per network. */
   readonly #known = new Recent<number>();
 
   constructor(deps: LockoutDependencies) {
     this.#deps = deps;
   }
 
-  /** Whether new connections from this IP address are closed. */
+  /** Returns true if new connections from this IP address must be closed. */
   isLocked(ip: string): boolean {
     if (this.#tries.size === 0) return false;
     const tries = this.#tries.get(networkOfHost(ip));
     return tries !== undefined && tries.lockedUntil > this.#deps.clock.now();
   }
 
-  /** Names the addresses of all members, which are never locked out. They may have names instead of IP addresses. */
+  /**
+   * Sets the addresses of the cluster's members, which are exempt from lockout. They may contain
+   * host names instead of IP addresses.
+   */
   exemptMembers(addresses: readonly string[]): void {
     this.#members = addresses;
   }
 
-  /** A client from this address has shown who it is. */
-  letIn(address: string): void {
+  /** Records a successful authentication from this address. */
+  recordLogin(address: string): void {
     this.#know(networkOf(address));
   }
 
-  /** A client from this address has sent a wrong password. */
+  /** Records a wrong password from this address. */
   wrongPassword(address: string): void {
     const network = networkOf(address);
     const now = this.#deps.clock.now();
@@ -83,7 +90,7 @@ export class Lockout {
     this.#tries.delete(network);
   }
 
-  /** Lets the address in again if a member has it. */
+  /** Lifts the lockout if a member's address resolves to this network. */
   async #releaseMember(network: string): Promise<void> {
     for (const address of this.#members) {
       const endpoint = parseAddress(address);
@@ -94,7 +101,7 @@ export class Lockout {
   }
 }
 
-/** A map that forgets what was set longest ago. */
+/** A bounded map that evicts the least recently set key. */
 class Recent<V> {
   readonly #values = new Map<string, V>();
 

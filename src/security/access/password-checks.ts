@@ -1,16 +1,19 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { PasswordHash } from './password-hash.ts';
 
-/** `later`: this client tries another password at the moment. `crowded`: too many clients do. */
+/**
+ * The outcome of a password check. `later` and `crowded` both mean that the password was not
+ * checked: `later` because this client already has a check in flight, and `crowded` because too
+ * many checks are queued.
+ */
 export type PasswordVerdict = 'right' | 'wrong' | 'later' | 'crowded';
 
-/** The answer, and whether the password was not known yet. */
+/** The result of a check. `isNew` is false if the verdict needed no new hash computation. */
 export interface PasswordAnswer {
   readonly verdict: PasswordVerdict;
   readonly isNew: boolean;
 }
 
-/** Somebody who wants to log in. */
 export interface LoginAttempt {
   readonly user: string;
   readonly password: string;
@@ -18,28 +21,29 @@ export interface LoginAttempt {
   readonly client: string;
 }
 
-/** Passwords whose check is remembered: so many that were right, and as many that were wrong. */
+/** The capacity of each of the two caches, one for correct and one for incorrect passwords. */
 const REMEMBERED = 1000;
-/** Checks that may wait for their turn. */
+/** The maximum number of queued checks. */
 const MAX_WAITING = 8;
 
-/** Compares a password with its hash. May reject when there is no memory for it. */
+/** Compares a password with its hash. May reject if memory runs out. */
 export type ComparePassword = (password: string, stored: PasswordHash) => Promise<boolean>;
 
 /**
- * Decides which passwords are checked, and when. A check takes the processor for a quarter of a second, on purpose, so only one runs at a time, and after a
- * wrong password the next check waits as long as that one has taken. Whoever tries passwords cannot take more than half of one
- * processor. Passwords that were checked before need no work: users who are logged in notice nothing.
+ * Schedules and rate-limits password checks. A check deliberately costs a quarter of a second of
+ * CPU time, so only one runs at a time, and a failed check is followed by a pause of the same
+ * length. Password guessing can therefore use at most half of one CPU. Verdicts are cached, so
+ * users who have already logged in are unaffected.
  */
 export class PasswordChecks {
   readonly #compare: ComparePassword;
-  readonly #right = new Remembered();
-  readonly #wrong = new Remembered();
-  /** Checks that wait or run, by what is remembered of them. */
+  readonly #right = new DigestCache();
+  readonly #wrong = new DigestCache();
+  /** The queued and running password checks, keyed by an HMAC of the login attempt. */
   readonly #pending = new Map<string, Promise<PasswordVerdict>>();
-  /** Clients that have a check waiting, with the user whose password they try. */
+  /** The (client address, user name) pairs that have a password check pending. */
   readonly #busy = new Set<string>();
-  /** Passwords are remembered by a digest that is worthless without this key, which only this process has. */
+  /** The caches hold HMACs of passwords, which are useless without this per-process key. */
   readonly #key = randomBytes(32);
   #last: Promise<void> = Promise.resolve();
 
@@ -47,7 +51,7 @@ export class PasswordChecks {
     this.#compare = compare;
   }
 
-  /** Checks a password against the hash of the user. Never rejects. */
+  /** Checks a password against the user's hash. Never rejects. */
   async check(attempt: LoginAttempt, stored: PasswordHash): Promise<PasswordAnswer> {
     const digest = this.#digestOf(attempt, stored);
     if (this.#right.has(digest)) return { verdict: 'right', isNew: false };
@@ -82,8 +86,8 @@ export class PasswordChecks {
   }
 }
 
-/** The digests that were used last. */
-class Remembered {
+/** An LRU set of digests. */
+class DigestCache {
   readonly #digests = new Set<string>();
 
   has(digest: string): boolean {

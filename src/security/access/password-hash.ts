@@ -1,10 +1,10 @@
 import { randomBytes, scryptSync, timingSafeEqual } from 'node:crypto';
 
-/** What a server keeps of a password. */
+/** A salted scrypt hash of a password, with its parameters. */
 export interface PasswordHash {
-  /** As it stands in the access file: `scrypt:15:8:3:SALT:HASH`. */
+  /** The form used in the access file: `scrypt:15:8:3:SALT:HASH`. */
   readonly text: string;
-  /** Binary logarithm of scrypt's cost N. */
+  /** The base-2 logarithm of scrypt's cost parameter N. */
   readonly cost: number;
   readonly blockSize: number;
   readonly parallelism: number;
@@ -12,23 +12,26 @@ export interface PasswordHash {
   readonly hash: Buffer;
 }
 
-/** How much work a hash takes. */
+/** The scrypt parameters that determine how expensive a hash is. */
 export type HashCosts = Pick<PasswordHash, 'cost' | 'blockSize' | 'parallelism'>;
 
-/** Costs 32 MB and about a quarter of a second: one of the settings that OWASP's Password Storage Cheat Sheet recommends. */
-const present: HashCosts = { cost: 15, blockSize: 8, parallelism: 3 };
+/**
+ * One of the settings recommended by OWASP's Password Storage Cheat Sheet. It takes 32 MB and about
+ * a quarter of a second.
+ */
+const defaultCosts: HashCosts = { cost: 15, blockSize: 8, parallelism: 3 };
 
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 
-/** Higher costs would take too much memory for each login. */
+/** The maximum scrypt cost. A higher one would use too much memory per login. */
 const MAX_COST = 17;
 const MAX_FACTOR = 16;
 
 const form = /^scrypt:(\d{1,2}):(\d{1,2}):(\d{1,2}):([\w-]{16,}):([\w-]{16,})$/;
 
-/** The text for the access file. It has no characters that YAML would need to have quoted. */
-export function hashPassword(password: string, costs = present): string {
+/** Hashes a password for the access file. The result needs no quoting in YAML. */
+export function hashPassword(password: string, costs = defaultCosts): string {
   const salt = randomBytes(SALT_BYTES);
   const hash = scryptSync(normalized(password), salt, HASH_BYTES, optionsFor(costs));
   const { cost, blockSize, parallelism } = costs;
@@ -36,7 +39,10 @@ export function hashPassword(password: string, costs = present): string {
   return `scrypt:${parts.join(':')}:${hash.toString('base64url')}`;
 }
 
-/** Reads the text of `hashPassword`. Undefined: it is not one. */
+/**
+ * Parses the output of `hashPassword`. Returns undefined if the string is malformed or its
+ * parameters are out of range.
+ */
 export function parsePasswordHash(text: string): PasswordHash | undefined {
   const [, cost = '', blockSize = '', parallelism = '', salt = '', hash = ''] =
     form.exec(text) ?? [];
@@ -54,14 +60,20 @@ export function parsePasswordHash(text: string): PasswordHash | undefined {
   return isCostly || isEmpty ? undefined : parsed;
 }
 
-/** Whether this is the password. It computes for a quarter of a second: a server calls it through `PasswordThread`. */
+/**
+ * Returns true if the password matches the hash. This blocks for a quarter of a second, so servers
+ * call it through `PasswordThread`.
+ */
 export function isPassword(password: string, stored: PasswordHash): boolean {
   const { hash, salt } = stored;
   const computed = scryptSync(normalized(password), salt, hash.length, optionsFor(stored));
   return timingSafeEqual(computed, hash);
 }
 
-/** Keyboards write the same letter in different ways, for example an accent as a character of its own. */
+/**
+ * Normalizes to NFC, because keyboards can encode the same letter differently, for example with a
+ * combining accent.
+ */
 function normalized(password: string): string {
   return password.normalize('NFC');
 }

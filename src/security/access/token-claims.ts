@@ -1,13 +1,21 @@
 import type { DatabaseRight } from '../../gateway/ports/access.ts';
 import type { Grant } from '../../gateway/ports/grant.ts';
 
-/** A claim rules the token out, or has the wrong form: its maker may have meant a limit. */
-export class ClaimMistake extends Error {}
+/**
+ * Thrown when a claim invalidates the token or is malformed. A malformed claim cannot be ignored,
+ * because the issuer may have meant it as a restriction.
+ */
+export class InvalidClaim extends Error {}
 
 /** The payload of a token. */
 export type Claims = { readonly [claim: string]: unknown };
 
-/** The words of libSQL's server for rights. Those for ATTACH and for changes of a shared schema include reading or writing. */
+/**
+ * Map the access levels in libSQL's tokens to permissions here: `accessWords` for the token's `a`
+ * claim, and `scopeWords` for its `p` claim. `ro` is read-only and `rw` is read-write. libSQL's
+ * levels for ATTACH (`roa`, `rwa`) and for changes to a shared schema (`ddl`) grant plain read or
+ * write access.
+ */
 const accessWords = new Map<unknown, DatabaseRight>([
   ['ro', 'read'],
   ['roa', 'read'],
@@ -15,37 +23,39 @@ const accessWords = new Map<unknown, DatabaseRight>([
 ]);
 const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const;
 
-/** Longer names are cut in messages and logs. */
+/** Longer names are truncated in messages and logs. */
 const MAX_NAME_LENGTH = 100;
 
 /**
- * Checks the registered claims of RFC 7519, section 4.1. As in libSQL's server, a claim that is
- * null counts as absent: its own tools write `"exp": null` for a token that never expires.
+ * Validates the registered claims of RFC 7519, section 4.1. Like libSQL's server, it treats a null
+ * claim as absent, because libSQL's tools write `"exp": null` for a token that never expires.
  * @param audiences the value of --jwt-audience
- * @throws ClaimMistake
+ * @throws InvalidClaim
  */
 export function checkClaims(claims: Claims, audiences: readonly string[], nowMs: number): void {
   if (nowMs >= (timeIn(claims, 'exp') ?? Number.POSITIVE_INFINITY)) {
-    throw new ClaimMistake('it has expired');
+    throw new InvalidClaim('it has expired');
   }
-  if (nowMs < (timeIn(claims, 'nbf') ?? 0)) throw new ClaimMistake('it is not valid yet');
+  if (nowMs < (timeIn(claims, 'nbf') ?? 0)) throw new InvalidClaim('it is not valid yet');
   if (!isGiven(claims.aud)) return;
   const intended = typeof claims.aud === 'string' ? [claims.aud] : claims.aud;
   if (!isListOfStrings(intended)) throw mistake('aud', 'a string, or a list of strings');
   if (!intended.some((audience) => audiences.includes(audience))) {
-    throw new ClaimMistake('its claim "aud" names no audience that --jwt-audience lists');
+    throw new InvalidClaim('its claim "aud" names no audience that --jwt-audience lists');
   }
 }
 
 /**
- * What the claims of a token allow, as libSQL's server reads them. `p` lists databases by right:
- * `{"ro": {"ns": ["app"]}}`. Without it, `a` is the right to the database `id`, or to all. A token
- * without these claims may read and write every database.
- * @throws ClaimMistake
+ * Derives a token's permissions from its JWT claims, in the same way as libSQL's server. The claim
+ * `p` lists databases by access level: `{"ro": {"ns": ["app"]}}`. If there is no `p` claim, the
+ * claim `a` gives the access level, either for the database named by the claim `id` or, without
+ * `id`, for all databases. A token with none of these claims may read and write every database.
+ * @throws InvalidClaim if a claim is malformed
  */
 export function grantOf(claims: Claims, key: string): Grant {
   const { sub } = claims;
-  // `a` and `id` must be well-formed even where `p` overrides them.
+  // Parse the older claims `a` (access level) and `id` (database) even if the claim `p`
+  // (per-database permissions) overrides them, so that a malformed value is still rejected.
   const legacy = byAccess(claims);
   const { all, read, write } = isGiven(claims.p) ? byScopes(claims.p) : legacy;
   const databases = all === null ? [...write, ...read].join(',') : '*';
@@ -54,7 +64,10 @@ export function grantOf(claims: Claims, key: string): Grant {
   return { name, all, read, write, expiresAtMs: timeIn(claims, 'exp') ?? null, key };
 }
 
-/** The claims for these databases, or for all when there are none. libSQL's server understands them, too. */
+/**
+ * Returns claims that grant `right` to these databases, or to all databases if the list is empty.
+ * libSQL's server accepts the same claims.
+ */
 export function claimsFor(databases: readonly string[], right: DatabaseRight): Claims {
   const word = right === 'read' ? 'ro' : 'rw';
   return databases.length === 0 ? { a: word } : { p: { [word]: { ns: databases } } };
@@ -79,7 +92,8 @@ function byScopes(given: unknown): Scope {
   const namesIn = (word: string): string[] => {
     const { ns, tags } = fieldsOf(fieldsOf(given)[word] ?? {});
     const names = ns ?? [];
-    // Tags name groups of databases in Turso's service, and match no database here.
+    // Tags are validated but otherwise ignored. They name groups of databases in Turso's service,
+    // and match no database here.
     if (!isListOfStrings(names) || !isListOfStrings(tags ?? [])) throw wrong();
     return names;
   };
@@ -87,7 +101,7 @@ function byScopes(given: unknown): Scope {
   return { all: null, read: read.flatMap(namesIn), write: write.flatMap(namesIn) };
 }
 
-/** A NumericDate, in milliseconds since 1970. */
+/** Converts a NumericDate claim to milliseconds since the epoch. */
 function timeIn(claims: Claims, claim: 'exp' | 'nbf'): number | undefined {
   const seconds = claims[claim];
   if (!isGiven(seconds)) return undefined;
@@ -103,6 +117,6 @@ function isGiven(claim: unknown): boolean {
   return claim !== undefined && claim !== null;
 }
 
-function mistake(claim: string, expected: string): ClaimMistake {
-  return new ClaimMistake(`its claim "${claim}" must be ${expected}`);
+function mistake(claim: string, expected: string): InvalidClaim {
+  return new InvalidClaim(`its claim "${claim}" must be ${expected}`);
 }

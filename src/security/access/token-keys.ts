@@ -4,14 +4,15 @@ import { readFile } from 'node:fs/promises';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
 
-/** Public keys by their 32 bytes in Base64. */
+/** Public keys, indexed by the base64url encoding of their 32 bytes. */
 export type TokenKeys = ReadonlyMap<string, KeyObject>;
 
 const pemBlock = /-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----/g;
 const advice = '`dqlited access key` makes a pair';
 
 /**
- * Reads the public keys that may sign tokens. A file has one or more of them, in PEM form or as their 32 bytes in Base64.
+ * Reads the public keys that verify tokens. Each file holds one or more keys, either in PEM format
+ * or as 32 base64-encoded bytes.
  * @throws UsageError
  */
 export async function readTokenKeys(paths: readonly string[]): Promise<TokenKeys> {
@@ -25,7 +26,8 @@ export async function readTokenKeys(paths: readonly string[]): Promise<TokenKeys
 }
 
 /**
- * Reads a file of a running server again. To empty or delete it is a way to remove its keys.
+ * Rereads a key file while the server is running. An empty or missing file is valid here, and
+ * revokes its keys.
  * @throws UsageError
  */
 export async function rereadTokenKeys(path: string): Promise<TokenKeys> {
@@ -34,7 +36,7 @@ export async function rereadTokenKeys(path: string): Promise<TokenKeys> {
 
 function keysIn(text: string, path: string): TokenKeys {
   if (text.includes('PRIVATE KEY-----')) {
-    throw new UsageError(`${path} holds a private key: a server takes only the public one`);
+    throw new UsageError(`${path} holds a private key: a server needs only the public key`);
   }
   const words =
     text

@@ -7,18 +7,21 @@ import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import type { AccessDependencies } from './access.ts';
-import { ClaimMistake, checkClaims, grantOf } from './token-claims.ts';
+import { checkClaims, grantOf, InvalidClaim } from './token-claims.ts';
 import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';
 
-/** Two names of the one algorithm for keys of the type Ed25519. */
+/**
+ * The accepted values of a JWT's `alg` header. Both names denote the same algorithm, the one for
+ * Ed25519 keys.
+ */
 const algorithms = ['EdDSA', 'Ed25519'];
 
-/** As much as the head of an HTTP request can hold. */
+/** The maximum token length, which is the most that fits in the headers of an HTTP request. */
 const MAX_TOKEN_LENGTH = 16 * 1024;
-/** The signatures of this many tokens are not checked again. */
+/** The number of verified tokens to cache, so that their signatures are not checked again. */
 const REMEMBERED = 1000;
 
-/** Why a token is refused. `isForged`: no trusted key has signed it. */
+/** The reason for rejecting a token. `isForged` is set if no trusted key signed it. */
 interface Refusal {
   readonly reason: string;
   readonly isForged: boolean;
@@ -30,20 +33,23 @@ export interface TokenSettings {
   readonly audiences: readonly string[];
 }
 
-/** Checks signed tokens (JWT). The keys are read again when their files change, and the tokens of a removed key end at once. */
+/**
+ * Verifies signed tokens (JWTs). The keys are reloaded when their files change, and removing a key
+ * invalidates its tokens immediately.
+ */
 export class Tokens {
   readonly #paths: readonly string[];
   readonly #audiences: readonly string[];
   readonly #deps: AccessDependencies;
   readonly #watch: FileWatch;
   readonly #checked = new Map<string, Identity>();
-  /** Keys that this server trusted once, and trusts no more. */
+  /** The keys that this server used to trust and that have since been removed. */
   readonly #removed = new Set<string>();
-  /** The keys of each file, as they were when it could last be used. */
+  /** The last valid set of keys read from each file. */
   readonly #byFile: Map<string, TokenKeys>;
   #keys: TokenKeys;
 
-  /** @throws UsageError when a file cannot be used */
+  /** @throws UsageError if a key file is unreadable or invalid */
   static async open(settings: TokenSettings, deps: AccessDependencies): Promise<Tokens> {
     const byFile = new Map<string, TokenKeys>();
     for (const path of settings.paths) byFile.set(path, await readTokenKeys([path]));
@@ -63,7 +69,11 @@ export class Tokens {
     this.#watch = new FileWatch(paths, () => void this.reload());
   }
 
-  /** @param client its address @throws DqliteError `wrongToken` */
+  /**
+   * Verifies a token and returns the identity of its holder.
+   * @param client the client's address
+   * @throws DqliteError `wrongToken`
+   */
   async logIn(token: string, client: string): Promise<Identity> {
     const { audit, lockout } = this.#deps;
     const known = this.#checked.get(token);
@@ -74,24 +84,27 @@ export class Tokens {
       if (found.isForged) lockout.wrongPassword(client);
       throw error;
     }
-    lockout.letIn(client);
+    lockout.recordLogin(client);
     audit.connected({ name: found.name, proof: found.proof, client });
     return found;
   }
 
-  /** Whether this key was taken out of the files while the server ran. */
+  /** Returns true if the key was removed from the files since the server started. */
   hasRemoved(key: string): boolean {
     return this.#removed.has(key);
   }
 
-  /** Reads the files again. A mistake in one of them does not hold back the changes in the others. */
+  /**
+   * Reloads the key files. An error in one file doesn't prevent changes to the others from taking
+   * effect.
+   */
   async reload(): Promise<void> {
     for (const path of this.#paths) {
       try {
         this.#byFile.set(path, await rereadTokenKeys(path));
       } catch (error) {
         if (!(error instanceof UsageError)) throw error;
-        const message = 'the keys for tokens cannot be used: the old ones stay';
+        const message = 'cannot load the token keys: keeping the previous ones';
         this.#deps.logger.error({ err: error }, message);
       }
     }
@@ -139,8 +152,11 @@ export class Tokens {
   }
 }
 
-/** The claims are looked at only when the signature is right. */
+/**
+ * Classifies a token verification error. Claims are checked only after the signature, so an
+ * `InvalidClaim` implies that the token is authentic.
+ */
 function refusalOf(error: unknown): Refusal {
-  if (error instanceof ClaimMistake) return { reason: error.message, isForged: false };
+  if (error instanceof InvalidClaim) return { reason: error.message, isForged: false };
   return { reason: 'it is no JWT with the algorithm EdDSA', isForged: true };
 }

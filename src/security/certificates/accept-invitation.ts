@@ -7,14 +7,14 @@ import { COMMON_DNS_NAME } from './authority.ts';
 import type { Admission } from './invitations.ts';
 import type { JoinToken } from './token.ts';
 
-/** Where servers answer to a POST request with the contents of a token. */
+/** The route to which a new server POSTs the contents of its join token. */
 export const ADMISSION_PATH = '/api/admission';
 
-/** The body of the request. Bytes are in base64url. */
+/** The body of an admission request. Binary fields are encoded as base64url. */
 export interface AdmissionRequest {
   readonly id: string;
   readonly secret: string;
-  /** As PEM. */
+  /** The new server's public key, in PEM format. */
   readonly publicKey: string;
   readonly hosts: readonly string[];
 }
@@ -22,9 +22,11 @@ export interface AdmissionRequest {
 const TIMEOUT_MS = 10_000;
 
 /**
- * Gets the certificate for a new server from the server that has made the token. The secret leaves only over a connection whose
- * other end has proved to be a server of the CA that the token names.
- * @throws Failure with the reason of the server, or when somebody else answers
+ * Requests a certificate for a new server from the server that issued the token. The secret is sent
+ * only after the remote end has proved that it holds a server certificate from the CA named in the
+ * token.
+ * @throws Failure with the server's reason for refusing, or if the remote end is not the expected
+ * server
  */
 export async function acceptInvitation(
   { address, authority, id, secret }: JoinToken,
@@ -43,7 +45,7 @@ export async function acceptInvitation(
     const ca = await authorityOf(endpoint, [authority]);
     if (ca === undefined) {
       throw new Failure(
-        `${address} does not belong to the CA that the token names: find out who answers there, and ask for a new token`,
+        `${address} does not belong to the CA that the token names: if the CA is being rotated, ask for a new token; otherwise find out who answers there`,
       );
     }
     const { status, text } = await post(endpoint, ca, JSON.stringify(body));
@@ -58,10 +60,11 @@ export async function acceptInvitation(
 }
 
 /**
- * Finds the CA with one of these fingerprints (SHA-256) behind the certificate of a server. Nothing is known of the server yet, so
- * nothing else is said on this connection. The fingerprint proves the certificate, wherever it comes from.
- * @returns the certificate of the CA, as PEM. Undefined when the server has a certificate of another CA
- * @throws Error when nobody answers with TLS
+ * Searches a server's certificate chain for a CA with one of these SHA-256 fingerprints. The server
+ * is not trusted yet, so nothing is sent on this connection. A matching fingerprint authenticates
+ * the CA certificate regardless of who supplied it.
+ * @returns the CA certificate in PEM format, or undefined if the server uses a different CA
+ * @throws Error if no TLS connection can be established
  */
 export function authorityOf(
   endpoint: Endpoint,
@@ -87,7 +90,7 @@ export function authorityOf(
   });
 }
 
-/** The certificates that a server has sent, as DER. */
+/** Returns the certificates that a server presented, in DER format. */
 function chainOf(first: DetailedPeerCertificate): Buffer[] {
   const chain = new Set<DetailedPeerCertificate>();
   for (let next = first; next?.raw && !chain.has(next); next = next.issuerCertificate) {
@@ -96,7 +99,10 @@ function chainOf(first: DetailedPeerCertificate): Buffer[] {
   return [...chain].map(({ raw }) => raw);
 }
 
-/** Sends a request to a server that `ca` has signed a certificate for. OpenSSL checks that before the request leaves. */
+/**
+ * POSTs to a server whose certificate is signed by `ca`. OpenSSL verifies the certificate before
+ * the request is sent.
+ */
 function post(endpoint: Endpoint, ca: string, body: string) {
   return new Promise<{ status: number | undefined; text: string }>((resolve, reject) => {
     const sent = request(

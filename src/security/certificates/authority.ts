@@ -2,40 +2,44 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, webcrypto } fro
 import { isIP } from 'node:net';
 import type { Holder } from './holder.ts';
 
-/** A certificate with its private key, both as PEM. */
+/** A certificate and its private key, both in PEM format. */
 export interface Credentials {
   readonly certificate: string;
   readonly key: string;
 }
 
 /**
- * The first DNS name of every certificate. Clients of dqlite expect the first name of their own certificate from the
- * server, so all certificates of a cluster have the same one.
+ * The first DNS name in every certificate. A dqlite client takes the first DNS name in its own
+ * certificate and expects the server's certificate to have that name too, so all certificates of a
+ * cluster share it.
  */
 export const COMMON_DNS_NAME = 'dqlited';
 
-/** The longest that all browsers and operating systems accept. */
+/** The longest validity that all browsers and operating systems accept. */
 const CERTIFICATE_DAYS = 825;
 const AUTHORITY_DAYS = 3650;
 
-/** Certificates are valid from a day ago, because the clocks of machines differ. */
+/** Certificates are backdated by a day to allow for clock skew. */
 const CLOCK_ERROR_DAYS = 1;
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
-/** Makes a private key, as PEM. */
+/** Generates a private key in PEM format. */
 export function createKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-/** The public key of a private key or of a certificate, as PEM. */
+/** Extracts the public key from a private key or a certificate, in PEM format. */
 export function publicKeyOf(pem: string): string {
   return createPublicKey(pem).export({ type: 'spki', format: 'pem' }).toString();
 }
 
-/** Makes a certificate authority (CA). Its name has the day, so that two of them can be told apart. */
-export async function createAuthority(): Promise<Credentials> {
+/**
+ * Creates a certificate authority (CA). Its name includes the date, so that operators can tell CAs
+ * apart.
+ */
+export async function createAuthority(days = AUTHORITY_DAYS): Promise<Credentials> {
   const x509 = await loadLibrary();
   const key = createKey();
   const publicKey = await x509.imported(publicKeyOf(key));
@@ -43,7 +47,7 @@ export async function createAuthority(): Promise<Credentials> {
   const name = [{ CN: [`dqlited CA ${new Date().toISOString().slice(0, 10)} ${mark}`] }];
   const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
   const certificate = await x509.X509CertificateGenerator.create({
-    ...validity(AUTHORITY_DAYS),
+    ...validity(days),
     subject: name,
     issuer: name,
     publicKey,
@@ -51,7 +55,7 @@ export async function createAuthority(): Promise<Credentials> {
     signingAlgorithm: algorithm,
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
-      // Python 3.13 refuses a CA without this extension.
+      // Python 3.13 rejects a CA without this extension.
       new x509.KeyUsagesExtension(keyCertSign | cRLSign, true),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
     ],
@@ -60,8 +64,8 @@ export async function createAuthority(): Promise<Credentials> {
 }
 
 /**
- * Signs a certificate for `publicKey` (PEM). Returns the certificate with that of the CA behind it: some clients trust only
- * the CAs in the file of their own certificate.
+ * Issues a certificate for `publicKey` (PEM). The CA certificate is appended to the result, because
+ * some clients trust only the CAs that they find in their own certificate file.
  */
 export async function signCertificate(
   authority: Credentials,
@@ -97,9 +101,9 @@ export async function signCertificate(
   return pemOf(certificate) + authority.certificate;
 }
 
-/** Loads the library for X.509, which only the commands that make certificates need. */
+/** Loads the X.509 library on demand, since only the commands that issue certificates need it. */
 async function loadLibrary() {
-  // The library needs this polyfill, and it has to come first.
+  // This polyfill must be loaded before the library.
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
   const imported = (pem: string) =>

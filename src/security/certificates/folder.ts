@@ -16,18 +16,25 @@ import {
 import { fileNames, writeKey } from './files.ts';
 import type { Holder } from './holder.ts';
 
-/** The private key of the CA. It never leaves the folder in which `dqlited cert init` has made it. */
+/**
+ * The file name of the CA's private key. The file never leaves the directory in which `dqlited cert
+ * init` created it.
+ */
 export const AUTHORITY_KEY = 'ca.key';
 
-/** Makes a folder with a new CA in it. @throws UsageError when the folder has a CA already */
+/**
+ * Creates a directory with a new CA.
+ * @throws UsageError if the directory already has a CA
+ */
 export async function createFolder(folder: string): Promise<Credentials> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const authority = await createAuthority();
-  // The key comes first: it is never overwritten, and a folder without it has no CA.
+  // Write the key first. It is never overwritten, and its presence marks the directory as having a
+  // CA.
   if (!(await writeKey(join(folder, AUTHORITY_KEY), authority.key))) {
     const next = 'dqlited cert issue --server HOST';
     throw new UsageError(
-      `${folder} has a CA already: add a server with \`${next}\`, or choose another --dir`,
+      `${folder} already has a CA: add a server with \`${next}\`, or choose another --dir`,
     );
   }
   await writeFile(join(folder, fileNames.authority), authority.certificate);
@@ -35,9 +42,10 @@ export async function createFolder(folder: string): Promise<Credentials> {
 }
 
 /**
- * Reads the CA of a folder. The certificate that belongs to the key comes first. While the CA is changed for another, that one
- * is behind it.
- * @throws UsageError when there is no CA
+ * Reads the CA's key and certificate from a directory. During a CA rotation, the directory has the
+ * certificates of both the old and the new CA. The result then contains both, starting with the one
+ * that matches the key.
+ * @throws UsageError if the directory has no CA
  */
 export async function readAuthority(folder: string): Promise<Credentials> {
   try {
@@ -49,15 +57,37 @@ export async function readAuthority(folder: string): Promise<Credentials> {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     throw new UsageError(
-      `${folder} holds no CA: name the folder that \`dqlited cert init\` has made with --dir`,
+      `${folder} holds no CA: name the folder that \`dqlited cert init\` created, using --dir`,
     );
   }
 }
 
 /**
- * Makes a key and a certificate in a directory of their own, together with the certificate of the CA.
- * @returns the path of the directory, which has the name of the holder, or of its first host
- * @throws UsageError when the directory exists already
+ * Returns the date on which the signing CA (the first certificate) expired, or undefined if it is
+ * still valid.
+ */
+export function expiredSince({ certificate }: Credentials): Date | undefined {
+  const [signer] = describeCertificates(certificate);
+  return signer && signer.validUntil.getTime() < Date.now() ? signer.validUntil : undefined;
+}
+
+/**
+ * Reads the CA from a directory in order to issue certificates.
+ * @throws UsageError if the directory has no CA, or if its CA has expired
+ */
+export async function readValidAuthority(folder: string): Promise<Credentials> {
+  const authority = await readAuthority(folder);
+  const date = expiredSince(authority)?.toISOString().slice(0, 10);
+  if (date === undefined) return authority;
+  throw new UsageError(
+    `the CA in ${folder} expired on ${date}, so its certificates would be rejected: replace it with \`dqlited cert rotate\``,
+  );
+}
+
+/**
+ * Creates a subdirectory with a new key, its certificate and a copy of the CA certificate.
+ * @returns the path of the directory, which is named after the holder or its first host
+ * @throws UsageError if the directory already exists
  */
 export async function issue(
   folder: string,
@@ -68,7 +98,7 @@ export async function issue(
   await mkdir(directory, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
     throw new UsageError(
-      `${directory} exists already: \`dqlited cert renew\` makes its certificate valid for longer`,
+      `${directory} exists already: \`dqlited cert renew\` extends its certificate`,
     );
   });
   const key = createKey();
@@ -79,7 +109,7 @@ export async function issue(
   return directory;
 }
 
-/** The directories in a folder that have certificates of servers and clients. */
+/** Lists the subdirectories that hold a server or client certificate. */
 export async function directoriesOf(folder: string): Promise<string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
   const directories = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name);
@@ -94,7 +124,10 @@ export async function directoriesOf(folder: string): Promise<string[]> {
     .map((name) => join(folder, name));
 }
 
-/** Describes all certificates of a PEM file. @throws UsageError when there is no such file, or no certificate in it */
+/**
+ * Parses all certificates in a PEM file.
+ * @throws UsageError if the file is missing or contains no certificate
+ */
 export async function readCertificates(path: string): Promise<CertificateDescription[]> {
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
@@ -105,7 +138,10 @@ export async function readCertificates(path: string): Promise<CertificateDescrip
   return certificates;
 }
 
-/** Colons are replaced, because `scp` takes the text before a colon for a machine. */
+/**
+ * Returns the name of a holder's directory. Colons are replaced, because `scp` treats whatever
+ * precedes a colon as a host name.
+ */
 function directoryNameOf({ name, hosts }: Holder): string {
   return (hosts[0] ?? name).replaceAll(':', '-');
 }

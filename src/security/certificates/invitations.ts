@@ -3,34 +3,39 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Credentials } from './authority.ts';
 import { serverOn } from './holder.ts';
 
-/** What somebody needs who wants to invite a server. */
+/** A request to invite a new server. */
 export interface InvitationRequest {
-  /** Signs the certificate of the new server. It is forgotten when the invitation ends. */
+  /**
+   * The certificate and key of the CA that will sign the new server's certificate. This server
+   * forgets them when the invitation is used or expires.
+   */
   readonly authority: Credentials;
-  /** The new server may have only these names. Undefined: any. */
+  /** The only hosts that the new server may claim. If undefined, it may claim any. */
   readonly hosts: readonly string[] | undefined;
 }
 
-/** The parts of a token that only this server knows, or why it makes none. */
+/**
+ * The parts of a join token that this server generates, or its reason for refusing to issue one.
+ */
 export type InvitationMade =
   { readonly id: Buffer; readonly secret: Buffer } | { readonly refused: string };
 
-/** What a new server sends to get its certificate. */
+/** The request with which a new server redeems its token for a certificate. */
 export interface Acceptance {
   readonly id: Buffer;
   readonly secret: Buffer;
-  /** As PEM. */
+  /** The new server's public key, in PEM format. */
   readonly publicKey: string;
   readonly hosts: readonly string[];
 }
 
-/** What a new server gets: PEM texts for its files tls.crt and ca.crt. */
+/** The response to a new server: the PEM contents of its tls.crt and ca.crt. */
 export interface Admission {
   readonly certificate: string;
   readonly authority: string;
 }
 
-/** A token was refused. The message is for the operator of the new server. */
+/** Thrown when a token is rejected. The message is meant for the operator of the new server. */
 export class InvitationRefused extends Error {
   constructor(reason: string) {
     super(`the token ${reason}; make a new one with \`dqlited cluster invite\``);
@@ -49,16 +54,20 @@ type State =
   | { readonly kind: 'used'; readonly publicKey: string; readonly admission: Promise<Admission> }
   | { readonly kind: 'ended'; readonly reason: string };
 
-/** How long a token is good. */
+/** How long a token is valid. */
 const INVITATION_MS = 3_600_000;
-/** After that, the server can still say why it refuses the token, for this time. */
+/**
+ * How long an expired invitation is kept, so that the server can still explain why it rejects the
+ * token.
+ */
 const REMEMBERED_MS = 24 * 3_600_000;
 const MAX_INVITATIONS = 1000;
 const MAX_WRONG_SECRETS = 5;
 
 /**
- * The invitations that this server has made. They are in its memory only: a restart ends them, and no other server accepts
- * their tokens. So no token can be used twice.
+ * Tracks the invitations that this server has issued. They exist only in its memory: a restart
+ * invalidates them, and no other server accepts their tokens. This guarantees that a token cannot
+ * be used twice.
  */
 export class Invitations {
   readonly #clock: Clock;
@@ -68,7 +77,7 @@ export class Invitations {
     this.#clock = clock;
   }
 
-  /** Makes an invitation. */
+  /** Issues an invitation, unless too many are already being tracked. */
   invite(request: InvitationRequest): InvitationMade {
     if (this.#invitations.size >= MAX_INVITATIONS) {
       return {
@@ -80,7 +89,7 @@ export class Invitations {
     const forget = (): void => void this.#invitations.delete(key);
     const expire = (): void => {
       if (invitation.state.kind === 'open') {
-        invitation.state = { kind: 'ended', reason: 'has expired: it was good for an hour' };
+        invitation.state = { kind: 'ended', reason: 'has expired: it was valid for an hour' };
       }
       invitation.timer = this.#clock.after(REMEMBERED_MS, forget);
     };
@@ -95,8 +104,8 @@ export class Invitations {
   }
 
   /**
-   * Signs the certificate of a new server. The same server may ask again with the same key, because the first answer may have
-   * been lost.
+   * Signs the certificate of a new server. The call is idempotent for the same public key, so the
+   * server can retry if the first response was lost.
    * @throws InvitationRefused
    */
   async accept({ id, secret, publicKey, hosts }: Acceptance): Promise<Admission> {
@@ -108,7 +117,7 @@ export class Invitations {
     if (!timingSafeEqual(hashOf(secret), invitation.secretHash)) {
       invitation.wrongSecrets += 1;
       if (invitation.wrongSecrets === MAX_WRONG_SECRETS && invitation.state.kind === 'open') {
-        invitation.state = { kind: 'ended', reason: 'was ended, because somebody guessed at it' };
+        invitation.state = { kind: 'ended', reason: 'was revoked after too many wrong guesses' };
       }
       throw new InvitationRefused('has a wrong secret');
     }
@@ -116,7 +125,7 @@ export class Invitations {
     if (state.kind === 'ended') throw new InvitationRefused(state.reason);
     if (state.kind === 'used') {
       if (state.publicKey === publicKey) return state.admission;
-      throw new InvitationRefused('was used already, and is good once');
+      throw new InvitationRefused('has already been used, and is valid only once');
     }
     const { authority, hosts: allowed } = state.request;
     if (allowed !== undefined && !hosts.every((host) => allowed.includes(host))) {
@@ -128,7 +137,7 @@ export class Invitations {
     return admission;
   }
 
-  /** Ends all invitations. */
+  /** Invalidates all invitations. */
   close(): void {
     for (const { timer } of this.#invitations.values()) timer.cancel();
     this.#invitations.clear();
@@ -140,7 +149,7 @@ async function admit(
   hosts: readonly string[],
   publicKey: string,
 ): Promise<Admission> {
-  // Loaded only when it is needed, because it takes memory.
+  // Loaded on demand to save memory.
   const { signCertificate } = await import('./authority.ts');
   const certificate = await signCertificate(authority, serverOn(hosts), publicKey);
   return { certificate, authority: authority.certificate };

@@ -9,8 +9,8 @@ import { obtainCertificate } from './obtain.ts';
 import { parseToken } from './token.ts';
 
 /**
- * Makes a certificate that is valid from now, for the same holder and the same key. Each file is replaced at once, so a server
- * that reads it meanwhile finds the old or the new one.
+ * Reissues a certificate for the same holder and key, with a validity period that starts now. Each
+ * file is replaced atomically, so a running server reads either the old or the new version.
  */
 export async function renew(
   authority: Credentials,
@@ -18,27 +18,32 @@ export async function renew(
 ): Promise<CertificateDescription> {
   const old = await certificateIn(directory);
   const certificate = await signCertificate(authority, old, old.publicKey);
-  // The CA comes first: a server refuses a certificate whose CA it does not know.
+  // Write the CA first, because a server rejects a certificate from a CA that it doesn't know.
   await replaceFile(join(directory, fileNames.authority), authority.certificate);
   await replaceFile(join(directory, fileNames.certificate), certificate);
   return certificateIn(directory);
 }
 
-/** Does the same with a token, on a machine without the CA. @throws UsageError, Failure when the token is refused */
+/**
+ * Renews a certificate with a join token, for machines that don't have the CA.
+ * @throws UsageError, or Failure if the token is rejected
+ */
 export async function renewByToken(
   token: string,
   directory: string,
 ): Promise<CertificateDescription> {
   const parsed = parseToken(token);
-  if (parsed === undefined) throw new UsageError('a part of the token in --join is wrong');
+  if (parsed === undefined) throw new UsageError('the token in --join is malformed or incomplete');
   const { hosts } = await certificateIn(directory);
   const path = join(directory, fileNames.certificate);
   const before = await readFile(path, 'utf8');
   await obtainCertificate(directory, parsed, hosts);
-  // A server repeats its first answer to a token, in case that answer was lost.
+  // If the certificate file is unchanged, the token had already been used. In that case the issuing
+  // server sends the same certificate as the first time, because it assumes that its first response
+  // was lost.
   if (before === (await readFile(path, 'utf8'))) {
     throw new UsageError(
-      'the token was used already, so nothing was renewed: make a new one with `dqlited cluster invite`',
+      'the token has already been used, so nothing was renewed: make a new one with `dqlited cluster invite`',
     );
   }
   return certificateIn(directory);

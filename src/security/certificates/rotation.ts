@@ -4,43 +4,55 @@ import { join } from 'node:path';
 import { createAuthority } from './authority.ts';
 import { splitCertificates } from './description.ts';
 import { fileNames, replaceFile, writeKey } from './files.ts';
-import { AUTHORITY_KEY, directoriesOf, readAuthority } from './folder.ts';
+import { AUTHORITY_KEY, directoriesOf, expiredSince, readAuthority } from './folder.ts';
 import { renew } from './renew.ts';
 
-/** How far the change to another CA is after a call of `rotateAuthority`. */
-export type RotationStep = 'introduced' | 'in use' | 'alone';
+/** The stage that a CA rotation has reached after a call to `rotateAuthority`. */
+export type RotationStep = 'introduced' | 'in use' | 'alone' | 'replaced';
 
-/** The key of the new CA, until it signs. */
+/** The file that holds the new CA's private key during a rotation, until that CA starts signing. */
 const NEXT_KEY = 'next-ca.key';
 
 /**
- * Changes a CA for a new one, in three steps, each of which makes all certificates new. After each step the operator brings
- * them to all servers and clients. So at any time everybody trusts whatever the others have:
+ * Performs the next of the three steps that replace a CA. Each step reissues all certificates,
+ * which the operator then distributes to every server and client. At every stage, each party trusts
+ * the certificates that the others present:
  *
- * 1. `introduced`: everybody learns to trust the new CA. The old one still signs.
- * 2. `in use`: the new CA signs. Both are trusted.
- * 3. `alone`: nobody trusts the old CA any more.
+ * 1. `introduced`: the new CA becomes trusted, but the old one still signs.
+ * 2. `in use`: the new CA signs, and both are trusted.
+ * 3. `alone`: the old CA is no longer trusted.
+ *
+ * An expired CA is `replaced` in a single step. Nobody accepts its certificates any more, so there
+ * is no trust to preserve, and a server with such a certificate could not even distribute the new
+ * CA.
  */
 export async function rotateAuthority(folder: string): Promise<RotationStep> {
+  const hasExpired = async () => expiredSince(await readAuthority(folder)) !== undefined;
+  const isReplacement = await hasExpired();
+  let step = await advance(folder);
+  while (isReplacement && (step !== 'alone' || (await hasExpired()))) step = await advance(folder);
+  const authority = await readAuthority(folder);
+  for (const directory of await directoriesOf(folder)) await renew(authority, directory);
+  return isReplacement ? 'replaced' : step;
+}
+
+/** Updates the CA's own key and certificate files for the next stage of the rotation. */
+async function advance(folder: string): Promise<RotationStep> {
   const [signer = '', other] = splitCertificates((await readAuthority(folder)).certificate);
   const trusted = join(folder, fileNames.authority);
   const nextKey = join(folder, NEXT_KEY);
-  let step: RotationStep;
   if (other === undefined) {
     const next = await createAuthority();
-    // An attempt that has failed may have left a key without a certificate.
+    // A failed attempt may have left behind a key without a certificate.
     await rm(nextKey, { force: true });
     await writeKey(nextKey, next.key);
     await replaceFile(trusted, signer + next.certificate);
-    step = 'introduced';
-  } else if (existsSync(nextKey)) {
-    await rename(nextKey, join(folder, AUTHORITY_KEY));
-    step = 'in use';
-  } else {
-    await replaceFile(trusted, signer);
-    step = 'alone';
+    return 'introduced';
   }
-  const authority = await readAuthority(folder);
-  for (const directory of await directoriesOf(folder)) await renew(authority, directory);
-  return step;
+  if (existsSync(nextKey)) {
+    await rename(nextKey, join(folder, AUTHORITY_KEY));
+    return 'in use';
+  }
+  await replaceFile(trusted, signer);
+  return 'alone';
 }

@@ -5,7 +5,7 @@ import { textOfFile } from '../../base/text-file.ts';
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 import { reachesAuthority } from './trust-path.ts';
 
-/** The contents of `TlsFiles`. Plain data, which may cross to another thread. */
+/** The contents of `TlsFiles`, as plain data that can be sent to another thread. */
 export interface TlsCredentials {
   readonly cert: string;
   readonly key: string;
@@ -13,8 +13,8 @@ export interface TlsCredentials {
 }
 
 /**
- * Reads the files, and checks that they belong together.
- * @throws UsageError that names the file and the mistake
+ * Reads the certificate, key and CA files, and checks that they match.
+ * @throws UsageError that names the file and the problem
  */
 export async function readCredentials(files: TlsFiles): Promise<TlsCredentials> {
   const { cert, key } = await readKeyPair(
@@ -25,19 +25,19 @@ export async function readCredentials(files: TlsFiles): Promise<TlsCredentials> 
   const authorities = certificatesIn(ca, files.ca.join(', '));
   if (!reachesAuthority(certificatesIn(cert, files.cert), authorities)) {
     throw new UsageError(
-      `the certificate in ${files.cert} is signed by no CA in ${files.ca.join(', ')}: the other servers would refuse it`,
+      `the certificate in ${files.cert} is not signed by any CA in ${files.ca.join(', ')}: the other servers would refuse it`,
     );
   }
   return { cert, key, ca };
 }
 
-/** A certificate with those behind it, and its key: the paths of their files, or the contents. */
+/** A certificate chain and its private key, given either as file paths or as contents. */
 export type KeyPair = Pick<TlsCredentials, 'cert' | 'key'>;
 
 /**
- * Reads a certificate and its key, and checks that they belong together.
- * @param whenExpired the advice for a certificate that has expired
- * @throws UsageError that names the file and the mistake
+ * Reads a certificate and its key, and checks that they match.
+ * @param whenExpired the advice to include in the error if the certificate has expired
+ * @throws UsageError that names the file and the problem
  */
 export async function readKeyPair(files: KeyPair, whenExpired: string): Promise<KeyPair> {
   const [cert, key] = await Promise.all([textOf(files.cert), textOf(files.key)]);
@@ -47,18 +47,18 @@ export async function readKeyPair(files: KeyPair, whenExpired: string): Promise<
   }
   if (Date.parse(own.validTo) < Date.now()) {
     throw new UsageError(
-      `the certificate in ${files.cert} has expired on ${own.validTo}: ${whenExpired}`,
+      `the certificate in ${files.cert} expired on ${own.validTo}: ${whenExpired}`,
     );
   }
   return { cert, key };
 }
 
-/** The own certificate of a set, which comes first in its file. */
+/** Returns the leaf certificate, which is the first one in its file. */
 export function ownCertificate({ cert }: KeyPair): X509Certificate {
   return new X509Certificate(cert);
 }
 
-/** The certificates of the trusted CAs of a set. */
+/** Returns the certificates of the trusted CAs. */
 export function authoritiesOf({ ca }: TlsCredentials): X509Certificate[] {
   return certificatesIn(ca, 'the CAs');
 }

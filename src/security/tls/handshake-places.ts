@@ -1,55 +1,71 @@
 import type { Socket } from 'node:net';
 
-/** The place of a client that is let in. */
-export interface Place {
-  /** The client has shown an accepted certificate. */
+/** A handshake slot held by one client. */
+export interface HandshakeSlot {
+  /**
+   * Releases the slot immediately. Call it when the client has presented an accepted certificate.
+   */
   leave(): void;
-  /** The handshake has taken the processor for this time. Call it once, unless the client has left its place. */
+  /**
+   * Reports the CPU time that the handshake used, and schedules the delayed release of the slot.
+   * Call it exactly once, unless the slot has already been released with `leave`.
+   */
   took(ms: number): void;
 }
 
-/** How long a client keeps its place at least that shows no accepted certificate. */
-const STRANGER_MS = 1000;
-/** Handshakes with the strangers of one group take this part of the processor at most. */
-const STRANGERS_PART = 1 / 10;
-/** A client that has waited for a place this long is given up. */
+/**
+ * A client needs one of a limited number of slots to start a TLS handshake. If it does not present
+ * an accepted certificate, its slot stays occupied for at least this long, which limits how often
+ * such clients can connect.
+ */
+const UNAUTHENTICATED_HOLD_MS = 1000;
+/**
+ * Clients are divided into groups for rate limiting. This is the maximum share of a CPU that may be
+ * spent on TLS handshakes with the unauthenticated clients of one group.
+ */
+const UNAUTHENTICATED_CPU_SHARE = 1 / 10;
+/** A client is disconnected after waiting this long for a slot. */
 const WAIT_MS = 20_000;
-/** How many clients of one group may wait. */
+/** The maximum number of waiting clients per group. */
 const MAX_WAITING = 1024;
 
 interface Waiting {
   readonly socket: Socket;
-  readonly start: (place: Place) => void;
+  readonly start: (place: HandshakeSlot) => void;
 }
 
 interface Group {
   taken: number;
-  /** The oldest first. Some may have left. */
+  /**
+   * The clients waiting for a handshake slot, oldest first. Some of their sockets may already be
+   * closed.
+   */
   readonly waiting: Waiting[];
-  /** The next place of a stranger becomes free at this time, or later. */
+  /** The earliest time at which the next slot held by an unauthenticated client may be released. */
   freeAt: number;
 }
 
 /**
- * Limits the TLS handshakes with each group of clients, because a handshake can take the server much more work than the client.
- * Each needs a place. Clients with an accepted certificate give it back at once, so many may connect together. Strangers keep it:
- * however often they connect, they take only a small part of the processor.
+ * Rate-limits TLS handshakes per group of clients, because a handshake can cost the server far more
+ * than the client. Each handshake needs a slot. A client with an accepted certificate releases its
+ * slot immediately, so many of them can connect at once. Other clients hold theirs for a while, so
+ * they use only a small share of the CPU however often they connect.
  *
- * One handshake begins in each turn of the event loop, so that other requests have their turns between them.
+ * At most one handshake starts per event loop iteration, so that requests can run in between.
  */
-export class HandshakePlaces {
+export class HandshakeSlots {
   readonly #places: number;
-  /** Groups that have had no handshake for the longest time are first. */
+  /** In round-robin order: the group that has gone longest without a handshake is first. */
   readonly #groups = new Map<string, Group>();
   #isScheduled = false;
 
-  /** @param places the places of each group */
+  /** @param places the number of slots per group */
   constructor(places: number) {
     this.#places = places;
   }
 
-  /** Calls `start` when there is a place for a client of this group, unless the socket is closed before. */
-  enter(name: string, socket: Socket, start: (place: Place) => void): void {
+  /** Calls `start` once the named group has a free slot, unless the socket closes first. */
+  enter(name: string, socket: Socket, start: (place: HandshakeSlot) => void): void {
     const group = this.#groups.get(name) ?? { taken: 0, waiting: [], freeAt: 0 };
     this.#groups.set(name, group);
     group.waiting.push({ socket, start });
@@ -67,7 +83,7 @@ export class HandshakePlaces {
     });
   }
 
-  /** False: nobody waits who could begin. */
+  /** Starts one handshake. Returns false if no waiting client can get a slot. */
   #startOne(): boolean {
     for (const [name, group] of this.#groups) {
       const next = group.taken < this.#places ? nextIn(group) : undefined;
@@ -84,7 +100,7 @@ export class HandshakePlaces {
     return false;
   }
 
-  #take(group: Group): Place {
+  #take(group: Group): HandshakeSlot {
     group.taken++;
     let isTaken = true;
     let timer: NodeJS.Timeout | undefined;
@@ -98,16 +114,20 @@ export class HandshakePlaces {
     const took = (ms: number): void => {
       if (!isTaken) return;
       const now = performance.now();
-      const at = Math.max(now + STRANGER_MS, group.freeAt);
-      // The places of many strangers who came together become free one after the other.
-      group.freeAt = at + Math.max(STRANGER_MS / this.#places, ms / STRANGERS_PART);
+      const at = Math.max(now + UNAUTHENTICATED_HOLD_MS, group.freeAt);
+      // Stagger the release of the slots when many unauthenticated clients connect at once.
+      group.freeAt =
+        at + Math.max(UNAUTHENTICATED_HOLD_MS / this.#places, ms / UNAUTHENTICATED_CPU_SHARE);
       timer = setTimeout(leave, at - now).unref();
     };
     return { leave, took };
   }
 }
 
-/** The newest is next. Old ones may have given up, and in a flood the others would all wait until they give up. */
+/**
+ * Picks the newest waiting client (LIFO). Older ones may have given up already, and during a flood
+ * a FIFO queue would make every client wait until it times out.
+ */
 function nextIn({ waiting }: Group): Waiting | undefined {
   let next = waiting.pop();
   while (next?.socket.destroyed) next = waiting.pop();

@@ -4,9 +4,8 @@ import { UsageError } from '../../base/errors.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
 import type { ServerTlsOptions } from './server-tls.ts';
-import { shakeHands } from './tls-acceptor.ts';
+import { awaitHandshake } from './tls-acceptor.ts';
 
-/** What `HttpTls` works with. */
 export interface HttpTlsOptions extends Pick<ServerTlsOptions, 'audit' | 'logger'> {
   readonly files: KeyPair;
 }
@@ -18,15 +17,16 @@ interface Loaded {
 }
 
 /**
- * The certificate of the address of --http, usually from a public CA. It is read again when its files change. Clients are not asked
- * for a certificate, because a browser would ask its user for one.
+ * Terminates TLS on the --http address, usually with a certificate from a public CA. The
+ * certificate is reloaded when its files change. No client certificate is requested, because
+ * browsers would prompt the user for one.
  */
 export class HttpTls {
   readonly #options: HttpTlsOptions;
   readonly #watch: FileWatch;
   #loaded: Loaded;
 
-  /** @throws UsageError when the files cannot be used */
+  /** @throws UsageError if the files are unreadable or invalid */
   static async open(options: HttpTlsOptions): Promise<HttpTls> {
     return new HttpTls(options, await load(options.files));
   }
@@ -37,12 +37,12 @@ export class HttpTls {
     this.#watch = new FileWatch([options.files.cert, options.files.key], () => void this.reload());
   }
 
-  /** When the certificate expires, in milliseconds since 1970. */
+  /** When the certificate expires, in milliseconds since the epoch. */
   get endMs(): number {
     return this.#loaded.endMs;
   }
 
-  /** Starts a handshake: see `TlsAcceptor.accept`. */
+  /** Starts a handshake. See `TlsAcceptor.accept`. */
   accept(
     socket: Socket,
     secured: (socket: TLSSocket) => void,
@@ -53,10 +53,10 @@ export class HttpTls {
       secureContext: this.#loaded.context,
       ALPNProtocols: ['http/1.1'],
     });
-    return shakeHands(secure, () => secured(secure), failed);
+    return awaitHandshake(secure, () => secured(secure), failed);
   }
 
-  /** Reads the files again. Open connections stay. */
+  /** Reloads the certificate and key. Existing connections are unaffected. */
   async reload(): Promise<void> {
     const { audit, files, logger } = this.#options;
     try {
@@ -69,7 +69,7 @@ export class HttpTls {
       if (!(error instanceof UsageError)) throw error;
       logger.error(
         { err: error },
-        'the new certificate for --http cannot be used: the old one stays',
+        'cannot load the new certificate for --http: keeping the previous one',
       );
     }
   }

@@ -17,12 +17,11 @@ import { TlsDialer } from './tls-dialer.ts';
 import type { TlsStatus } from './tls-status.ts';
 import { reachesAuthority } from './trust-path.ts';
 
-/** What `ServerTls` works with. */
 export interface ServerTlsOptions {
   readonly files: TlsFiles;
-  /** The value `required` of --tls: no connections in plain text. */
+  /** True for `--tls required`, which forbids plaintext connections. */
   readonly required: boolean;
-  /** For the audit trail. */
+  /** Records certificate changes in the audit trail. */
   readonly audit: {
     record(event: 'certificates changed', fields: { readonly [field: string]: unknown }): void;
   };
@@ -30,14 +29,14 @@ export interface ServerTlsOptions {
 }
 
 const DAY_MS = 24 * 3_600_000;
-/** How long before its end a certificate is reported, in days. */
+/** How many days before a certificate expires the warnings start. */
 const WARNING_DAYS = 30;
-/** How often certificates are checked for their end. */
+/** The interval between expiry checks. */
 const CHECK_MS = 3_600_000;
 
 /**
- * The certificates of this server, for connections that it accepts and for those that it opens. They are read again when their
- * files change. When the new ones cannot be used, the old ones stay.
+ * Holds this server's certificates, for both inbound and outbound connections. They are reloaded
+ * when their files change. If the new ones are invalid, the old ones remain in use.
  */
 export class ServerTls {
   readonly acceptor: TlsAcceptor;
@@ -46,12 +45,15 @@ export class ServerTls {
   readonly #watch: FileWatch;
   readonly #timer: NodeJS.Timeout;
   #credentials: TlsCredentials;
-  /** The leader asks every second, and parsing certificates takes time. */
+  /**
+   * Caches the expiry times of the certificate and the CA, because the leader asks each member for
+   * them every second and parsing certificates is slow.
+   */
   #ends: { readonly of: TlsCredentials; readonly server: number; readonly ca: number } | undefined;
-  /** Notified when there are new credentials. */
+  /** Notified when new credentials have been loaded. */
   readonly changes = new Listeners();
 
-  /** @throws UsageError when the files cannot be used */
+  /** @throws UsageError if the files are unreadable or invalid */
   static async open(options: ServerTlsOptions): Promise<ServerTls> {
     return new ServerTls(options, await readForServer(options.files));
   }
@@ -80,7 +82,7 @@ export class ServerTls {
     return this.#dialer.dial;
   }
 
-  /** Reads the files again. */
+  /** Reloads the certificates, and closes the connections that they no longer trust. */
   async reload(): Promise<void> {
     const { audit, files, logger } = this.#options;
     try {
@@ -97,13 +99,13 @@ export class ServerTls {
       this.#checkDates();
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
-      logger.error({ err: error }, 'the new certificates cannot be used: the old ones stay');
+      logger.error({ err: error }, 'cannot load the new certificates: keeping the previous ones');
     }
   }
 
   status(): TlsStatus {
     const { files: given, required } = this.#options;
-    // Commands may run in another directory.
+    // Report absolute paths, because the CLI may run in a different working directory.
     const files = {
       cert: resolve(given.cert),
       key: resolve(given.key),
@@ -116,13 +118,14 @@ export class ServerTls {
     return { required, name: commonNameIn(certificate.subject), validUntil, daysLeft, files };
   }
 
-  /** When the certificate and the CA that has signed it expire, in milliseconds since 1970. */
+  /** The expiry times of the certificate and of its issuing CA, in milliseconds since the epoch. */
   get ends(): { readonly server: number; readonly ca: number } {
     const credentials = this.#credentials;
     if (this.#ends?.of !== credentials) {
       const own = ownCertificate(credentials);
       const trusted = authoritiesOf(credentials);
-      // Behind an intermediate CA, no trusted one has signed the certificate itself.
+      // Find the trusted CA that signed this server's certificate. If an intermediate CA issued it,
+      // no trusted CA signed it directly, so use the latest expiry among all trusted CAs instead.
       const signers = trusted.filter((authority) => reachesAuthority([own], [authority]));
       const ends = (signers.length > 0 ? signers : trusted).map(({ validTo }) =>
         Date.parse(validTo),
@@ -137,23 +140,26 @@ export class ServerTls {
     clearInterval(this.#timer);
   }
 
-  /** Warns of the end of the own certificate. */
+  /** Logs a warning or an error if this server's certificate is about to expire or has expired. */
   #checkDates(): void {
     const { logger } = this.#options;
     const { name, validUntil, daysLeft } = this.status();
     if (daysLeft < 0) {
-      logger.error({ name, validUntil }, 'the certificate has expired: nobody accepts it any more');
+      logger.error(
+        { name, validUntil },
+        'the certificate has expired: clients and other servers will reject it',
+      );
     } else if (daysLeft < WARNING_DAYS) {
       logger.warn({ name, validUntil }, `the certificate expires in ${daysLeft} days`);
     }
   }
 }
 
-/** @throws UsageError when the files cannot be used, or not by a server */
+/** @throws UsageError if the files are invalid, or hold a client certificate */
 async function readForServer(files: TlsFiles): Promise<TlsCredentials> {
   const credentials = await readCredentials(files);
   if (describeCertificates(credentials.cert)[0]?.isServer === true) return credentials;
   throw new UsageError(
-    `the certificate in ${files.cert} is one for clients: \`dqlited cert issue --server HOST\` makes one for a server`,
+    `the certificate in ${files.cert} is a client certificate: \`dqlited cert issue --server HOST\` issues a server certificate`,
   );
 }

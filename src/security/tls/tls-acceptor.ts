@@ -7,79 +7,95 @@ import { authoritiesOf, type TlsCredentials } from './credentials.ts';
 import { noCertificate, peerProtocol } from './peer-protocol.ts';
 import { earliestExpiry, presentedChain, trustPath } from './trust-path.ts';
 
-/** What TLS tells of the program at the other end of a connection. */
+/** What the TLS handshake established about the remote end of a connection. */
 export interface TlsClient {
-  /** Its certificate. Undefined when it has none, or one that this server does not accept. */
+  /** Undefined if the client presented no certificate, or one that this server doesn't accept. */
   readonly certificate: ClientCertificate | undefined;
-  /** Why there is no accepted certificate, for messages. */
+  /** Why there is no accepted certificate, for use in messages. */
   readonly problem: string | undefined;
 }
 
-/** A certificate that a trusted CA has signed, and that has not expired. */
+/** An unexpired certificate that was signed by a trusted CA. */
 export interface ClientCertificate {
   /** The common name. */
   readonly name: string;
-  /** Its host names and IP addresses. */
+  /** The host names and IP addresses that the certificate lists. */
   readonly hosts: readonly string[];
-  /** SHA-256, as `openssl x509 -fingerprint -sha256` prints it. */
+  /** The SHA-256 fingerprint, formatted like the output of `openssl x509 -fingerprint -sha256`. */
   readonly fingerprint: string;
-  /** When it expires, or a CA above it if that is sooner. */
+  /** The earliest expiry of the certificate and the CAs in its chain. */
   readonly validUntil: Date;
 }
 
-/** A handshake that takes longer is given up. */
 const HANDSHAKE_TIMEOUT_MS = 20_000;
 
-/** Timers do not follow the wall clock when it is set, so expiry is also checked at this interval. */
+/**
+ * Certificates expire by the wall clock, but timers don't follow adjustments of the wall clock.
+ * Expiry is therefore also checked at this interval.
+ */
 const EXPIRY_CHECK_MS = 1000;
 
-/** The certificates that a client has sent in a full handshake. Its own comes first. */
+/** The certificates that a client presented in a full handshake, leaf first. */
 type Chain = readonly X509Certificate[];
 
-/** Why a client is trusted, and for how long. */
+/** The certificate chains through which a client is trusted, and when that trust expires. */
 interface Trust {
-  /** A resumed session has several if it is unknown which was its own. Then all must be valid. */
+  /**
+   * Usually a single chain. For a resumed session, it may be unknown which of several chains the
+   * client presented, in which case all of them must be valid.
+   */
   readonly chains: readonly Chain[];
-  /** The earliest expiry on the paths to the roots, in milliseconds since 1970. */
+  /** The earliest expiry on the paths to the roots, in milliseconds since the epoch. */
   readonly untilMs: number;
 }
 
 /**
- * One set of ticket keys, and the clients that may hold a ticket for it. A ticket carries only the
- * leaf certificate, and OpenSSL verifies nothing when it resumes a session. So the keys are
- * replaced as soon as one leaf has come with two different chains.
+ * One set of TLS session ticket keys, and the clients that may hold a ticket encrypted with them. A
+ * ticket carries only the client's leaf certificate, and OpenSSL verifies nothing when it resumes a
+ * session, so this server looks up the client's full chain by its leaf. That lookup would be
+ * ambiguous if the same leaf were presented with two different chains, so the keys are replaced as
+ * soon as that happens.
  */
 interface Tickets {
   readonly context: SecureContext;
   /** The CAs that `context` trusts. */
   readonly ca: string;
-  /** By the fingerprint of the leaf. */
+  /**
+   * The certificate chains of the clients that may hold a session ticket, keyed by the fingerprint
+   * of the leaf certificate.
+   */
   readonly holders: Map<string, Trust>;
 }
 
 /**
- * Speaks TLS on accepted connections. Clients are asked for a certificate, but may come without
- * one: HTTP has passwords, too. The caller decides who may go on. A connection is closed as soon
- * as its certificate, or a CA above it, expires.
+ * Terminates TLS on inbound connections. A client certificate is requested but optional, since HTTP
+ * clients can use passwords instead, and the caller decides whether to admit the client. A
+ * connection is closed as soon as its certificate or a CA in its chain expires.
  */
 export class TlsAcceptor {
   #credentials: TlsCredentials;
   #tickets: Tickets;
   #authorities: readonly X509Certificate[];
-  /** Connections of clients with an accepted certificate. */
+  /** The open connections whose clients presented an accepted certificate. */
   readonly #open = new Map<TLSSocket, Trust>();
-  /** Nothing in `#open` or `#tickets` expires before this time. */
+  /**
+   * No certificate of an open connection (`#open`) or of a session ticket holder (`#tickets`)
+   * expires before this time.
+   */
   #nextExpiryMs = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @throws Error of OpenSSL */
+  /** @throws Error from OpenSSL */
   constructor(credentials: TlsCredentials) {
     this.#credentials = credentials;
     this.#tickets = newTickets(credentials);
     this.#authorities = authoritiesOf(credentials);
   }
 
-  /** Uses other credentials for new connections. Call `closeOutdated` for those that are open. */
+  /**
+   * Switches to new credentials for future connections. Call `closeOutdated` afterwards to deal
+   * with the existing ones.
+   */
   use(credentials: TlsCredentials): void {
     const hasOtherAuthorities = credentials.ca !== this.#credentials.ca;
     this.#credentials = credentials;
@@ -92,8 +108,8 @@ export class TlsAcceptor {
   }
 
   /**
-   * Closes the connections whose certificate has expired, or is of a CA that is not trusted any
-   * more, or whose name is not welcome. Returns how many there were.
+   * Closes every connection whose certificate has expired, whose CA is no longer trusted, or whose
+   * name `isWelcome` rejects. Returns the number of connections closed.
    */
   closeOutdated(isWelcome: (name: string) => boolean = () => true): number {
     const now = Date.now();
@@ -116,8 +132,8 @@ export class TlsAcceptor {
   }
 
   /**
-   * Starts the handshake. The bytes that were read from `socket` must have been put back with `unshift`. Calls one of the
-   * functions, unless the client leaves before.
+   * Starts the handshake. Any bytes already read from `socket` must have been put back with
+   * `unshift`. Calls either `secured` or `failed`, unless the client disconnects first.
    */
   accept(
     socket: Socket,
@@ -133,13 +149,14 @@ export class TlsAcceptor {
       rejectUnauthorized: false,
       ALPNProtocols: [peerProtocol, 'http/1.1'],
     });
-    return shakeHands(secure, () => secured(secure, this.#identify(secure, tickets)), failed);
+    return awaitHandshake(secure, () => secured(secure, this.#identify(secure, tickets)), failed);
   }
 
-  /** @param tickets those of the time when the handshake began */
+  /** @param tickets the ticket keys that were current when the handshake began */
   #identify(socket: TLSSocket, tickets: Tickets): TlsClient {
     const problem = problemOf(socket);
-    // Node hands out the presented chain only with the first call.
+    // Call this only once per socket, because Node returns the presented chain only from the first
+    // call.
     const leaf = socket.getPeerX509Certificate();
     if (leaf === undefined || problem !== undefined) {
       return { certificate: undefined, problem: problem ?? noCertificate };
@@ -166,18 +183,24 @@ export class TlsAcceptor {
     };
   }
 
-  /** The trust in a client whose chain OpenSSL has just verified, and which now has a ticket. */
+  /**
+   * Determines how long to trust a client whose chain OpenSSL has just verified. Also records the
+   * chain, so that it can be looked up if the client later resumes the session with a ticket.
+   */
   #admit(leaf: X509Certificate, tickets: Tickets): Trust | undefined {
     const chain = presentedChain(leaf);
     let trust = this.#trustIn([chain]);
-    // OpenSSL has the last word on a chain that it has verified against today's CAs.
+    // If we could not reconstruct a path but OpenSSL has verified the chain against the current
+    // CAs, trust OpenSSL's verdict.
     if (trust === undefined && tickets.ca === this.#credentials.ca) {
       const usable = chain.filter((one) => one === leaf || earliestExpiry([one]) > Date.now());
       trust = { chains: [chain], untilMs: earliestExpiry(usable) };
     }
     const known = tickets.holders.get(leaf.fingerprint256);
     if (known?.chains.some((other) => isSameChain(chain, other))) return trust;
-    // Handshakes that are under way can still resume with these keys, and get the worst chain.
+    // Even if the session ticket keys are replaced below, handshakes already in flight can still
+    // resume sessions with the old keys. So record every chain seen for this leaf certificate, and
+    // use the earliest expiry among them.
     const chains = [...(known?.chains ?? []), chain];
     const untilMs = Math.min(trust?.untilMs ?? 0, known?.untilMs ?? Number.POSITIVE_INFINITY);
     tickets.holders.set(leaf.fingerprint256, { chains, untilMs });
@@ -186,21 +209,23 @@ export class TlsAcceptor {
     return trust;
   }
 
-  /** The trust that the full handshake of a resumed session has earned. */
+  /**
+   * Returns the trust that was established for a resumed session in its original full handshake.
+   */
   #resume(leaf: X509Certificate, { ca, holders }: Tickets): Trust | undefined {
     const known = holders.get(leaf.fingerprint256);
     if (known !== undefined && ca === this.#credentials.ca) return known;
     return this.#trustIn(known?.chains ?? [[leaf]]);
   }
 
-  /** Undefined: a chain leads to none of the trusted roots. */
+  /** Returns undefined if any of the chains doesn't lead to a trusted root. */
   #trustIn(chains: readonly Chain[]): Trust | undefined {
     const paths = chains.map((chain) => trustPath(chain, this.#authorities));
     if (!paths.every((path) => path !== undefined)) return undefined;
     return { chains, untilMs: earliestExpiry(paths.flat()) };
   }
 
-  /** With new ticket keys, every client falls back to a full handshake. */
+  /** Replaces the ticket keys, which forces every client to do a full handshake. */
   #revokeTickets(): void {
     this.#tickets = newTickets(this.#credentials);
   }
@@ -217,8 +242,11 @@ export class TlsAcceptor {
   }
 }
 
-/** Waits for the handshake of an accepted connection. Calls one of the functions, unless the client leaves before. */
-export function shakeHands(
+/**
+ * Waits for the handshake on an inbound connection. Calls either `secured` or `failed`, unless the
+ * client disconnects first.
+ */
+export function awaitHandshake(
   secure: TLSSocket,
   secured: () => void,
   failed: (error: Error) => void,
@@ -231,8 +259,9 @@ export function shakeHands(
   secure.once('secure', () => {
     clearTimeout(timer);
     secure.off('error', failed);
-    // From now on Node reports errors of TLS, such as a damaged record, only in this event, unless it has made the server itself.
-    // The connection would stay open, and all further bytes would gather in memory.
+    // After the handshake, Node reports TLS errors such as a corrupt record only through this
+    // event, unless the socket belongs to a `tls.Server`. Without a handler, the connection would
+    // stay open and buffer all further input in memory.
     secure.once('_tlsError', (error: Error) => secure.destroy(error));
     secured();
   });
@@ -240,7 +269,7 @@ export function shakeHands(
 }
 
 function newTickets(credentials: TlsCredentials): Tickets {
-  // Clients may resume a session only in the context in which it began.
+  // A session can be resumed only in the context that created it.
   const context = createSecureContext({
     ...credentials,
     minVersion: 'TLSv1.2',
@@ -257,9 +286,9 @@ function isSameChain(one: Chain, other: Chain): boolean {
 }
 
 const expired = 'has a certificate that has expired';
-const untrusted = 'has a certificate of a CA that this server does not trust';
+const untrusted = 'has a certificate from a CA that this server does not trust';
 
-/** What OpenSSL has found wrong with a certificate, by its names for errors. */
+/** Descriptions of certificate verification failures, keyed by OpenSSL's error name. */
 const problems: { readonly [code: string]: string } = {
   CERT_HAS_EXPIRED: expired,
   CERT_NOT_YET_VALID: 'has a certificate that is not valid yet',
@@ -267,9 +296,9 @@ const problems: { readonly [code: string]: string } = {
 };
 
 /**
- * Why OpenSSL does not accept the certificate of a client. Undefined when it accepts it. Node.js tells this only for servers
- * that it has made itself, so the function asks `socket._handle`, which is not a public interface. Node 20 to 26 have it; on a
- * release without it no certificate is accepted.
+ * Returns the reason why OpenSSL rejected a client's certificate, or undefined if it accepted it.
+ * Node.js exposes this only for the sockets of a `tls.Server`, so this uses the private
+ * `socket._handle`. Node 20 to 26 have it. On a release without it, every certificate is rejected.
  */
 function problemOf(socket: TLSSocket): string | undefined {
   const { _handle: handle } = socket as unknown as {

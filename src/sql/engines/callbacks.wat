@@ -1,7 +1,9 @@
-;; The functions through which SQLite calls JavaScript, with the types that they have in C. SQLite calls them through its function
-;; table, which takes only functions of WebAssembly. Names are those of sqlite3_vfs and sqlite3_io_methods.
+;; The callbacks through which SQLite calls JavaScript, with their C signatures. SQLite calls them
+;; through its function table, which only accepts WebAssembly functions. The names match those in
+;; sqlite3_vfs and sqlite3_io_methods.
 ;;
-;; A 64-bit integer (sqlite3_int64) goes to JavaScript as a float, exact up to 2^53: a BigInt would have to be allocated.
+;; A 64-bit integer (sqlite3_int64) is passed to JavaScript as a float, which is exact up to 2^53
+;; and avoids allocating a BigInt.
 (module
   ;; sqlite3_vfs: https://www.sqlite.org/c3ref/vfs.html
   (func (export "xOpen") (import "js" "xOpen") (param i32 i32 i32 i32 i32) (result i32))
@@ -32,7 +34,7 @@
   (func (export "authorize") (import "js" "authorize") (param i32 i32 i32 i32 i32 i32) (result i32))
   (func (export "progress") (import "js" "progress") (param i32) (result i32))
 
-  ;; The methods of a file that take a position.
+  ;; The file methods that take a 64-bit offset or size.
   (import "js" "xRead" (func $read (param i32 i32 i32 f64) (result i32)))
   (import "js" "xWrite" (func $write (param i32 i32 i32 f64) (result i32)))
   (import "js" "xTruncate" (func $truncate (param i32 f64) (result i32)))

@@ -26,50 +26,58 @@ import { TextArea } from './text-area.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
 import { ioMethodsBytes, registerVfs } from './vfs-structs.ts';
 
-// https://www.sqlite.org/c3ref/c_limit_attached.html
+// Limit ids for `sqlite3_limit`: https://www.sqlite.org/c3ref/c_limit_attached.html
 const limitId = { length: 0, likePatternLength: 8 } as const;
-/** SQLite's default for patterns of LIKE and GLOB. */
+/** SQLite's default limit on the length of LIKE and GLOB patterns. */
 const patternBytes = 50_000;
 const confinedBytes = 4096;
 const confinedPatternBytes = 100;
 /** SQLITE_DBSTATUS_DEFERRED_FKS */
 const deferredForeignKeys = 10;
 
-/** The results of `sqlite3_txn_state`. */
+/** Indexed by the result of `sqlite3_txn_state`. */
 const transactionStates = ['none', 'read', 'write'] as const;
 
-/** What SQLite did when it failed. */
-export type Doing = 'compile' | 'run';
+/** What SQLite was doing when it failed. */
+export type FailurePhase = 'compile' | 'run';
 
-/** An SQL connection as this folder sees it: a `sqlite3 *` with its main file. `SqliteConnection` implements it. */
+/**
+ * The internal interface of an SQL connection, which exposes the `sqlite3 *` and its main file to
+ * the code in this directory. Implemented by `SqliteConnection`.
+ */
 export interface CoreConnection extends Connection {
   readonly core: SqliteCore;
   readonly file: MainFile;
   /** The `sqlite3 *`. */
   readonly pointer: number;
   readonly uses: ConnectionUses;
-  /** The statements that are not finalized. */
+  /** The statements that have not been finalized. */
   readonly statements: Set<Statement>;
   readonly shouldStop: StopCheck | undefined;
-  /** The client may have switched on `writable_schema`. */
+  /** True if the client may have enabled `writable_schema`. */
   readonly ignoresSchemaErrors: boolean;
   /**
-   * With `writable_schema`, SQLite ignores an interrupt while it loads the schema, and carries on
-   * with the objects it has read so far. A write would then miss indexes and triggers, so nothing
-   * compiles until `discardPartialSchema` has been called.
+   * True if SQLite may have loaded only part of the schema. With `writable_schema`, it ignores an
+   * interrupt during loading and carries on with the objects read so far. A write would then miss
+   * indexes and triggers, so all compilation is denied until `discardPartialSchema` has been
+   * called.
    */
   readonly mayHavePartialSchema: boolean;
-  /** Call this when a call into SQLite has returned. Returns whether that call counts as interrupted. */
+  /**
+   * Call this after a call into SQLite returns. If that call may have left the schema partially
+   * loaded, this schedules a reload and returns true, and the caller must treat the call as
+   * interrupted.
+   */
   discardPartialSchema(): boolean;
   answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined;
   holds(sql: string): boolean;
-  unnoted<Result>(run: () => Result): Result;
+  untracked<Result>(run: () => Result): Result;
   refreshSchema(): void;
   forgetSchema(): void;
-  failure(doing?: Doing): DqliteError;
+  failure(doing?: FailurePhase): DqliteError;
 }
 
-/** The memory that the added SQL functions hold outside of the instance. */
+/** The memory that the server's SQL functions hold outside the WebAssembly instance. */
 interface FunctionMemory {
   statementEnded(): void;
   close(): void;
@@ -77,15 +85,16 @@ interface FunctionMemory {
 
 type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;
 
-/** A database of an SQL connection: `main`, `temp`, or the name of an attached one. */
+/** Identifies a database on an SQL connection: `main`, `temp`, or an attached one. */
 export interface DatabasePlace {
   readonly connection: CoreConnection;
   readonly name: string;
 }
 
 /**
- * One instance of SQLite in WebAssembly, and the calls into it that may fail inside SQLite. When such a call throws, the state
- * of the instance is unknown: `broken` becomes true, and every later call throws `EngineBroken`.
+ * Wraps one WebAssembly instance of SQLite, and guards the calls that can throw inside it. After
+ * such an exception the state of the instance is unknown, so `broken` is set and every later call
+ * throws `EngineBroken`.
  */
 export class SqliteCore {
   readonly build: SqliteBuild;
@@ -93,31 +102,40 @@ export class SqliteCore {
   readonly counts: ConnectionCounts;
   readonly vfs: Vfs;
   readonly placeholder: PlaceholderModule;
-  /** The time and the random numbers that statements see. */
-  readonly chance: RepeatableHost;
-  /** The address behind the last statement that `prepare` has compiled. */
+  /** The source of the time and the random numbers that statements see. */
+  readonly replayableHost: RepeatableHost;
+  /** The address just past the last statement that `prepare` compiled. */
   tail = 0;
   broken = false;
-  /** Packs rows inside the instance. Undefined when the layout of values in its memory is unknown: see value-layout.ts. */
+  /**
+   * Encodes result rows inside the WebAssembly instance. Undefined if SQLite's memory layout for
+   * values is not recognized (see value-layout.ts).
+   */
   packer: RowPacker | undefined;
-  /** See `WasmEngine.guardsFunctions`. */
+  /**
+   * True if the guards against deep recursion in SQL functions are installed. See
+   * `WasmEngine.guardsFunctions`.
+   */
   guardsFunctions = false;
-  /** Undefined when the build has no added functions. */
+  /**
+   * The memory held by the SQL functions that the server adds. Undefined if this build of SQLite
+   * does not support adding them.
+   */
   functionMemory: FunctionMemory | undefined;
   readonly compileBudget = new CompileBudget();
   #probed = false;
   #compiling = false;
-  /** The key is the `sqlite3 *`. */
+  /** The open connections, keyed by their `sqlite3 *`. */
   readonly #connections = new Map<number, CoreConnection>();
   readonly #byFile = new Map<MainFile, CoreConnection>();
   readonly #callbacks: Readonly<Record<'authorize' | 'progress', number>>;
-  /** See EngineLimits. */
+  /** The number of VM steps between calls to the progress handler. */
   readonly stepsPerCheck: number;
   readonly #makeConnection: MakeConnection;
   readonly #valueBytes: number;
-  /** "main", which is also the name of the schema. */
+  /** A pointer to the string "main", which serves as both the file name and the schema name. */
   readonly #fileName: number;
-  /** The address of two pointers into which C functions write their results. */
+  /** The address of two pointer-sized slots for the output parameters of C functions. */
   readonly #results: number;
 
   constructor(
@@ -132,7 +150,7 @@ export class SqliteCore {
     this.stepsPerCheck = limits.stepsPerCheck;
     this.counts = new ConnectionCounts(build);
     const { memory } = build;
-    this.chance = new RepeatableHost(host);
+    this.replayableHost = new RepeatableHost(host);
     const space = new TemporarySpace(limits.temporaryBytes, limits.temporaryUse);
     if (limits.countsMemory) memory.growWithin(space);
     memory.mayGrow = (moreBytes, sizeBytes) => {
@@ -162,7 +180,8 @@ export class SqliteCore {
     const compiles: CompileWatcher = (pointer, code, first, second, database) => {
       const connection = this.#connections.get(pointer);
       if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
-        // See like-pragma.ts.
+        // Deny `PRAGMA case_sensitive_like` while a statement is active, because it would then
+        // affect all connections rather than just this one. See like-pragma.ts.
         return false;
       }
       if (!this.#compiling && connection?.file.hasCommitted === false) {
@@ -173,19 +192,28 @@ export class SqliteCore {
     };
     this.placeholder = new PlaceholderModule(build);
     const pointers = build.install(
-      callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles, this.placeholder),
+      callbacksFor(
+        this.vfs,
+        memory,
+        this.replayableHost,
+        ioMethods,
+        stops,
+        compiles,
+        this.placeholder,
+      ),
     );
     registerVfs(build, pointers, ioMethods);
     beforeRandomFunctions(build, () => this.#beforeDraw());
     this.placeholder.setMethods(pointers);
     this.#callbacks = pointers;
     this.text = new TextArea(memory);
-    // The same name for every database. SQLite would treat a client's name like ":memory:" in a special way.
+    // Use the same file name for every database. Passing the client's name would be unsafe, because
+    // SQLite gives special meaning to names such as ":memory:".
     this.#fileName = memory.permanentCString('main');
     this.#results = memory.allocate(8);
   }
 
-  /** Opens an SQL connection with SQLite's own settings. */
+  /** Opens an SQL connection with SQLite's default settings. */
   open(database: PagedDatabase): CoreConnection {
     const { api, memory } = this.build;
     const flags = openFlag.readWrite | openFlag.create;
@@ -209,7 +237,10 @@ export class SqliteCore {
     throw DqliteError.fromSqlite(code, message);
   }
 
-  /** Finds out on the first connection whether rows can be read from memory. Later calls do nothing. */
+  /**
+   * Uses the first connection to find out whether row values can be read directly from memory.
+   * Later calls do nothing.
+   */
   probeValues({ pointer }: CoreConnection): void {
     if (this.#probed) return;
     this.#probed = true;
@@ -226,7 +257,9 @@ export class SqliteCore {
     this.finalize(statement);
   }
 
-  /** Checks the statements of this connection from now on: call this before the first statement of a client. */
+  /**
+   * Installs the authorizer on a connection. Must be called before it runs any client statement.
+   */
   admitClients(connection: CoreConnection): void {
     this.#byFile.set(connection.file, connection);
     const { api } = this.build;
@@ -234,20 +267,24 @@ export class SqliteCore {
     api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
   }
 
-  /** Makes SQLite compile each statement of a connection again before its next run. Setting the authorizer has that effect. */
+  /**
+   * Forces SQLite to recompile every statement of a connection before its next run, which is a side
+   * effect of setting the authorizer.
+   */
   expireStatements({ pointer }: CoreConnection): void {
     this.build.api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
   }
 
-  /** See `Connection.transactionState`. */
+  /** Returns `sqlite3_txn_state` for the main database, or the highest state of any database. */
   transactionState(connection: number, of: 'main' | 'any'): SqliteTransactionState {
     const schema = of === 'main' ? this.#fileName : 0;
     return transactionStates[this.build.api.sqlite3_txn_state(connection, schema)] ?? 'none';
   }
 
-  /** Whether the running statement has to stop. See `StopCheck`. */
+  /** Returns true if the running statement must stop. See `StopCheck`. */
   mustStop(connection: CoreConnection, beforeLongStep: boolean): boolean {
-    // SQLite also asks after a commit. If it stopped then, a write that has happened would be reported as a failure.
+    // Never stop after a commit. SQLite still calls the progress handler then, and stopping would
+    // report a successful write as failed.
     if (connection.file.hasCommitted) return false;
     const stops =
       connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
@@ -255,24 +292,32 @@ export class SqliteCore {
     return stops;
   }
 
-  /** Makes SQLite call `shouldStop` of the connection after every `steps` steps of its virtual machine. 0 ends the calls. */
+  /**
+   * Makes SQLite call the connection's `shouldStop` every `steps` VM steps. 0 disables the calls.
+   */
   watchProgress({ pointer }: CoreConnection, steps: number): void {
     const { api } = this.build;
     api.sqlite3_progress_handler(pointer, steps, this.#callbacks.progress, pointer);
   }
 
-  /** Statements see the time and the random numbers of `seed` from now on. Undefined: the present ones. */
+  /**
+   * Makes statements see the time and random numbers of `seed`, or real ones again if `seed` is
+   * undefined.
+   */
   repeat(seed: ReplaySeed | undefined): void {
-    if (this.chance.repeat(seed)) this.#forgetSeed();
+    if (this.replayableHost.repeat(seed)) this.#forgetSeed();
   }
 
-  /** Fills memory of the instance as `randomblob()` would: a statement that runs again gets the same bytes. */
+  /**
+   * Fills instance memory with random bytes as `randomblob()` would, so that a replayed statement
+   * gets the same bytes.
+   */
   drawRandom(pointer: number, length: number): void {
     this.#beforeDraw();
     this.build.api.sqlite3_randomness(length, pointer);
   }
 
-  /** The connection with this `sqlite3 *`. */
+  /** Looks up a connection by its `sqlite3 *`. */
   connectionAt(pointer: number): CoreConnection {
     const connection = this.#connections.get(pointer);
     assert(connection !== undefined, 'SQLite runs statements of open connections');
@@ -280,15 +325,18 @@ export class SqliteCore {
   }
 
   #beforeDraw(): void {
-    if (this.chance.draws()) this.#forgetSeed();
+    if (this.replayableHost.draws()) this.#forgetSeed();
   }
 
-  /** SQLite asks the host for another seed when it needs the next random number. */
+  /** Makes SQLite reseed from the host when it next needs a random number. */
   #forgetSeed(): void {
     if (!this.broken) this.build.api.sqlite3_randomness(0, 0);
   }
 
-  /** See `Connection.confined`. */
+  /**
+   * If `confined` is true, lowers SQLite's limits on the length of values and LIKE patterns, which
+   * keeps every VM step short. Otherwise restores the normal limits.
+   */
   limitSteps({ pointer }: CoreConnection, confined: boolean): void {
     const { api } = this.build;
     api.sqlite3_limit(pointer, limitId.length, confined ? confinedBytes : this.#valueBytes);
@@ -299,7 +347,10 @@ export class SqliteCore {
     );
   }
 
-  /** Returns a `sqlite3_stmt *`; 0 when there is no statement, -1 after an error. Sets `tail`. */
+  /**
+   * Compiles a statement and sets `tail`. Returns the `sqlite3_stmt *`, 0 if there was no
+   * statement, or -1 on error.
+   */
   prepare(connection: number, start: number, lengthWithNul: number): number {
     this.#check();
     const { api, memory } = this.build;
@@ -330,7 +381,9 @@ export class SqliteCore {
     }
   }
 
-  /** See `RowPacker.run`. */
+  /**
+   * Steps a statement and encodes its rows inside the WebAssembly instance. See `RowPacker.run`.
+   */
   packRows(
     packer: RowPacker,
     statement: number,
@@ -377,12 +430,16 @@ export class SqliteCore {
       this.#check();
       this.build.api.sqlite3_close_v2(connection.pointer);
     } catch {
-      // The instance is broken. Its owner will discard it, and that frees the connection, too.
+      // The instance is broken, so the connection cannot be closed. It is freed when the owner
+      // discards the instance.
       this.broken = true;
     }
   }
 
-  /** Begins to copy a database. Returns 0 when that is impossible: the failure is that of the connection `to`. */
+  /**
+   * Starts copying a database. Returns 0 on failure, in which case SQLite reports the error on the
+   * destination connection.
+   */
   startBackup(from: DatabasePlace, to: DatabasePlace): number {
     this.#check();
     const { api, memory } = this.build;
@@ -399,7 +456,7 @@ export class SqliteCore {
     return backup;
   }
 
-  /** Copies some pages. Returns SQLite's code: `ok` when there are more. */
+  /** Copies up to `pages` pages and returns SQLite's result code, which is `ok` if more remain. */
   stepBackup(backup: number, pages: number): number {
     this.#check();
     try {
@@ -413,12 +470,15 @@ export class SqliteCore {
     if (!this.broken) this.build.api.sqlite3_backup_finish(backup);
   }
 
-  /** Makes SQLite read the schema again. */
+  /** Makes SQLite reload the schema. */
   forgetSchema(connection: CoreConnection): void {
     this.execute(connection.pointer, 'PRAGMA writable_schema=RESET');
   }
 
-  /** Whether a query of this server itself finds a value other than 0. @param sql one character for each byte */
+  /**
+   * Runs an internal query, and returns true if its first value is nonzero.
+   * @param sql the query, with its bytes decoded as Latin-1
+   */
   holds(connection: CoreConnection, sql: string): boolean {
     const bytes = Buffer.from(sql, 'latin1');
     const start = this.text.place(bytes, 0);
@@ -434,7 +494,7 @@ export class SqliteCore {
     }
   }
 
-  /** Runs statements of this server itself, separated by semicolons. Ignores their rows. */
+  /** Runs internal statements separated by semicolons, discarding their rows. */
   execute(connection: number, sql: string): void {
     const { api } = this.build;
     for (const statement of sql.split(';')) {
@@ -451,21 +511,21 @@ export class SqliteCore {
     }
   }
 
-  /** See `Connection.violatesForeignKeys`. */
+  /** Returns true if a COMMIT would currently fail because of a deferred foreign key violation. */
   hasDeferredViolations(connection: number): boolean {
     const { api, memory } = this.build;
     api.sqlite3_db_status(connection, deferredForeignKeys, this.#results, this.#results + 4, 0);
     return memory.readUint32(this.#results) !== 0;
   }
 
-  /** SQLite's message for the last error of a connection. */
+  /** Returns SQLite's message for the last error on a connection. */
   errorMessage(connection: number): string {
     const pointer = this.build.api.sqlite3_errmsg(connection) >>> 0;
     const { bytes } = this.build.memory;
     return Buffer.from(bytes.buffer, pointer, cStringLength(bytes, pointer)).toString();
   }
 
-  /** Releases all locks and versions that the instance holds, without a call into it. */
+  /** Releases all locks and versions that the instance holds, without calling into it. */
   discard(): void {
     this.broken = true;
     this.vfs.abandon();
@@ -474,12 +534,16 @@ export class SqliteCore {
     this.#byFile.clear();
   }
 
-  /** SQLite also asks when a statement has done everything. Then its changes would stay in the transaction, but it would fail. */
+  /**
+   * Returns true if interrupting is safe, which is the case only while a statement is being
+   * compiled or is running. SQLite also calls the progress handler after a statement has finished
+   * its work, and stopping then would fail the statement but leave its changes in the transaction.
+   */
   #canStop(connection: number): boolean {
     return this.#compiling || this.isRunning(connection);
   }
 
-  /** Whether a statement of this `sqlite3 *` has begun and not ended. */
+  /** Returns true if any statement on this `sqlite3 *` has started and not yet finished. */
   isRunning(connection: number): boolean {
     const { api } = this.build;
     let statement = api.sqlite3_next_stmt(connection, 0);

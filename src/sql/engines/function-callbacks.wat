@@ -1,5 +1,5 @@
-;; The functions through which SQLite calls the SQL functions and table-valued functions in src/sql/functions, with the types that
-;; they have in C.
+;; The callbacks through which SQLite calls the SQL functions and table-valued functions in
+;; src/sql/functions, with their C signatures.
 (module
   ;; https://www.sqlite.org/c3ref/create_function.html
   (func (export "scalar") (import "js" "scalar") (param i32 i32 i32))

@@ -1,15 +1,15 @@
-;; An SQL function behind a guard that looks at its arguments: function-guards.ts.
+;; Wraps an SQL function in a guard that checks its arguments. See function-guards.ts.
 (module
   (import "js" "memory" (memory 0))
-  ;; The function in C: void run(sqlite3_context *, int, sqlite3_value **).
+  ;; The wrapped C function: void run(sqlite3_context *, int, sqlite3_value **).
   (import "js" "run" (func $run (param $context i32) (param $count i32) (param $values i32)))
-  ;; The first argument to look at, and how long an argument may be without a look.
+  ;; The first argument to check, and the length up to which an argument needs no check.
   (import "js" "firstArgument" (global $firstArgument i32))
   (import "js" "shortBytes" (global $shortBytes i32))
-  ;; Returns 1 when the argument goes too deep, and SQLite knows the failure.
+  ;; Returns 1 if the argument would recurse too deeply, after reporting the error to SQLite.
   (import "js" "refuses" (func $refuses (param $context i32) (param $value i32) (result i32)))
 
-  ;; Looks at every second argument.
+  ;; Checks every second argument.
   (func (export "guarded") (param $context i32) (param $count i32) (param $values i32)
     (local $argument i32) (local $value i32)
     (local.set $argument (global.get $firstArgument))
@@ -18,7 +18,7 @@
         (br_if $allSeen (i32.ge_u (local.get $argument) (local.get $count)))
         (local.set $value
           (i32.load (i32.add (local.get $values) (i32.shl (local.get $argument) (i32.const 2)))))
-        ;; The length of a value is at 12: value-layout.ts.
+        ;; A value's length is at offset 12. See value-layout.ts.
         (if (i32.gt_u (i32.load offset=12 (local.get $value)) (global.get $shortBytes))
           (then
             (if (call $refuses (local.get $context) (local.get $value))

@@ -1,7 +1,7 @@
-;; An SQL function with a call of JavaScript before it: random-functions.ts.
+;; Wraps an SQL function so that a JavaScript callback runs first. See random-functions.ts.
 (module
   (import "js" "prelude" (func $prelude))
-  ;; The function in C: void run(sqlite3_context *, int, sqlite3_value **).
+  ;; The wrapped C function: void run(sqlite3_context *, int, sqlite3_value **).
   (import "js" "run" (func $run (param $context i32) (param $count i32) (param $values i32)))
 
   (func (export "withPrelude") (param $context i32) (param $count i32) (param $values i32)

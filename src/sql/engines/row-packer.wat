@@ -1,5 +1,6 @@
-;; Steps a statement and packs its rows as ROWS messages have them, inside SQLite's own memory. row-packer.ts calls it and
-;; describes the area; value-layout.ts says where a value has its fields. The numbers here are the same:
+;; Steps a statement and encodes its rows in the format of ROWS messages, inside SQLite's own
+;; memory. row-packer.ts calls this module and defines the area, and value-layout.ts defines the
+;; fields of a value. The constants here must match theirs:
 ;;
 ;;   area    0 number of rows, 4 their bytes, 8 type codes, 16008 the rows; it ends at 48776
 ;;   value   0 number, 8 pointer, 12 length, 16 flags (16 bits), 18 encoding (1 is UTF-8)
@@ -8,12 +9,12 @@
   (import "js" "memory" (memory 0))
   (import "js" "step" (func $step (param $statement i32) (result i32)))
   (import "js" "columnValue" (func $columnValue (param $statement i32) (param $column i32) (result i32)))
-  ;; Bytes from the value of one column to the next.
+  ;; The distance in bytes between the values of adjacent columns.
   (import "js" "stride" (global $stride i32))
 
-  ;; Packs rows until they have `limitBytes`. The first one is the row that the statement stands on, if `onRow` is 1, else the
-  ;; next one. Returns 0 when the limit is reached; 100 (SQLITE_ROW) when the statement stands on a row that cannot be packed;
-  ;; else what the last step returned.
+  ;; Packs rows until they reach `limitBytes`, starting with the current row if `onRow` is 1, and
+  ;; with the next row otherwise. Returns 0 on reaching the limit, 100 (SQLITE_ROW) if the current
+  ;; row cannot be packed, and otherwise the result of the last step.
   (func (export "packRows")
     (param $statement i32) (param $columnCount i32) (param $onRow i32) (param $area i32) (param $limitBytes i32)
     (result i32)
@@ -44,18 +45,19 @@
     (i32.store offset=4 (local.get $area) (i32.sub (local.get $at) (local.get $start)))
     (local.get $code))
 
-  ;; Packs one row at `at`: a header with four bits for the type of each column, in whole words, then the values. `value` is the
-  ;; value of the first column. Returns where the row ends; 0 when only SQLite can read a value, or the area is too small.
+  ;; Packs one row at `at`: a header with a four-bit type for each column, padded to whole words,
+  ;; followed by the values. `value` points to the first column's value. Returns the end of the row,
+  ;; or 0 if a value can only be read through SQLite's API or the area is too small.
   (func $packRow
     (param $value i32) (param $columnCount i32) (param $area i32) (param $at i32)
     (result i32)
     (local $codes i32) (local $last i32) (local $headerAt i32) (local $header i64)
     (local $column i32) (local $flags i32) (local $length i32)
     (local.set $codes (i32.add (local.get $area) (i32.const 8)))
-    ;; A blob takes up to 16 bytes besides its own: its length, and zeros up to a whole word.
+    ;; A blob needs up to 16 extra bytes for its length and padding.
     (local.set $last (i32.add (local.get $area) (i32.const 48760)))
     (local.set $headerAt (local.get $at))
-    ;; A word of the header has the types of 16 columns.
+    ;; Each header word holds the types of 16 columns.
     (local.set $at
       (i32.add
         (local.get $at)
@@ -66,7 +68,7 @@
       (if (i32.gt_u (local.get $at) (local.get $last))
         (then (return (i32.const 0))))
 
-      ;; Exactly one flag is set, and it is a known one.
+      ;; Require exactly one flag, of a known type.
       (local.set $flags
         (i32.and (i32.load16_u offset=16 (local.get $value)) (i32.const 0x43f)))
       (if (i32.ne (i32.popcnt (local.get $flags)) (i32.const 1))
@@ -74,7 +76,8 @@
       (if (i32.gt_u (local.get $flags) (i32.const 16))
         (then (return (i32.const 0))))
 
-      ;; The type code of the column: the flag 1 << n has the code in byte n. Shifts count modulo 64.
+      ;; Look up the column's type code, which for flag 1 << n is in byte n. Shift counts wrap
+      ;; modulo 64.
       (if (i32.eqz (i32.and (local.get $column) (i32.const 15)))
         (then (local.set $header (i64.const 0))))
       (local.set $header
@@ -91,14 +94,14 @@
       (local.set $codes (i32.add (local.get $codes) (i32.const 8)))
 
       (block $packed
-        ;; An integer or a float: its word.
+        ;; An integer or a float is copied as one word.
         (if (i32.and (local.get $flags) (i32.const 12))
           (then
             (i64.store (local.get $at) (i64.load offset=0 (local.get $value)))
             (local.set $at (i32.add (local.get $at) (i32.const 8)))
             (br $packed)))
 
-        ;; NULL, or what stands for it (an empty text, or false): a word of zeros.
+        ;; NULL, or its substitute (an empty string or false), is a word of zeros.
         (if (i32.and (local.get $flags) (i32.const 1))
           (then
             (i64.store (local.get $at) (i64.const 0))
@@ -109,8 +112,8 @@
         (if (i32.gt_u (local.get $length) (i32.sub (local.get $last) (local.get $at)))
           (then (return (i32.const 0))))
 
-        ;; A text: its bytes, a zero, and zeros up to a whole word. Readers take the first zero for the end of the text, so a
-        ;; text with a zero in it cannot be packed.
+        ;; A string is NUL-terminated and padded with zeros to a whole word. Readers stop at the
+        ;; first NUL, so a string that contains one cannot be packed.
         (if (i32.and (local.get $flags) (i32.const 2))
           (then
             (if (i32.ne (i32.load8_u offset=18 (local.get $value)) (i32.const 1))
@@ -123,7 +126,7 @@
                 (i32.add (i32.or (local.get $length) (i32.const 7)) (i32.const 1))))
             (br $packed)))
 
-        ;; A blob: its length in a word, its bytes, and zeros up to a whole word.
+        ;; A blob is a length word followed by its bytes, padded with zeros to a whole word.
         (i64.store (local.get $at) (i64.extend_i32_u (local.get $length)))
         (local.set $at (i32.add (local.get $at) (i32.const 8)))
         (drop (call $copy (i32.load offset=8 (local.get $value)) (local.get $at) (local.get $length)))
@@ -137,10 +140,11 @@
       (br_if $nextColumn (i32.lt_u (local.get $column) (local.get $columnCount))))
     (local.get $at))
 
-  ;; Copies `left` bytes, a word at a time. The last word, which may have no bytes, is filled up with zeros. Returns 1 when one of
-  ;; the bytes is 0. Reads no other bytes: memory may end behind them.
+  ;; Copies `left` bytes a word at a time, padding the last word, which may be empty, with zeros.
+  ;; Returns 1 if any of the bytes is 0. Never reads past them, because the memory may end there.
   ;;
-  ;; A word has a zero byte exactly if (word - 0x01..01) & ~word & 0x80..80 is not 0. `zeros` collects the first part of that.
+  ;; A word contains a zero byte if and only if (word - 0x01..01) & ~word & 0x80..80 is nonzero.
+  ;; `zeros` accumulates the first two terms.
   (func $copy (param $from i32) (param $to i32) (param $left i32) (result i32)
     (local $rest i32) (local $word i64) (local $zeros i64)
     (block $wordsCopied
@@ -170,7 +174,7 @@
             (i64.load8_u (i32.add (local.get $from) (local.get $rest)))))
         (br $byteBefore)))
     (i64.store (local.get $to) (local.get $word))
-    ;; The zeros that fill up the last word do not count.
+    ;; The padding in the last word must not count as zero bytes.
     (local.set $word
       (i64.or
         (local.get $word)

@@ -1,13 +1,15 @@
-;; SQLite's allocator behind the stack guard: stack-guard.ts.
+;; Wraps SQLite's allocator in the stack guard. See stack-guard.ts.
 (module
-  ;; SQLite's own allocator, and Emscripten's function that tells how far the stack in memory is filled (it grows downwards).
+  ;; SQLite's own allocator, and Emscripten's function that returns the stack pointer. The stack
+  ;; grows downwards.
   (import "js" "malloc" (func $malloc (param $sizeBytes i32) (result i32)))
   (import "js" "realloc" (func $realloc (param $old i32) (param $sizeBytes i32) (result i32)))
   (import "js" "stackPointer" (func $stackPointer (result i32)))
-  ;; Below this address the guard is asked whether a stack is nearly full.
+  ;; Once the stack pointer is below this address, the guard checks whether a stack is nearly full.
   (import "js" "checkedBelow" (global $checkedBelow i32))
   (import "js" "refuses" (func $refuses (param $stackPointer i32) (result i32)))
-  ;; Asked once in so many allocations, a power of two, whether the next one has to fail.
+  ;; `isOverBudget` decides whether an allocation must fail. It is called once per this many
+  ;; allocations, which must be a power of two.
   (import "js" "allocationsPerCheck" (global $allocationsPerCheck i32))
   (import "js" "isOverBudget" (func $isOverBudget (result i32)))
   (global $allocations (mut i32) (i32.const 0))

@@ -1,4 +1,5 @@
-;; Distances between two vectors of 32-bit floats in SQLite's memory, four dimensions at a time: src/sql/functions/vectors.ts.
+;; Computes distances between two vectors of 32-bit floats in SQLite's memory, four dimensions at a
+;; time. See src/sql/functions/vectors.ts.
 (module
   (import "js" "memory" (memory 0))
 
@@ -13,7 +14,7 @@
             (local.set $x (v128.load (i32.add (local.get $a) (local.get $at))))
             (local.set $y (v128.load (i32.add (local.get $b) (local.get $at))))
             (local.set $at (i32.add (local.get $at) (i32.const 16))))
-          ;; The last dimensions come one by one, with zeros in the other lanes.
+          ;; Load the remaining dimensions one at a time, with zeros in the other lanes.
           (else
             (local.set $x (v128.load32_zero (i32.add (local.get $a) (local.get $at))))
             (local.set $y (v128.load32_zero (i32.add (local.get $b) (local.get $at))))

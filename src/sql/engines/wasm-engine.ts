@@ -1,8 +1,8 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
-import type { Connection, ConnectionUse, Engine, KeyField } from '../engine.ts';
+import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '../engine.ts';
 import { AddedFunctions } from '../functions/added-functions.ts';
-import { scratchDatabase, storedKeyOf } from '../stored-key.ts';
+import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
 import type { SqliteBuild } from './build.ts';
 import type { CoreConnection } from './core.ts';
 import { SqliteCore } from './core.ts';
@@ -14,7 +14,8 @@ export interface EngineDependencies {
   readonly limits?: Partial<EngineLimits>;
 }
 
-// https://www.sqlite.org/c3ref/c_limit_attached.html and c_dbconfig_defensive.html
+// Limit ids for `sqlite3_limit` (https://www.sqlite.org/c3ref/c_limit_attached.html) and option
+// codes for `sqlite3_db_config` (c_dbconfig_defensive.html).
 const limitId = { length: 0, sqlLength: 1 } as const;
 const option = { doubleQuotedStringsInDml: 1013, doubleQuotedStringsInDdl: 1014 } as const;
 
@@ -42,7 +43,7 @@ export class WasmEngine implements Engine {
     const session = settingsFor(build, cachePages, hasLongStatements);
     this.#settings = {
       session,
-      // SQLite itself refuses writes on a read connection.
+      // Have SQLite itself reject writes on a read connection.
       reader: `${settingsFor(build, readerCachePages, hasLongStatements)};PRAGMA query_only=ON`,
     };
   }
@@ -55,12 +56,18 @@ export class WasmEngine implements Engine {
     return this.#core.build.memory.sizeBytes;
   }
 
-  /** Rows are read from the instance's memory, and not value by value. Valid after the first `connect`. */
+  /**
+   * True if rows are read directly from the instance's memory rather than value by value. Only
+   * valid after the first `connect`.
+   */
   get readsRowsFromMemory(): boolean {
     return this.#core.packer !== undefined;
   }
 
-  /** Calls of SQL functions that would exhaust the stack are refused. Valid after the first `connect`. */
+  /**
+   * True if SQL function calls that would overflow the stack are rejected. Only valid after the
+   * first `connect`.
+   */
   get guardsFunctions(): boolean {
     return this.#core.guardsFunctions;
   }
@@ -70,10 +77,18 @@ export class WasmEngine implements Engine {
   }
 
   storedKeyOf(table: string, sql: string): readonly KeyField[] | undefined {
+    return this.#inScratch((connection) => storedKeyOf(connection, table, sql));
+  }
+
+  defaultsOf(columns: readonly string[]): readonly DefaultValue[] | undefined {
+    return this.#inScratch((connection) => defaultsOf(connection, columns));
+  }
+
+  #inScratch<Result>(query: (connection: CoreConnection) => Result): Result {
     this.#scratch ??= scratchDatabase();
     const connection = this.#open(this.#scratch, 'session');
     try {
-      return storedKeyOf(connection, table, sql);
+      return query(connection);
     } finally {
       connection.close();
     }
@@ -112,11 +127,15 @@ export class WasmEngine implements Engine {
 }
 
 /**
- * The settings of a new SQL connection.
+ * Returns the pragmas that configure a new SQL connection.
  *
- * The rollback journal should not use the limited WebAssembly memory. With batch-atomic writes SQLite keeps it in a temporary
- * file, if it needs one at all, but only when `synchronous` is not OFF. Without batch-atomic writes a file makes each small write slower. So
- * only an engine for long statements has one: its journals may be as large as the database.
+ * The journal mode is chosen to keep the rollback journal out of the limited WebAssembly memory
+ * where that is affordable:
+ * - If the build supports batch-atomic writes, the journal goes to a temporary file, when SQLite
+ *   needs one at all. This requires that `synchronous` is not OFF.
+ * - Otherwise a journal file would slow down every small write, so the journal stays in memory. The
+ *   exception is an engine that runs long statements, whose journals can be as large as the
+ *   database.
  */
 function settingsFor(build: SqliteBuild, cachePages: number, hasLongStatements: boolean): string {
   const mode = build.batchAtomic || hasLongStatements ? 'TRUNCATE' : 'MEMORY';
@@ -127,7 +146,8 @@ function settingsFor(build: SqliteBuild, cachePages: number, hasLongStatements: 
     'PRAGMA temp_store=FILE',
     `PRAGMA cache_size=${cachePages}`,
     'PRAGMA foreign_keys=ON',
-    // SQLite has allocated 88 KB for the page cache before its size was set. An idle connection does not need them.
+    // Release the 88 KB that SQLite allocated for the page cache before its size was set. An idle
+    // connection does not need that memory.
     'PRAGMA shrink_memory',
   ].join(';');
 }

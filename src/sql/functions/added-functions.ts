@@ -14,14 +14,14 @@ import { uuidFunctions } from './uuids.ts';
 import { vectorTopK } from './vector-top-k.ts';
 import { vectorFunctions } from './vectors.ts';
 
-// https://www.sqlite.org/c3ref/c_deterministic.html
+// Flags for `sqlite3_create_function`: https://www.sqlite.org/c3ref/c_deterministic.html
 const flag = { utf8: 1, deterministic: 0x800, innocuous: 0x20_0000 } as const;
 
 const tableFunctions = [generateSeries, vectorTopK];
 
-/** The SQL functions that users of libSQL have and SQLite lacks, for all connections of one engine. */
+/** Provides the SQL functions that libSQL has and SQLite lacks to all connections of one engine. */
 export class AddedFunctions {
-  /** Each adds one function to a `sqlite3 *`, and returns SQLite's code. */
+  /** Each callback registers one function on a `sqlite3 *` and returns SQLite's result code. */
   readonly #additions: ((connection: number) => number)[];
 
   constructor(core: SqliteCore, api: ExtensionApi) {
@@ -34,7 +34,7 @@ export class AddedFunctions {
     };
     const scalars = [
       regexp,
-      sha256Function(core.chance),
+      sha256Function(core.replayableHost),
       soundexFunction,
       ...uuidFunctions(core),
       ...vectorFunctions(core),
@@ -79,7 +79,11 @@ export class AddedFunctions {
     ];
   }
 
-  /** Call it before the connection reads the schema, which may name the functions. @throws DqliteError without memory */
+  /**
+   * Registers the functions on a connection. Call this before the connection loads the schema,
+   * which may refer to them.
+   * @throws DqliteError if memory is exhausted
+   */
   addTo(connection: CoreConnection): void {
     for (const add of this.#additions) {
       if (add(connection.pointer) !== resultCode.ok) throw connection.failure();
@@ -87,7 +91,10 @@ export class AddedFunctions {
   }
 }
 
-/** What SQLite calls: see function-callbacks.wat. It names a scalar function by its index. */
+/**
+ * Creates the callbacks that SQLite invokes (see function-callbacks.wat). A scalar function is
+ * identified by its index in `scalars`.
+ */
 function functionCallbacks(calls: Calls, scalars: readonly ScalarFunction[]) {
   const deviation = new StandardDeviation(calls);
   return {
@@ -102,7 +109,8 @@ function functionCallbacks(calls: Calls, scalars: readonly ScalarFunction[]) {
       calls.run(context, count, values, (call) => deviation.change(context, call, -1)),
     windowValue: (context: number) =>
       void calls.api.sqlite3_result_double(context, deviation.value(context, false)),
-    // SQLite also calls this to clean up after a statement, when an error would be out of place.
+    // Bypass the usual error handling, because SQLite also calls this while cleaning up after a
+    // statement, when it must not report an error.
     finalValue: (context: number) =>
       void calls.api.sqlite3_result_double(context, deviation.value(context, true)),
   };

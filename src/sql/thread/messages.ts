@@ -7,96 +7,131 @@ import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-vi
 import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
 import type { ConnectionState, Counts, ReplaySeed, Settings, StatementDetails } from '../engine.ts';
 
-/** An SQL text with its parameters. */
+/** SQL text together with its parameters. */
 export interface BoundText extends Parameters {
   readonly sql: Uint8Array;
 }
 
-/** Everything beside the data on which the result of a statement depends. */
+/** Everything other than the data that a statement's result depends on. */
 export interface Preconditions {
   readonly seed: ReplaySeed | undefined;
-  /** Of the session, before the statement. */
+  /** The session's counters before the statement. */
   readonly counts: Counts;
   readonly settings: Settings;
 }
 
-/** What a client has learned from a statement. */
+/** The results of a statement that the client has observed. */
 export interface Outcome {
-  /** Undefined: the client has asked for no rows, or the statement has no columns. */
+  /** Undefined if the client did not request rows, or if the statement has no columns. */
   readonly rows: SeenRows | undefined;
-  /** Of the session, after the statement. Undefined for a read. */
+  /** The session's counters after the statement. Undefined for a read. */
   readonly counts: Counts | undefined;
-  /** Of a read whose client wanted no rows, and has learned only whether there is one. */
+  /**
+   * Whether a read returned any row. Set only if the client did not request the rows themselves.
+   */
   readonly hasRow?: boolean | undefined;
-  /** The message of SQLite. A write that fails may leave a part of its changes. */
+  /** SQLite's error message. A failed write may have left partial changes. */
   readonly failure: string | undefined;
 }
 
-/** A statement that has run in an explicit transaction. It must have the same outcome when it runs again. */
+/** A statement that ran in an explicit transaction. Replaying it must produce the same outcome. */
 export interface RepeatedText extends BoundText {
   readonly preconditions: Preconditions;
   readonly outcome: Outcome;
-  /** See `Statement`. */
+  /** These two fields have the same meaning as in `Statement`. */
   readonly table: string | undefined;
   readonly hasLongSteps: boolean;
-  /** The statement runs again only to prove that a concurrent transaction would have seen the same on a newer version. */
+  /**
+   * True if the statement is replayed only to verify that a concurrent transaction would have seen
+   * the same results on a newer version.
+   */
   readonly isCheck: boolean;
 }
 
-/** A statement for an SQL thread. The thread asks nothing back. */
+/**
+ * A statement for an SQL thread to run. A job is self-contained, so the thread never has to request
+ * more information from the main thread.
+ */
 export interface Job extends BoundText {
   readonly id: number;
-  /** Another number is another database, also under the same name. */
+  /**
+   * The database to run on. It is identified by `number`, because a database that is deleted and
+   * created again has the same name but a different number.
+   */
   readonly database: { readonly number: number; readonly name: string };
   readonly version: SharedVersion;
-  /** What the thread has to know before it reads the version. */
+  /** The updates to shared page memory that the thread must apply before it reads `version`. */
   readonly changes: PageChanges;
   /**
-   * `read`: the statement only reads, and its rows are sent while they are made. `write`: its rows, if `rows` is set, are sent
-   * when it has ended. `inspect`: it does not run.
+   * How to run the statement.
+   * - `read`: it is read-only, and its rows are streamed as they are produced.
+   * - `write`: its rows, if `rows` is set, are sent once it has finished.
+   * - `inspect`: it is described but not run.
    */
   readonly kind: 'read' | 'write' | 'inspect';
   readonly rows: boolean;
   readonly format: RowFormat;
-  /** The first rows, which the client has already. The thread makes them again, compares them, and sends the others. */
+  /**
+   * The leading rows that the client already has. The thread reproduces and verifies them, and
+   * sends only the rest.
+   */
   readonly sent?: SeenRows | undefined;
   /**
-   * The session has the write lock, and wants no rows: the thread may also run the statements that follow in the text, as long as
-   * the transaction is open. So long scripts need few messages.
+   * Lets the thread also run the following statements in the SQL while the transaction stays open,
+   * so that long scripts need few messages. Only set if the session holds the write lock and wants
+   * no rows.
    */
-  readonly goesOn?: boolean;
-  /** Others may write while the statement runs. It gets the version that is the head when a thread begins it. */
+  readonly runsFollowing?: boolean;
+  /**
+   * True if other sessions may write while the statement runs. The statement then runs on whichever
+   * database version is the newest when a thread picks it up.
+   */
   readonly isOptimistic?: boolean;
-  /** The thread tells which pages the statement has touched. */
+  /** Asks the thread to report which pages the statement touched. */
   readonly notesPages?: boolean;
-  /** The statement belongs to an explicit transaction, which began with these statements. Empty after the first job of it. */
+  /**
+   * If the statement is part of an explicit transaction, the earlier statements to replay. Empty
+   * after the transaction's first job.
+   */
   readonly transaction: readonly RepeatedText[] | undefined;
-  /** See `Connection.readOnlyFor`. */
+  /**
+   * The client's name if it has read-only access, or undefined if it may write. See
+   * `Connection.readOnlyFor`.
+   */
   readonly readOnlyFor: string | undefined;
-  /** Of the session's SQL connection. Undefined: the thread has it. */
+  /** The state of the session's SQL connection. Undefined if the thread already has it. */
   readonly state: ConnectionState | undefined;
-  /** Of the session, before this statement. */
+  /** The session's counters before this statement. */
   readonly counts: Counts;
-  /** The time and the random numbers that the client has seen in the first rows. Undefined: the present ones. */
+  /**
+   * The time and random seed that produced the rows that the client has already seen. If undefined,
+   * real values are used.
+   */
   readonly seed: ReplaySeed | undefined;
-  /** The rows of a write wait in memory: at most this much. */
+  /** The maximum size of a write's rows, which are buffered in memory. */
   readonly maxRowsBytes: number;
-  /** One word of shared memory. The main thread sets it to 1 when the statement has to stop. */
+  /** One word of shared memory, which the main thread sets to 1 to interrupt the statement. */
   readonly stop: Int32Array;
 }
 
-/** From the main thread to an SQL thread, which has one job at a time. */
+/** A message from the main thread to an SQL thread, which runs one job at a time. */
 export type ToSqlThread =
   | { readonly type: 'run'; readonly job: Job }
-  /** The client has read the rows of one message, or wants no more of them: see `stop`. */
+  /**
+   * Tells the thread that the client has read one batch of rows. It is also sent to wake a paused
+   * read after `Job.stop` has been set.
+   */
   | { readonly type: 'more'; readonly id: number }
-  /** The explicit transaction is rolled back. The thread does not answer. */
+  /** Rolls back the explicit transaction. The thread does not reply. */
   | { readonly type: 'rollBack' };
 
-/** From an SQL thread to the main thread. Each job ends with exactly one `done` or `failed`. */
+/**
+ * A message from an SQL thread to the main thread. Each job ends with exactly one `done` or
+ * `failed`.
+ */
 export type FromSqlThread = Rows | Done | Failed;
 
-/** Whole messages for the client. */
+/** A batch of complete protocol messages for the client. */
 interface Rows {
   readonly type: 'rows';
   readonly id: number;
@@ -104,23 +139,35 @@ interface Rows {
   readonly rowCount: number;
 }
 
-/** What a job has left behind on its thread. */
+/** The state of a thread after a job. */
 export interface Ended {
-  /** Of the open transaction's connection. They stay when the transaction is rolled back. */
+  /**
+   * The settings of the open transaction's connection. They are reported after every job, because
+   * the session must keep them even if the transaction is rolled back.
+   */
   readonly settings?: Settings | undefined;
-  /** The session needs this thread for its next statement: a transaction is open. */
+  /** True if a transaction is open, so the session's next statement must run on this thread. */
   readonly open: boolean;
-  /** The open transaction has read or written, and sees the version of that moment until its end. */
+  /** True if the open transaction has read or written, and so has taken its snapshot. */
   readonly hasVersion: boolean;
-  /** The open transaction has written, and needs the write lock until its end. */
+  /** True if the open transaction has written, and so needs the write lock until it ends. */
   readonly writing: boolean;
-  /** A repetition has differed from what the client has seen: the table of that statement, or ''. */
+  /**
+   * Set if a replay returned different results from those the client saw. The value is the table
+   * used by the statement that differed, or '' if there is none.
+   */
   readonly differsIn?: string | undefined;
-  /** The thread has to end: it is slow now, or SQLite has much memory, which it never gives back, or has failed. */
+  /**
+   * True if the thread must be retired: it has become slow, SQLite has failed, or SQLite is holding
+   * a lot of memory, which it never releases.
+   */
   readonly spent: boolean;
 }
 
-/** How many bytes statements have taken of a text and of its parameters: others may follow. */
+/**
+ * How much of a job's input has been consumed, as byte counts for the SQL text, the parameter types
+ * and the parameter values. More statements may follow.
+ */
 export interface Taken {
   readonly sql: number;
   readonly types: number;
@@ -130,40 +177,50 @@ export interface Taken {
 export interface Done extends Ended {
   readonly type: 'done';
   readonly id: number;
-  /** Undefined: nothing was committed. */
+  /** The pages that the statement wrote. Undefined if nothing was committed. */
   readonly written: WrittenPages | undefined;
-  /** Only with `notesPages`. */
+  /** The pages that the statement touched. Set only if the job had `notesPages`. */
   readonly touched: TouchedWords | undefined;
   readonly counts: Counts;
   readonly taken: Taken;
-  /** Only for `inspect`. */
+  /** The description of the statement. Set only for `inspect` jobs. */
   readonly details: StatementDetails | undefined;
-  /** Undefined: the state has not changed, or the transaction is still open. */
+  /**
+   * The new state of the connection. Undefined if the state is unchanged or the transaction is
+   * still open.
+   */
   readonly state: ConnectionState | undefined;
-  /** The statement has failed, and has committed a part of its changes, or may have: ON CONFLICT FAIL. */
+  /**
+   * Set if the statement failed but may have committed partial changes, as with ON CONFLICT FAIL.
+   */
   readonly failure?: Reason | undefined;
-  /** See `Connection.rebuiltTables`. */
+  /**
+   * The tables that were dropped without running foreign key actions, because a migration tool is
+   * rebuilding them.
+   */
   readonly rebuiltTables?: readonly string[];
+  /** `Connection.insertedTables`, for the statements that have run since the move to the thread. */
+  readonly insertedTables?: readonly string[];
 }
 
 interface Failed extends Ended, Reason {
   readonly type: 'failed';
   readonly id: number;
-  /** Undefined: the statement has not begun. */
+  /** The connection's change counters. Undefined if the statement never started. */
   readonly counts: Counts | undefined;
 }
 
-/** Why a statement has failed: see DqliteError. */
+/** Why a statement failed. See `DqliteError`. */
 export interface Reason {
   readonly code: string;
   readonly wire: number;
   readonly message: string;
   readonly position: number | undefined;
-  /** What the statements before it have taken of the text, in bytes. */
+  /** The number of bytes of SQL consumed by the preceding statements. */
   readonly taken: number;
 }
 
-/** The end of a statement that has failed without an answer of its thread. */
+/** Builds the final message for a statement that failed without a reply from its thread. */
 export function failure(id: number, name: ErrorName): FromSqlThread {
   const { code, wire, message } = DqliteError.of(name);
   const nothing = { position: undefined, taken: 0, counts: undefined, open: false };

@@ -6,35 +6,46 @@ import type { DatabaseView } from '../../vfs/versions/database-view.ts';
 import type { Connection, Statement, StatementDetails } from '../engine.ts';
 import type { FromSqlThread, Job, Taken } from './messages.ts';
 
-/** Rows leave when this much is written. */
+/** Rows are sent once this many bytes are buffered. */
 const sliceBytes = 64 * 1024;
+/**
+ * Row buffers of at least this size are transferred to the main thread rather than copied, because
+ * after a copy the original would stay in memory until this thread collects garbage. Transferring
+ * is safe because a buffer this large is allocated on its own, not carved out of the buffer that
+ * all `Writer` objects share.
+ */
+const transferBytes = 1024 * 1024;
 
-/** A connection with its view of the database. */
+/** A connection together with its view of the database. */
 export interface Used {
   readonly view: DatabaseView;
   readonly connection: Connection;
   readonly isReader: boolean;
 }
 
-/** A statement of which the first step is done. */
+/** A statement that has completed its first step. */
 export interface RunningStatement {
   readonly job: Job;
   readonly used: Used;
   readonly statement: Statement;
-  /** See FromSqlThread. */
+  /**
+   * How much of the job's SQL and parameters has been consumed, up to and including this statement.
+   */
   readonly taken: Taken;
   readonly details?: StatementDetails;
   readonly failure?: DqliteError;
   readonly writer: Writer;
-  /** Undefined: the client wants no rows. */
+  /** Undefined if the client did not request rows. */
   readonly rows: RowWriter | undefined;
-  /** The last step found a row, or none. Undefined: the statement has to be stepped. */
+  /**
+   * Whether the last step returned a row, or undefined if the statement has to be stepped first.
+   */
   more: boolean | undefined;
-  /** Slices that the client has not read. */
+  /** The number of row batches that have been sent but not yet read by the client. */
   ahead: number;
 }
 
-/** Sends the next rows. */
+/** Sends the next batch of rows. */
 export function sendSlice(
   running: RunningStatement,
   post: (message: FromSqlThread) => void,
@@ -54,18 +65,16 @@ export function sendSlice(
       complete = writer.length;
     }
   } finally {
-    // After a failure: the client has the messages that were complete.
+    // If a step failed, drop the unfinished message, but still send the client the messages that
+    // were complete.
     writer.truncate(complete);
     running.ahead++;
-    if (complete > 0) {
-      const bytes = new Uint8Array(writer.takeBytes());
-      post({ type: 'rows', id: job.id, bytes, rowCount });
-    }
+    if (complete > 0) post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount });
   }
   return end;
 }
 
-/** Runs a statement that writes to its end, and sends its rows if the client wants them. */
+/** Runs a write to completion, and sends its rows if the client requested them. */
 export function sendWhole(running: RunningStatement, post: (message: FromSqlThread) => void): void {
   const { job, rows, writer } = running;
   if (rows === undefined) return;
@@ -77,5 +86,18 @@ export function sendWhole(running: RunningStatement, post: (message: FromSqlThre
     rowCount += rows.rowCount;
     rows.end(end);
   }
-  post({ type: 'rows', id: job.id, bytes: new Uint8Array(writer.takeBytes()), rowCount });
+  post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount });
+}
+
+/** Returns the buffered rows in memory that nothing else on this thread uses. */
+function takeRows(writer: Writer): Uint8Array {
+  const bytes = writer.takeBytes();
+  if (bytes.length < transferBytes) return new Uint8Array(bytes);
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** Returns the buffers to transfer with a message to the main thread. */
+export function transferListOf(message: FromSqlThread): ArrayBuffer[] {
+  const isLarge = message.type === 'rows' && message.bytes.length >= transferBytes;
+  return isLarge ? [message.bytes.buffer as ArrayBuffer] : [];
 }

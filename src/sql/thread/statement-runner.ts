@@ -25,42 +25,44 @@ import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './m
 import { repeatRows, repeatStatement } from './repetition.ts';
 import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
 
-/** Slices that may be on their way to the client. */
+/** The maximum number of row batches in flight to the client. */
 const slicesAhead = 2;
-/** How many statements of a text run for one message. */
+/** The maximum number of statements run for a single job. */
 const statementsTogether = 1000;
-/** An engine that has more memory is not used again: 64 MiB. */
+/** An engine that has grown beyond this size is not reused. */
 const keptMemoryBytes = 64 * 1024 * 1024;
 
-/** The dependencies of `StatementRunner`. */
 export interface StatementRunnerDependencies {
   readonly engine: Engine;
   readonly store: ThreadStore;
   readonly pages: SharedPages;
   readonly post: (message: FromSqlThread) => void;
-  /** The file with this descriptor, for pages that the thread writes. */
+  /** Wraps a file descriptor as the spill file for the pages that the thread writes. */
   readonly spillFile?: (descriptor: number) => ScratchFile;
-  /** Called often while a statement runs. */
+  /** Called frequently while a statement runs. */
   readonly onProgress?: () => void;
 }
 
 /** Runs the statements of an SQL thread, one at a time. */
 export class StatementRunner {
   readonly #deps: StatementRunnerDependencies;
-  /** By the number of the database. */
+  /** The databases that this thread has open, keyed by `Job.database.number`. */
   readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
   #transaction: Used | undefined;
   readonly #keptInsert = new KeptInsert();
-  /** A read that waits until its client has read some rows. */
+  /** A read that is paused until its client has read some rows. */
   #paused: RunningStatement | undefined;
-  /** Of the connection whose statement has failed. */
+  /** The counters of the connection whose statement failed. */
   #failedCounts: Counts | undefined;
-  /** How many bytes of the text belong to the statements before the failed one. */
+  /** The number of bytes of SQL that precede the failed statement. */
   #takenBefore = 0;
-  /** The earlier statement of the transaction that runs again at the moment. */
+  /** The earlier statement of the transaction that is currently being replayed. */
   #repeating: RepeatedText | undefined;
-  /** An assertion has failed, and may have left a connection in any state. No other session gets this thread. */
+  /**
+   * True if an assertion has failed, which may have left a connection in any state. The thread is
+   * not reused for other sessions.
+   */
   #isTainted = false;
 
   constructor(deps: StatementRunnerDependencies) {
@@ -76,12 +78,12 @@ export class StatementRunner {
       const used = this.#connectionFor(job);
       const { connection } = used;
       connection.onProgress(() => this.#shouldStop(job));
-      connection.notePages(job.notesPages === true ? new TouchedPages() : undefined);
+      connection.trackPages(job.notesPages === true ? new TouchedPages() : undefined);
       if (job.seed === undefined) connection.releaseSeed();
       else connection.fixSeed(job.seed);
       const running = this.#start(job, used);
       if (job.kind === 'read') this.#sendRows(running);
-      else this.#done(job.goesOn === true ? this.#goOn(running) : running);
+      else this.#done(job.runsFollowing === true ? this.#runFollowing(running) : running);
     });
   }
 
@@ -91,7 +93,10 @@ export class StatementRunner {
     store.memory.spillFile = descriptor === undefined ? undefined : spillFile?.(descriptor);
   }
 
-  /** @param before what earlier statements have taken of the text */
+  /**
+   * Starts the next statement of a job.
+   * @param before the part of the job's SQL and parameters that earlier statements have consumed
+   */
   #start(job: Job, used: Used, before = nothingTaken): RunningStatement {
     this.#takenBefore = before.sql;
     try {
@@ -104,15 +109,15 @@ export class StatementRunner {
     }
   }
 
-  /** Runs the statements that follow in the text, as long as they belong to the transaction. */
-  #goOn(first: RunningStatement): RunningStatement {
+  /** Runs the subsequent statements in the job's SQL, for as long as the transaction stays open. */
+  #runFollowing(first: RunningStatement): RunningStatement {
     const { job, used } = first;
     const { connection } = used;
     let last = first;
     for (let count = 1; count < statementsTogether && !connection.autocommit; count++) {
       const { taken } = last;
       if (isBlankFrom(job.sql, taken.sql)) break;
-      // The session has to see how each statement ends that controls the transaction.
+      // Stop at transaction control statements, because the session must see the outcome of each.
       if (transactionControlOf(job.sql, taken.sql) !== undefined) break;
       last.statement.finalize();
       last = this.#start({ ...job, counts: connection.counts() }, used, taken);
@@ -120,7 +125,10 @@ export class StatementRunner {
     return last;
   }
 
-  /** The client has read the rows of one message, or the statement has to stop. */
+  /**
+   * Resumes a paused read, because the client has read a batch of rows or the statement has to
+   * stop.
+   */
   more(id: number): void {
     const running = this.#paused;
     if (running?.job.id !== id) return;
@@ -129,7 +137,7 @@ export class StatementRunner {
     this.#report(id, () => this.#sendRows(running));
   }
 
-  /** Ends the explicit transaction without a result. */
+  /** Rolls back the explicit transaction without sending a reply. */
   rollBack(): void {
     const transaction = this.#transaction;
     this.#transaction = undefined;
@@ -152,17 +160,18 @@ export class StatementRunner {
         ...this.#reasonOf(failure),
         counts,
         differsIn,
-        ...this.#left(),
+        ...this.#endState(),
       });
     }
   }
 
-  /** @throws an error that nobody expects, which ends the thread */
+  /** @throws any unexpected error, which terminates the thread */
   #failureOf(error: unknown): DqliteError {
     if (error instanceof DqliteError) return error;
     if (this.#deps.engine.broken) return DqliteError.of('engineRestarted');
     if (!(error instanceof SessionBug)) throw error;
-    // The main thread throws the bug again, and discards the session.
+    // Report the bug as `sessionFailed`, which the main thread rethrows in order to discard the
+    // session.
     this.#isTainted = true;
     return DqliteError.restored('sessionFailed', errorTable.sessionFailed.wire, error.message);
   }
@@ -171,8 +180,8 @@ export class StatementRunner {
     return { code, wire, message, position, taken: this.#takenBefore };
   }
 
-  /** What a statement has left behind. */
-  #left(): Ended {
+  /** Returns the state of this thread after a statement. */
+  #endState(): Ended {
     const { engine } = this.#deps;
     const transaction = this.#isTainted ? undefined : this.#transaction;
     return {
@@ -200,7 +209,8 @@ export class StatementRunner {
     open.view.show(job.version);
     const isPlainRead = job.kind === 'read' && job.transaction === undefined;
     if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
-      // A pragma that was too long to be compiled on the main thread may have changed the reader.
+      // Discard the shared read connection if a statement has changed its state. This can happen
+      // when a pragma is sent here because its SQL was too long to compile on the main thread.
       if (open.reader?.stateChanged === true) {
         open.reader.close();
         open.reader = undefined;
@@ -208,7 +218,8 @@ export class StatementRunner {
       open.reader ??= engine.connect(open.view, 'reader');
       return { view: open.view, connection: open.reader, isReader: true };
     }
-    // A new connection each time: the cache of one that has written could hold pages of a transaction that was dropped.
+    // Always use a new connection, because one that has written could still cache pages from a
+    // discarded transaction.
     const connection = engine.connect(open.view, 'session');
     const used = { view: open.view, connection, isReader: false };
     try {
@@ -232,7 +243,7 @@ export class StatementRunner {
     return stop[0] === 1;
   }
 
-  /** Sends rows until enough of them are on their way to the client, or the last one has left. */
+  /** Sends rows until the maximum number of batches is in flight, or the last row has been sent. */
   #sendRows(running: RunningStatement): void {
     const { stop } = running.job;
     let end: 'part' | 'done' = 'part';
@@ -244,7 +255,8 @@ export class StatementRunner {
         }
         end = sendSlice(running, this.#deps.post);
       }
-      // Without a failure the client would wait for the rest of the rows.
+      // The statement was stopped before its last row. Report a failure, or the client would keep
+      // waiting for the remaining rows.
       if (end === 'part') throw DqliteError.of('interrupted');
     } catch (error) {
       this.#end(running.used, running);
@@ -273,11 +285,12 @@ export class StatementRunner {
       state,
       failure: running.failure && this.#reasonOf(running.failure),
       rebuiltTables: connection.rebuiltTables.splice(0),
-      ...this.#left(),
+      insertedTables: [...connection.insertedTables],
+      ...this.#endState(),
     });
   }
 
-  /** After a statement: frees it, and the connection unless it is needed again. */
+  /** Releases a finished statement, and its connection unless that is still needed. */
   #end(used: Used, running: RunningStatement | undefined): void {
     if (this.#deps.engine.broken) return;
     const goesOn = used === this.#transaction && !used.connection.autocommit;
@@ -297,30 +310,35 @@ interface OpenView {
   reader: Connection | undefined;
 }
 
-/** Makes a new connection what the session's connection was before the statement of the job. */
+/**
+ * Restores a new connection to the state that the session's connection had before the job's
+ * statement.
+ */
 function restoreSession(
   connection: Connection,
   job: Job,
   repeat: (text: RepeatedText) => void,
 ): void {
   const { readOnlyFor, state, transaction = [] } = job;
-  // The transaction may have changed settings: each of its statements brings those that it had.
+  // Inside a transaction, apply no settings yet. They may have changed between statements, so each
+  // replayed statement applies the settings that it originally ran with.
   const settings = transaction.length > 0 ? [] : (state?.settings ?? []);
   if (state !== undefined) finish(connection.writeState({ ...state, settings }));
   connection.readOnlyFor = readOnlyFor;
   for (const earlier of transaction) repeat(earlier);
   connection.applySettings(state?.settings ?? []);
-  // The main thread has told of these.
+  // The main thread already knows which tables the replayed statements rebuilt or inserted into.
   connection.rebuiltTables.length = 0;
+  connection.insertedTables.clear();
 }
 
-/** Closes a connection, and forgets what it has written. */
+/** Closes a connection and discards its writes. */
 function discard({ connection, view }: Used): void {
   connection.close();
   view.dropWritten();
 }
 
-/** Does all steps of some work at once: nobody else uses this thread. */
+/** Runs incremental work to completion without yielding, since nothing else uses this thread. */
 function finish<Result>(work: InSteps<Result>): Result {
   for (;;) {
     const part = work.next();
@@ -328,7 +346,10 @@ function finish<Result>(work: InSteps<Result>): Result {
   }
 }
 
-/** Starts a read, or runs a write to its end. When the rows of a write are refused, nothing of it stays, also in a transaction. */
+/**
+ * Starts a read, or runs a write to completion. If the rows of a write are rejected, all its
+ * changes are undone, even inside a transaction.
+ */
 function startStatement(
   job: Job,
   used: Used,
@@ -362,7 +383,7 @@ function withoutRows(job: Job, used: Used, { statement, taken }: Compiled): Runn
   return { job, used, statement, taken, writer, rows: undefined, more: false, ahead: 0 };
 }
 
-/** Compiles a statement that does not run. */
+/** Compiles and describes a statement without running it. */
 function inspect(job: Job, used: Used): RunningStatement {
   const { statement, tail } = used.connection.prepare(job.sql);
   if (statement === undefined) throw DqliteError.of('emptyStatement');

@@ -6,9 +6,9 @@ import { PendingWait, type Wait, type Waiter } from '../waiter.ts';
 import type { FromSqlThread } from './messages.ts';
 import type { LongStatement, ThreadStatement } from './sql-threads.ts';
 
-/** What a job asks its pool for. */
+/** The operations that a job requests from its pool. */
 export interface JobCalls {
-  /** Whether a thread is starting. */
+  /** Returns true if a thread is starting up. */
   starts(): boolean;
   run(statement: LongStatement): void;
   more(): void;
@@ -16,16 +16,16 @@ export interface JobCalls {
   rollBack(): void;
 }
 
-/** A statement in the pool, or the statements of an explicit transaction. */
+/** The pool's record of a statement, or of all statements of an explicit transaction. */
 export class ThreadJob implements ThreadStatement {
   readonly id: number;
   first: LongStatement;
-  /** The pool sets it. */
+  /** When a thread started the current statement. Set by the pool. */
   beganAt: Instant | undefined;
   stoppedBy: ErrorName | undefined;
-  /** For the pool: the statement was short the last time. */
+  /** Set by the pool if the statement was short the last time it ran. */
   isShort = false;
-  /** Shared with the thread: 1 stops the statement. */
+  /** Shared with the thread. Setting it to 1 interrupts the statement. */
   readonly stop = new Int32Array(new SharedArrayBuffer(4));
   readonly #pool: JobCalls;
   readonly #messages: FromSqlThread[] = [];
@@ -46,7 +46,7 @@ export class ThreadJob implements ThreadStatement {
     return this.#open;
   }
 
-  /** The session does not want its transaction any more. */
+  /** True if the session has abandoned its transaction. */
   get abandoned(): boolean {
     return this.#abandoned;
   }
@@ -63,7 +63,10 @@ export class ThreadJob implements ThreadStatement {
     return this.first.version;
   }
 
-  /** For the pool: a thread begins the job now. Others may have written since the job came. */
+  /**
+   * Called by the pool when a thread picks up the job. Other sessions may have written since it was
+   * queued.
+   */
   begins(): LongStatement {
     const { database, isOptimistic } = this.first;
     if (isOptimistic === true) this.first = { ...this.first, version: database.head };
@@ -110,13 +113,13 @@ export class ThreadJob implements ThreadStatement {
     else this.#pool.rollBack();
   }
 
-  /** For the pool: no thread reads the version any more. */
+  /** Called by the pool to unpin the version once no thread is reading it. */
   release(): void {
     this.#pin(undefined);
   }
 
-  /** For the pool: a message has arrived. */
-  heard(message: FromSqlThread): void {
+  /** Called by the pool when a message arrives from the thread. */
+  onMessage(message: FromSqlThread): void {
     if (message.type !== 'rows') {
       this.#running = false;
       this.#open = message.open;
@@ -128,7 +131,7 @@ export class ThreadJob implements ThreadStatement {
     wait?.resume();
   }
 
-  /** Keeps the version of this statement, and no other. */
+  /** Pins the version of `next`, and unpins the previous one. */
   #pin(next: LongStatement | undefined): void {
     const before = this.#pinned;
     if (next?.version === before?.version) return;

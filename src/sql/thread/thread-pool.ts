@@ -11,80 +11,111 @@ import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.t
 import { ThreadJob } from './thread-job.ts';
 import { SlicedThread, TimeSlices } from './time-slices.ts';
 
-/** What an SQL thread tells its pool. */
+/** The events that an SQL thread reports to its pool. */
 export interface SqlThreadEvents {
-  /** The thread can run statements. It gets none before. */
+  /**
+   * Called when the thread is ready to run statements. No statements are sent to it before then.
+   */
   ready(): void;
   heard(message: FromSqlThread): void;
-  /** The thread cannot read the page of a slot: see `BufferPool.tryAgain`. */
+  /**
+   * Called when the thread cannot read a page from disk, so that the main thread can try to load
+   * it. `slot` identifies the page. See `BufferPool.tryAgain`.
+   */
   cannotRead(slot: number): void;
-  /** The thread has ended, also after `terminate`. */
+  /** Called when the thread has exited, including after `terminate`. */
   ended(): void;
 }
 
-/** Makes an SQL thread. It runs statements only while `slice` says so: see `sliceWord`. */
+/**
+ * Creates an SQL thread. `slice` is the shared memory through which the scheduler pauses and
+ * resumes the thread's statements. See `sliceWord`.
+ */
 export type CreateSqlThread = (events: SqlThreadEvents, slice: Int32Array) => SqlThread;
 
-/** The dependencies of `ThreadPool`. */
 export interface ThreadPoolDependencies {
   readonly createThread: CreateSqlThread;
   readonly clock: Clock;
   readonly store: PageStore;
-  /** When all of these threads are busy, the next statement waits. */
+  /** The maximum number of threads. When all are busy, statements are queued. */
   readonly maxThreads: number;
-  /** So many statements run at a time: see `TimeSlices`. Undefined: all. */
+  /** The number of statements that may run at once (see `TimeSlices`). Unlimited by default. */
   readonly processors?: number;
-  /** Whether the main thread has had requests since the last call. */
+  /** Returns whether the main thread has received requests since the last call. */
   readonly hasRequests?: () => boolean;
-  /** How many threads without a statement wait a minute for the next one. Default: one */
+  /**
+   * How many idle threads get the longer idle timeout of one minute before they exit. Defaults to
+   * one.
+   */
   readonly waitingThreads?: number;
-  /** Whether there is memory for another thread beside `size` others. Default: always */
+  /**
+   * Returns whether there is memory for one more thread in addition to `size` existing ones. By
+   * default there always is.
+   */
   readonly hasMemory?: (size: number) => boolean;
-  /** While this is true, a statement begins only if no other one is running. Default: never */
+  /**
+   * While this returns true, only one statement runs at a time. By default it always returns false.
+   */
   readonly isMemoryShort?: () => boolean;
 }
 
 /**
- * A statement that does not stop by itself in this time ends with its thread. The end of the thread also ends a transaction, which
- * would outlast an interrupted read. So such a read gets as long as a busy machine may leave its thread without a processor.
+ * If an interrupted statement does not stop within this time, its thread is terminated. Termination
+ * also destroys any open transaction, which would otherwise survive an interrupted read. A read
+ * inside a transaction is therefore given a much longer timeout, in case its thread is merely
+ * starved of CPU on a busy machine.
  */
 const stopWithinMs = { usual: 50, readInTransaction: 5000 } as const;
 
 /**
- * Threads without a statement end after this time. Some stay for longer, because long statements often come again, and a thread that starts
- * slows small requests down. One stays for ever.
+ * How long an idle thread is kept before it exits. Most threads get the `many` timeout. A few get
+ * the longer `some` timeout, because long statements tend to recur and starting a thread slows down
+ * small requests. One thread is kept indefinitely.
  */
 const idleMs = { many: 10_000, some: 60_000 } as const;
-/** An idle thread also ends when it keeps more free memory than this: 32 MiB. */
+/**
+ * An idle thread exits early if it still references more than this many slabs (1 MiB blocks of page
+ * memory) that the main thread has freed. Their memory cannot be released while the thread
+ * references them.
+ */
 const mostKeptSlabs = 32;
 
-/** How soon the pool checks again whether there is memory for another thread. */
+/** How long the pool waits before rechecking whether there is memory for another thread. */
 const memoryRetryMs = 100;
 
-/** The part of all threads that only clients without a thread can get. */
+/** The fraction of threads reserved for clients that do not have a thread yet. */
 const reservedShare = 1 / 4;
 
 /**
- * The SQL threads of a server. Each runs one statement, or one explicit transaction, at a time.
+ * The pool of SQL threads. Each thread runs one statement, or one explicit transaction, at a time.
  *
- * Threads start and end one after another: each takes processor time from the main thread. One thread more than needed is kept,
- * so that the next long statement need not wait for a thread to start.
+ * Threads are started and stopped one at a time, because doing so takes CPU time from the main
+ * thread. One spare thread is kept, so that the next long statement does not have to wait for one
+ * to start.
  */
 export class ThreadPool implements SqlThreads {
+  /**
+   * Returns true while earlier results are waiting for memory. No statement starts meanwhile,
+   * because threads can produce large rows faster than the main thread consumes them.
+   */
+  hasBacklog: () => boolean = () => false;
   readonly #deps: ThreadPoolDependencies;
   readonly #threads = new Set<PooledThread>();
-  /** Statements that wait for a thread, the oldest first. */
+  /** The statements waiting for a thread, oldest first. */
   readonly #queue = new Set<ThreadJob>();
   readonly #numbers = new WeakMap<Database, number>();
-  /** Threads that have no work any more, and still have to end. The first one is ending. */
+  /**
+   * The retired threads that have yet to exit. They are terminated one at a time, starting with the
+   * first.
+   */
   readonly #retired = new Set<PooledThread>();
-  /** The thread that is not ready yet. */
+  /** The thread that is currently starting up, if any. */
   #starting: PooledThread | undefined;
   readonly #texts = new KnownTexts();
-  /** Closes spill files whose pages were never published, because the client has gone. */
+  /** Closes spill files whose pages were never published because the client went away. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) => spill.close());
   readonly #slices: TimeSlices;
-  /** Tries again to start a thread for which there was no memory. */
+  /** The timer for retrying to start a thread after there was not enough memory. */
   #retry: Timer | undefined;
   #newestIsNext = true;
   #lastDatabase = 0;
@@ -98,7 +129,7 @@ export class ThreadPool implements SqlThreads {
       [...this.#threads].some(({ job }) => job !== undefined);
   }
 
-  /** Threads that run. */
+  /** The number of live threads. */
   get size(): number {
     return this.#threads.size;
   }
@@ -121,7 +152,7 @@ export class ThreadPool implements SqlThreads {
     return this.#texts.wasLong(statement);
   }
 
-  /** Ends the threads that have run statements and have none now, and so frees their memory. */
+  /** Frees memory by terminating the idle threads that have run a statement. */
   retireIdle(): void {
     for (const thread of [...this.#threads]) {
       if (thread.job === undefined && thread.statement !== undefined) this.#retire(thread);
@@ -133,7 +164,7 @@ export class ThreadPool implements SqlThreads {
     this.#retry?.cancel();
     this.#slices.close();
     for (const thread of [...this.#threads, ...this.#retired]) {
-      // The process ends only when no timer is left.
+      // Cancel the idle timer, which would otherwise keep the process alive.
       thread.idle?.cancel();
       thread.handle.terminate();
     }
@@ -141,7 +172,10 @@ export class ThreadPool implements SqlThreads {
     this.#retired.clear();
   }
 
-  /** @param arrived a statement that has just come */
+  /**
+   * Assigns queued statements to free threads, and starts another thread if necessary.
+   * @param arrived the statement that was just submitted, if any
+   */
   #dispatch(arrived?: ThreadJob): void {
     const free = [...this.#threads].filter(({ job, ready }) => ready && job === undefined);
     for (let [thread] = free; thread !== undefined; [thread] = free) {
@@ -149,7 +183,9 @@ export class ThreadPool implements SqlThreads {
         this.#dispatchLater();
         break;
       }
-      // What waits gets the thread that is starting. The last free one is for a statement that may be short.
+      // If only one thread is free and another is starting up, use the free one only for a
+      // statement that may be short: one that was short last time, or the one just submitted. The
+      // other queued statements wait for the new thread.
       const isKept = free.length === 1 && this.#starting !== undefined;
       const job = this.#takeNext((one) => !isKept || one.isShort || one === arrived);
       if (job === undefined) break;
@@ -166,7 +202,9 @@ export class ThreadPool implements SqlThreads {
   }
 
   #mustWaitForMemory(): boolean {
-    if (this.#queue.size === 0 || this.#deps.isMemoryShort?.() !== true) return false;
+    if (this.#queue.size === 0) return false;
+    if (this.hasBacklog()) return true;
+    if (this.#deps.isMemoryShort?.() !== true) return false;
     return [...this.#threads].some(({ job }) => job?.running === true);
   }
 
@@ -176,11 +214,13 @@ export class ThreadPool implements SqlThreads {
   }
 
   /**
-   * Takes a statement of the client that has the fewest threads out of the queue. Undefined: nobody may have another thread.
+   * Dequeues a statement from the client that has the fewest threads. Returns undefined if no
+   * client is allowed another thread.
    *
-   * Statements that were short the last time come first, so that they do not wait until each of a burst of long ones has a thread. Of
-   * the others the oldest is next when all threads run. While more threads start, it is alternately the newest and the oldest: what is
-   * between them may be such a burst.
+   * Statements that were short last time go first, so that they do not wait behind a burst of long
+   * ones. Among the rest, the oldest goes first if the pool is at its maximum size. While the pool
+   * is still growing, it alternates between the newest and the oldest statement, so that a new
+   * arrival does not have to wait for a whole burst.
    */
   #takeNext(mayHave: (job: ThreadJob) => boolean): ThreadJob | undefined {
     if (this.#queue.size === 0) return undefined;
@@ -210,7 +250,7 @@ export class ThreadPool implements SqlThreads {
     return next;
   }
 
-  /** Whether a statement gets a thread before an older one. */
+  /** Returns whether `job` should be given a thread ahead of an older statement. */
   #isBefore(job: ThreadJob, older: ThreadJob | undefined): boolean {
     return job.isShort === older?.isShort ? this.#newestIsNext : job.isShort;
   }
@@ -247,13 +287,16 @@ export class ThreadPool implements SqlThreads {
     return number;
   }
 
-  /** The file for the pages that a thread writes. It has one until it has used it. */
+  /**
+   * Returns the spill file for the pages that a thread writes. The thread keeps the same file until
+   * it has used it.
+   */
   #spillFor(thread: PooledThread): Spill | undefined {
     thread.spill ??= this.#deps.store.memory.openSpill();
     return thread.spill;
   }
 
-  /** The pages that a thread has written come with the file in which some of them are. */
+  /** Attaches the thread's spill file to a message whose written pages are partly in that file. */
   #withSpill(thread: PooledThread, message: FromSqlThread): FromSqlThread {
     const { spill } = thread;
     if (message.type !== 'done' || message.written?.spills !== true) return message;
@@ -268,7 +311,7 @@ export class ThreadPool implements SqlThreads {
       this.#deps.createThread(
         {
           ready: () => this.#started(created),
-          heard: (message) => this.#heard(created, message),
+          heard: (message) => this.#onMessage(created, message),
           cannotRead: (slot) => this.#deps.store.memory.tryAgain(slot),
           ended: () => this.#ended(created),
         },
@@ -287,7 +330,7 @@ export class ThreadPool implements SqlThreads {
     this.#dispatch();
   }
 
-  #heard(thread: PooledThread, message: FromSqlThread): void {
+  #onMessage(thread: PooledThread, message: FromSqlThread): void {
     const { job } = thread;
     if (job?.id !== message.id) return;
     const whole = this.#withSpill(thread, message);
@@ -301,17 +344,17 @@ export class ThreadPool implements SqlThreads {
         job.release();
       }
     }
-    job.heard(whole);
+    job.onMessage(whole);
     this.#dispatch();
   }
 
-  /** Remembers how long a statement has taken. */
+  /** Records how long a statement took. */
   #remember({ statement }: PooledThread, { beganAt }: ThreadJob): void {
     if (statement === undefined || beganAt === undefined || statement.kind === 'inspect') return;
     this.#texts.ran(statement, this.#deps.clock.now() - beganAt);
   }
 
-  /** The thread has no statement any more. */
+  /** Marks a thread as idle. */
   #free(thread: PooledThread): void {
     thread.job = undefined;
     thread.endedAt = this.#deps.clock.now();
@@ -332,13 +375,17 @@ export class ThreadPool implements SqlThreads {
     else this.#retireLater(thread);
   }
 
-  /** The thread hears only with its next statement which slabs were given back. Until then their memory is not free. */
+  /**
+   * Counts the freed slabs of page memory that a thread still references. The thread only learns
+   * that they were freed when it receives its next statement, and their memory is not released
+   * until then.
+   */
   #keptSlabs(thread: PooledThread): number {
     const { frames } = this.#deps.store.memory;
     return frames.changesSince(thread.seenSlabs).filter(({ slab }) => slab === undefined).length;
   }
 
-  /** The thread ends when all those before it have ended. */
+  /** Queues a thread for termination, after those that were retired earlier. */
   #retire(thread: PooledThread): void {
     if (!this.#threads.delete(thread)) return;
     thread.idle?.cancel();
@@ -354,30 +401,33 @@ export class ThreadPool implements SqlThreads {
       const [next] = this.#retired;
       next?.handle.terminate();
     } else if (this.#threads.has(thread)) {
-      // Without this, a server that can start no threads would try it for ever.
+      // If the thread failed to start, fail one queued statement. Otherwise a server that cannot
+      // start threads would retry forever.
       if (!thread.ready) thread.job = this.#takeNext(() => true);
       this.#lost(thread, 'engineRestarted');
     }
     this.#started(thread);
   }
 
-  /** `job.stop` is set. */
+  /** Interrupts a job whose `stop` word has been set. */
   #stop(job: ThreadJob): void {
     if (this.#queue.delete(job)) {
       job.release();
-      job.heard(failure(job.id, 'interrupted'));
+      job.onMessage(failure(job.id, 'interrupted'));
       return;
     }
     const thread = this.#threadOf(job);
     if (thread !== undefined) this.#slices.release(thread.slice);
-    // A statement that runs notices `job.stop`. A read that waits for its client has to be told.
+    // A running statement polls `job.stop`, but a read that is waiting for its client has to be
+    // woken up.
     thread?.handle.post({ type: 'more', id: job.id });
     const statement = thread?.statement;
     const keepsTransaction = job.open && !job.abandoned && statement?.kind === 'read';
     this.#deps.clock.after(
       keepsTransaction ? stopWithinMs.readInTransaction : stopWithinMs.usual,
       () => {
-        // The next statement of the transaction may run by now.
+        // Terminate the thread only if it is still running the same statement. By now it may have
+        // moved on to the transaction's next one.
         const goesOn = thread?.job === job && thread.statement === statement && job.running;
         if (goesOn) this.#lost(thread, 'interrupted');
       },
@@ -393,7 +443,7 @@ export class ThreadPool implements SqlThreads {
     this.#dispatch();
   }
 
-  /** The thread has ended, or its statement does not stop. */
+  /** Removes a thread that has died, or whose statement will not stop, and fails its job. */
   #lost(thread: PooledThread, why: ErrorName): void {
     const { job } = thread;
     this.#slices.end(thread.slice);
@@ -403,7 +453,7 @@ export class ThreadPool implements SqlThreads {
     thread.job = undefined;
     if (job === undefined) return;
     job.release();
-    job.heard(failure(job.id, why));
+    job.onMessage(failure(job.id, why));
     this.#dispatch();
   }
 }

@@ -1,57 +1,75 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/** Words of shared memory between the main thread and one SQL thread. */
+/** The indexes of the words in the memory shared between the main thread and one SQL thread. */
 export const sliceWord = {
-  /** The main thread writes it: one of `sliceState`. */
+  /** The index of the word that holds the statement's `sliceState`. The main thread writes it. */
   state: 0,
-  /** The thread writes it. 1: the statement waits for its client or for the disk, and uses no processor. */
-  rests: 1,
+  /**
+   * Set to 1 by the SQL thread while its statement is blocked on the client or the disk, and is
+   * using no CPU.
+   */
+  blocked: 1,
 } as const;
 
 /**
- * The states of a statement. `wait`: others have their time slices. `run`: it has a processor. `giveWay`: it has one, too, but long statements use all
- * processors, or all but one, and have to leave them now and then to the threads that answer small requests.
+ * The scheduling states of a statement.
+ * - `wait`: other statements are using the CPUs.
+ * - `run`: the statement may run.
+ * - `runAndYield`: the statement may run, but must periodically yield to the threads that serve
+ *   small requests, because long statements occupy all CPUs or all but one.
  */
-export const sliceState = { wait: 0, run: 1, giveWay: 2 } as const;
+export const sliceState = { wait: 0, run: 1, runAndYield: 2 } as const;
 type SliceState = (typeof sliceState)[keyof typeof sliceState];
 
-/** How long a statement runs before others have their time slices: the first one while there are short statements. Each change costs small requests some time. */
+/**
+ * The two lengths of a time slice. The shorter one applies only while there are short statements to
+ * schedule, because every switch adds some latency to small requests.
+ */
 const sliceMs = 10;
 const longSliceMs = 50;
 
 /**
- * A statement is short until it has run for this time. Threads that start may have the processor meanwhile, so one that was short the
- * last time gets more.
+ * A running statement is considered short until it has run for this many milliseconds. The larger
+ * limit, `known`, applies if the statement was short the last time it ran. It is more lenient
+ * because threads that are starting up may take CPU time away from the statement.
  */
 const shortMs = { unknown: 150, known: 600 } as const;
 
 /**
- * A short statement counts as a long one that has waited for this time. So it goes first, and long ones still have their time slices. One that has
- * begun is not interrupted by other short ones: if all had time slices, none would end soon.
+ * A long statement's scheduling priority is the time in milliseconds that it has waited. A short
+ * statement gets at least this priority, so short statements go first without starving long ones.
+ * Once started, a short statement is not preempted by other short ones, because none of them would
+ * finish quickly if they all took turns.
  */
 const shortClaimMs = 1000;
 
-/** The time that a statement waits counts so many times when other clients may wait for its lock. */
+/**
+ * A statement's priority grows with the time that it has waited. That time is multiplied by this
+ * factor if the statement holds a lock that other clients may be waiting for.
+ */
 const lockWeight = 8;
 
 /** A statement that runs in time slices. */
 export interface SlicedStatement {
   readonly client: string;
-  /** Other clients may wait for a lock until the statement has ended. */
+  /** True if other clients may be waiting for a lock that the statement holds. */
   readonly locks: boolean;
-  /** The statement was short the last time. */
+  /** True if the statement was short the last time it ran. */
   readonly wasShort: boolean;
 }
 
-/** A thread that shares the processors with others. */
+/** The scheduling state of a thread that shares the CPUs with others. */
 export class SlicedThread {
-  /** See `sliceWord`. */
+  /**
+   * The memory shared with the SQL thread, through which it is paused and resumed. `sliceWord`
+   * gives the layout.
+   */
   readonly words = new Int32Array(new SharedArrayBuffer(8));
-  /** The one that runs, or the last one. */
+  /** The running statement, or the last one to run. */
   statement: SlicedStatement = { client: '', locks: false, wasShort: false };
   usedMs = 0;
-  /** How long the statement has waited since its last whole time slice. */
+  /** How long the statement has waited since its last full time slice. */
   waitedMs = 0;
 
   get state(): SliceState {
@@ -66,37 +84,38 @@ export class SlicedThread {
 }
 
 /**
- * Lets only as many long statements run at a time as there are processors. The others wait inside SQLite. If all of them ran, the system
- * would divide the processors among them, and small requests would wait.
+ * Schedules long statements so that no more run at once than there are CPUs, while the rest block
+ * inside SQLite. If they all ran, the kernel would divide the CPUs among them and small requests
+ * would be delayed.
  */
 export class TimeSlices {
   readonly #clock: Clock;
   readonly #processors: number;
   readonly #hasRequests: () => boolean;
-  /** Threads whose statement has not ended. */
+  /** The threads with an unfinished statement. */
   readonly #running = new Set<SlicedThread>();
   #countedAt = 0 as Instant;
   #timer: Timer | undefined;
 
-  /** @param hasRequests whether other requests have come since the last call */
+  /** @param hasRequests returns whether other requests have arrived since the last call */
   constructor(clock: Clock, processors: number, hasRequests: () => boolean) {
     this.#clock = clock;
     this.#processors = processors;
     this.#hasRequests = hasRequests;
   }
 
-  /** A thread gets a statement. */
+  /** Starts scheduling a thread that has been given a statement. */
   begin(taker: SlicedThread, statement: SlicedStatement): void {
     taker.statement = statement;
     taker.usedMs = 0;
     taker.waitedMs = 0;
-    Atomics.store(taker.words, sliceWord.rests, 0);
+    Atomics.store(taker.words, sliceWord.blocked, 0);
     this.#count();
     this.#running.add(taker);
     this.#choose();
   }
 
-  /** The statement has ended, or its thread. */
+  /** Stops scheduling a thread whose statement has finished, or that has exited. */
   end(taker: SlicedThread): void {
     if (!this.#running.delete(taker)) return;
     taker.state = sliceState.run;
@@ -104,7 +123,7 @@ export class TimeSlices {
     this.#choose();
   }
 
-  /** The statement has to stop, and runs until it has. */
+  /** Lets an interrupted statement run freely until it has stopped. */
   release(taker: SlicedThread): void {
     this.#running.delete(taker);
     taker.state = sliceState.run;
@@ -115,7 +134,7 @@ export class TimeSlices {
     this.#running.clear();
   }
 
-  /** Counts the time since the last call. */
+  /** Accounts for the time elapsed since the last call. */
   #count(): void {
     const now = this.#clock.now();
     const ms = now - this.#countedAt;
@@ -123,26 +142,29 @@ export class TimeSlices {
     for (const taker of this.#running) {
       if (taker.state !== sliceState.wait) {
         taker.usedMs += ms;
-        // Part of a time slice costs only part of the place in the queue.
+        // Running reduces the statement's accumulated waiting time, and hence its priority. A full
+        // time slice resets it to zero, and a partial slice reduces it in proportion.
         taker.waitedMs *= 1 - Math.min(1, ms / sliceMs);
       } else taker.waitedMs += ms;
     }
   }
 
-  /** Decides who runs now. */
+  /** Decides which statements run next. */
   #choose(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     const waiting = new Set<SlicedThread>();
     for (const taker of this.#running) {
-      // A statement that rests needs no processor. It may go on at once when its client or the disk has answered.
-      if (Atomics.load(taker.words, sliceWord.rests) === 1) taker.state = sliceState.run;
+      // A blocked statement needs no CPU, and may resume as soon as its client or the disk
+      // responds.
+      if (Atomics.load(taker.words, sliceWord.blocked) === 1) taker.state = sliceState.run;
       else waiting.add(taker);
     }
     const clients = new Map<string, number>();
-    // Small requests need two processors: one for their client, or for the Raft thread.
+    // Make statements yield unless at least two CPUs remain free. Small requests need one for the
+    // main thread, and one for their client or the Raft thread.
     const isFull = waiting.size + 1 >= this.#processors;
-    const next = isFull && this.#hasRequests() ? sliceState.giveWay : sliceState.run;
+    const next = isFull && this.#hasRequests() ? sliceState.runAndYield : sliceState.run;
     for (let free = this.#processors; free > 0 && waiting.size > 0; free--) {
       const first = firstOf(waiting, clients);
       waiting.delete(first);
@@ -160,7 +182,11 @@ export class TimeSlices {
   }
 }
 
-/** The client with the fewest time slices comes first, then the statement with the largest claim, then the newest: it may be short, and is not one of a burst. */
+/**
+ * Picks the next statement to run. The client with the fewest time slices wins. Ties go to the
+ * statement with the highest priority, and then to the newest statement, which has the best chance
+ * of being short rather than part of a burst.
+ */
 function firstOf(
   waiting: ReadonlySet<SlicedThread>,
   clients: ReadonlyMap<string, number>,
@@ -170,7 +196,7 @@ function firstOf(
   let most = 0;
   for (const taker of waiting) {
     const slices = clients.get(taker.statement.client) ?? 0;
-    const claim = claimOf(taker);
+    const claim = priorityOf(taker);
     if (first !== undefined && (slices > fewest || (slices === fewest && claim < most))) continue;
     first = taker;
     fewest = slices;
@@ -183,11 +209,12 @@ function isShort({ statement, usedMs }: SlicedThread): boolean {
   return usedMs < (statement.wasShort ? shortMs.known : shortMs.unknown);
 }
 
-function claimOf(taker: SlicedThread): number {
+function priorityOf(taker: SlicedThread): number {
   const { statement, usedMs, waitedMs } = taker;
   const claimMs = waitedMs + sliceMs;
   if (!isShort(taker)) return claimMs * (statement.locks ? lockWeight : 1);
-  // Most new statements of a burst are long. One that was short the last time does not wait for them.
+  // In a burst, most new statements turn out to be long, so give a higher priority to one that is
+  // known to have been short last time.
   const shortClaimsMs = shortClaimMs * (statement.wasShort ? 2 : 1);
   return Math.max(claimMs, shortClaimsMs + (usedMs > 0 ? 1 : 0));
 }

@@ -1,39 +1,60 @@
 import { assert } from '../../base/assert.ts';
 
-/** Blocks of a row: 256 KiB. Free blocks that follow each other are written together, so it is worth looking for free rows. */
+/**
+ * The allocator divides the file into rows, which are aligned groups of 64 blocks (256 KiB). It
+ * prefers entirely free rows, because contiguous blocks can be filled with a single write.
+ */
 const rowBits = 6;
 const longRow = 2 ** rowBits;
 
-/** The file grows, instead of taking single free blocks, while a larger share of it is in use. */
+/**
+ * If more than this fraction of the file is in use and no long run of blocks is free, the allocator
+ * extends the file rather than scattering writes over isolated free blocks.
+ */
 const leastUsedToGrow = 0.75;
 
-/** A shorter file does not grow while it has a free block. It is written quickly in any case. */
+/**
+ * A file with fewer blocks than this always reuses a free block instead of growing. Such a small
+ * file is quick to write even if the writes are scattered.
+ */
 const shortFile = 4 * longRow;
 
 /**
- * Which blocks of a checkpoint file are free. A block that a new generation does not need any more is free only when that
- * generation is durable, and when nobody reads an older one.
+ * The block allocator of a checkpoint file. Each checkpoint written to the file is a new
+ * generation. A block that a new generation no longer needs is freed only once that generation is
+ * durable and no older one is being read.
  */
 export class Blocks {
-  /** For each block of the file 1 if it is in use. There is capacity for more blocks. */
+  /** One byte per block, set to 1 if it is in use. The array may be longer than the file. */
   #used: Uint8Array;
-  /** For each row how many of its blocks are in use. So a search in a large file looks at few places. */
+  /** The number of used blocks in each row of 64, which lets a search skip most of a large file. */
   #usedInRow: Uint8Array;
   #length: number;
   #usedCount = 0;
-  /** The block behind the last one that was taken. */
+  /** The block after the most recently allocated one. */
   #next: number;
-  /** Each row before this one has a block in use. */
+  /**
+   * The row at which the search for an entirely free row (an aligned group of 64 blocks) starts.
+   * Every earlier row has a block in use.
+   */
   #rowsFrom = 0;
-  /** The search for single free blocks goes through the whole file, and begins anew at its end. */
+  /**
+   * The cursor of the search for isolated free blocks, which wraps around at the end of the file.
+   */
   #singlesFrom = 0;
   #compacting = false;
-  /** What each generation has replaced, oldest first. */
+  /**
+   * Blocks that are waiting to be freed, oldest first. Each element lists the blocks that the
+   * checkpoint with generation number `by` made obsolete.
+   */
   #replaced: { readonly by: number; readonly blocks: readonly number[] }[] = [];
-  /** How often each generation is being read. */
+  /** The number of readers of each checkpoint, keyed by its generation number. */
   readonly #readers = new Map<number, number>();
 
-  /** For a file of `length` blocks. The first `reserved` ones are always in use. */
+  /**
+   * Creates an allocator for a file of `length` blocks. The first `reserved` blocks are always in
+   * use.
+   */
   constructor(reserved: number, length = reserved) {
     this.#length = Math.max(reserved, length);
     this.#used = new Uint8Array(this.#length);
@@ -42,7 +63,10 @@ export class Blocks {
     this.#next = reserved;
   }
 
-  /** Forgets free blocks at the end of the file. Returns how many blocks are left, or undefined if there was nothing to forget. */
+  /**
+   * Trims the free blocks at the end of the file. Returns the new length in blocks, or undefined if
+   * there was nothing to trim.
+   */
   shorten(): number | undefined {
     const before = this.#length;
     while (this.#length > 0 && this.#used[this.#length - 1] === 0) this.#length--;
@@ -50,35 +74,44 @@ export class Blocks {
     return this.#length < before ? this.#length : undefined;
   }
 
-  /** While this is set, the first free blocks are taken: so the end of the file becomes free. */
+  /**
+   * While set, the lowest free blocks are allocated first, so that the end of the file empties out.
+   */
   set compacting(isSet: boolean) {
     this.#compacting = isSet;
     this.#singlesFrom = 0;
   }
 
-  /** Blocks in use. */
+  /** The number of blocks in use. */
   get usedCount(): number {
     return this.#usedCount;
   }
 
-  /** Blocks of the file. */
+  /** The length of the file, in blocks. */
   get length(): number {
     return this.#length;
   }
 
-  /** The share of the file that is in use. */
+  /** The fraction of the file that is in use. */
   get usedShare(): number {
     return this.#usedCount / this.#length;
   }
 
-  /** Marks a block that was found in use. Returns false if it was in use already: then the file is damaged. */
+  /**
+   * Marks an existing block as in use. Returns false if it already was, which means that the file
+   * is corrupt.
+   */
   claim(block: number): boolean {
     if (this.#used[block] === 1) return false;
     this.#use(block);
     return true;
   }
 
-  /** The same for the blocks in a list of places, which has two numbers for each. Block 0 stands for nothing. */
+  /**
+   * Marks as in use every block listed in `places`, a flat array of (block number, checksum) pairs.
+   * Block number 0 means "no block" and is skipped. Returns false if a block was already in use,
+   * which means that the file is corrupt.
+   */
   claimPlaces(places: Uint32Array): boolean {
     for (let at = 0; at < places.length; at += 2) {
       const block = places[at] ?? 0;
@@ -87,7 +120,7 @@ export class Blocks {
     return true;
   }
 
-  /** A free block: if possible the one behind the last. */
+  /** Allocates a block, preferring the one after the last allocation. */
   take(): number {
     const block = this.#place();
     this.#use(block);
@@ -95,7 +128,7 @@ export class Blocks {
     return block;
   }
 
-  /** The first of `count` free blocks in a row. */
+  /** Allocates `count` contiguous blocks and returns the first. */
   takeRow(count: number): number {
     let first = this.#place();
     for (let at = first; at < first + count; at++) if (this.#used[at] === 1) first = at + 1;
@@ -104,8 +137,11 @@ export class Blocks {
     return first;
   }
 
-  /** Blocks that no generation has ever needed. */
-  give(blocks: Iterable<number>): void {
+  /**
+   * Frees blocks immediately. They must not belong to any checkpoint that is still current or being
+   * read.
+   */
+  freeNow(blocks: Iterable<number>): void {
     for (const block of blocks) {
       assert(this.#used[block] === 1, 'only a block in use is given back');
       this.#used[block] = 0;
@@ -117,13 +153,19 @@ export class Blocks {
     }
   }
 
-  /** `generation` is durable. It does not need `blocks`, which the one before needed. */
+  /**
+   * Records that the checkpoint numbered `generation` is durable and no longer uses `blocks`, which
+   * belonged to its predecessor. They are freed once no older checkpoint is being read.
+   */
   replace(generation: number, blocks: readonly number[]): void {
     this.#replaced.push({ by: generation, blocks });
     this.#free();
   }
 
-  /** Keeps all blocks of a generation until `endReading`. */
+  /**
+   * Registers a reader of the checkpoint numbered `generation`. None of that checkpoint's blocks
+   * are reused until the matching call to `endReading`.
+   */
   startReading(generation: number): void {
     this.#readers.set(generation, (this.#readers.get(generation) ?? 0) + 1);
   }
@@ -135,7 +177,10 @@ export class Blocks {
     this.#free();
   }
 
-  /** Where to write next, so that little is written in single blocks, and the file does not become much longer than its content. */
+  /**
+   * Chooses the next block to write. The aim is to avoid scattered writes without letting the file
+   * grow much larger than its contents.
+   */
   #place(): number {
     const length = this.#length;
     const isFull = this.#usedCount === length;
@@ -147,14 +192,14 @@ export class Blocks {
     return grows ? length : this.#nextSingle();
   }
 
-  /** The first block of a free row. */
+  /** Returns the first block of an entirely free row of 64 blocks, if there is one. */
   #nextLongRow(): number | undefined {
     const end = this.#length >>> rowBits;
     while (this.#rowsFrom < end && this.#usedInRow[this.#rowsFrom] !== 0) this.#rowsFrom++;
     return this.#rowsFrom < end ? this.#rowsFrom << rowBits : undefined;
   }
 
-  /** There must be a free block. */
+  /** Returns the next free block. At least one must exist. */
   #nextSingle(): number {
     let at = this.#singlesFrom;
     while (this.#used[at] === 1) {
@@ -185,7 +230,7 @@ export class Blocks {
   #free(): void {
     const oldest = Math.min(...this.#readers.keys());
     while (this.#replaced[0] !== undefined && this.#replaced[0].by <= oldest) {
-      this.give(this.#replaced.shift()?.blocks ?? []);
+      this.freeNow(this.#replaced.shift()?.blocks ?? []);
     }
   }
 }

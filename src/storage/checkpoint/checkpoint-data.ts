@@ -5,20 +5,22 @@ import { checkpointBlockBytes, tablePages } from './format.ts';
 import type { StoredDatabase } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 
-/** Read at a time: 1 MiB. */
+/** The number of pages per read (1 MiB). */
 const slicePages = 256;
 
-/** The dependencies of `CheckpointData`. */
 export interface CheckpointDataDependencies {
   readonly path: string;
   readonly reader: GenerationReader;
-  /** Keeps the pages in the file for the state machine. Returns what it calls when it does not need them any more. */
+  /**
+   * Prevents the blocks that hold this checkpoint's pages from being reused, so that the state
+   * machine can read them on demand. Returns a function that allows reuse again.
+   */
   readonly hold: () => () => void;
   /** Called when a page cannot be read. */
   readonly failed: (error: unknown) => Promise<void>;
 }
 
-/** A checkpoint as a snapshot. */
+/** Presents a checkpoint as snapshot data. */
 export class CheckpointData implements SnapshotData {
   readonly sizeBytes: number;
   readonly #deps: CheckpointDataDependencies;
@@ -30,7 +32,16 @@ export class CheckpointData implements SnapshotData {
     this.sizeBytes = snapshotBytes(this.#databases);
   }
 
-  async *chunks(): AsyncGenerator<Uint8Array> {
+  chunks(): AsyncGenerator<Uint8Array> {
+    return this.#chunksIn((bytes) => Buffer.allocUnsafe(bytes));
+  }
+
+  transientChunks(): AsyncGenerator<Uint8Array> {
+    const buffer = Buffer.allocUnsafe(slicePages * checkpointBlockBytes);
+    return this.#chunksIn((bytes) => buffer.subarray(0, bytes));
+  }
+
+  async *#chunksIn(bufferOf: (bytes: number) => Buffer): AsyncGenerator<Uint8Array> {
     const { failed, reader } = this.#deps;
     yield headOf(this.#databases.length);
     for (const database of this.#databases) {
@@ -38,7 +49,7 @@ export class CheckpointData implements SnapshotData {
       yield headOfDatabase(database);
       for (let first = 1; first <= pageCount; first += slicePages) {
         const count = Math.min(slicePages, pageCount - first + 1);
-        const slice = Buffer.allocUnsafe(count * checkpointBlockBytes);
+        const slice = bufferOf(count * checkpointBlockBytes);
         try {
           await reader.readPages(database, first, slice);
         } catch (error) {
@@ -50,7 +61,10 @@ export class CheckpointData implements SnapshotData {
     }
   }
 
-  /** Keeps the pages where they are, also beyond `release`. */
+  /**
+   * Returns the locations of this checkpoint's pages, and prevents their blocks from being reused
+   * until the returned object is released. That is independent of this object's own `release`.
+   */
   hold(): HeldCheckpoint {
     const { hold, path } = this.#deps;
     return { path, databases: this.#databases.map(withPlaces), release: hold() };
@@ -61,7 +75,7 @@ export class CheckpointData implements SnapshotData {
   }
 }
 
-/** The places are in shared memory: other threads need no copy. */
+/** Collects a database's page locations in shared memory, so that other threads need no copy. */
 function withPlaces({
   name,
   pageCount,

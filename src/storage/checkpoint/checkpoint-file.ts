@@ -26,13 +26,14 @@ import { pagesInLastBlocks } from './last-blocks.ts';
 import { claimBlocks, loadGeneration, type OnMeta } from './load-generation.ts';
 
 /**
- * All databases as they were after one entry of the log, in one file. A new checkpoint writes only what has changed since the
- * last one. After a crash the file holds the last checkpoint whose `write` has resolved, or the one that was being written.
+ * A single file that holds the state of all databases as of one log entry. Checkpoints are
+ * incremental: each writes only what has changed since the last. After a crash, the file holds
+ * either the last checkpoint whose `write` resolved, or the one that was in progress.
  *
- * Every byte that is read is checked against a checksum: what is damaged is refused with a StorageError.
+ * Every byte read is verified against a checksum, and corruption is reported as a StorageError.
  */
 export class CheckpointFile {
-  /** Called when nobody reads the file any more. */
+  /** Called when the file's last reader is released. */
   onUnread: () => void = () => {};
   readonly #checksum: (bytes: Uint8Array) => number;
   readonly #path: string;
@@ -40,25 +41,35 @@ export class CheckpointFile {
   readonly #writing: WritableFile;
   readonly #blocks: Blocks;
   #current: Generation;
-  /** The number of the next generation. It belongs to the root block that the newest checkpoint does not use. */
+  /**
+   * The generation number of the next checkpoint. The file has two root blocks, and a checkpoint
+   * uses the one given by its number modulo 2. This number is always chosen so that the next
+   * checkpoint does not overwrite the root of the latest one.
+   */
   #nextNumber: number;
-  /** Blocks of generations that have failed when their root record may have been on the disk already. */
+  /**
+   * The blocks written by checkpoint attempts that failed after their root record may have reached
+   * the disk. A restart could still load such a checkpoint, so its blocks cannot be freed until a
+   * later attempt succeeds.
+   */
   #abandoned: readonly number[] = [];
   #busy = false;
   /**
-   * The root record on which this checkpoint relies is durable. At first nobody knows: a process that was killed may have written it without a
-   * sync. After a power cut the file could hold the checkpoint before. So nothing is written over that one before a sync.
+   * Whether the current root record is known to be durable. This starts out false, because a killed
+   * process may have written the record without an fsync. A power failure could then still bring
+   * back the previous checkpoint, so its blocks must not be overwritten until the file has been
+   * synced.
    */
   #isDurable = false;
   readonly #checking: Generator<undefined, void>;
-  /** The last `write` has succeeded. */
+  /** Whether the last `write` succeeded. */
   #hasWritten = false;
   #readers = 0;
   #closed = false;
-  /** A write or a sync has failed: nobody knows what the disk holds. */
+  /** Set after a failed write or fsync, which leaves the file's contents unknown. */
   #failure: unknown;
 
-  /** Creates a file without databases. */
+  /** Creates an empty checkpoint file. */
   static async create(disk: Disk, path: string, temporaryPath: string): Promise<void> {
     const checksum = disk.crc ?? crc;
     const directory = encodeDirectory({ meta: undefined, databases: [] });
@@ -75,8 +86,8 @@ export class CheckpointFile {
   }
 
   /**
-   * Reads the newest checkpoint, but not its pages.
-   * @throws StorageError when the file is damaged
+   * Opens the file and loads the latest checkpoint's metadata, but not its pages.
+   * @throws StorageError if the file is corrupt
    */
   static async open(disk: Disk, path: string, onMeta?: OnMeta): Promise<CheckpointFile> {
     const writing = durableInSteps(await disk.openForWriting(path));
@@ -106,20 +117,25 @@ export class CheckpointFile {
   }
 
   /**
-   * Does one step to find out which blocks are free, for the first write. With millions of pages there are many steps. Returns true when all
-   * are done.
-   * @throws StorageError when the file is damaged. Do not write to it then
+   * Performs one step of building the free block map, which the first write needs. With millions of
+   * pages, this takes many steps. Returns true once it is complete.
+   * @throws StorageError if the file is corrupt, in which case it must not be written to
    */
   checkSomeBlocks(): boolean {
     return this.#checking.next().done === true;
   }
 
-  /** The entry of the log with which the newest checkpoint ends. Undefined: there is none. */
+  /**
+   * The last log entry that the latest checkpoint includes, or undefined if there is no checkpoint.
+   */
   get meta(): SnapshotMeta | undefined {
     return this.#current.meta;
   }
 
-  /** Opens the file also after it was renamed or removed, as long as somebody reads it. */
+  /**
+   * A path that opens this file even after it has been renamed or removed, as long as it still has
+   * a reader.
+   */
   get openPath(): string {
     const { descriptor } = this.#reading;
     return descriptor === undefined
@@ -127,26 +143,31 @@ export class CheckpointFile {
       : (system.pathOfDescriptor(descriptor) ?? this.#path);
   }
 
-  /** The newest checkpoint. */
+  /** The latest checkpoint. */
   get generation(): Generation {
     return this.#current;
   }
 
   /**
-   * Whether `compact` is due: after a VACUUM most of the file may be free. While somebody reads an older checkpoint, it cannot become shorter.
-   * After a write has failed, nothing is due until one succeeds: `compact` would fail again and again.
+   * Whether the file has enough free blocks to be worth compacting, for example after a VACUUM.
+   * Blocks that an older checkpoint is still being read from do not count as free. Always false
+   * unless the last write succeeded, because `compact` would otherwise keep failing in the same
+   * way.
    */
   get isMostlyFree(): boolean {
     const { length, usedShare } = this.#blocks;
     return this.#hasWritten && length >= shortFile && usedShare < leastUsedShare;
   }
 
-  /** A write has failed in such a way that the file takes no more. */
+  /** Whether a write has failed fatally, so that the file accepts no more. */
   get failed(): boolean {
     return this.#failure !== undefined;
   }
 
-  /** Reads the newest checkpoint. It stays readable while newer ones are written: release it. */
+  /**
+   * Opens a reader on the latest checkpoint, which stays readable while newer ones are written. The
+   * caller must release it.
+   */
   read(): GenerationReader {
     const { number } = this.#current;
     this.#blocks.startReading(number);
@@ -166,8 +187,9 @@ export class CheckpointFile {
   }
 
   /**
-   * Makes a new checkpoint durable. `changes` has every database that exists, also those without changes. When the device is
-   * full or `changes` cannot be read, the last checkpoint stays, and this may be called again. Another failure is final.
+   * Writes a new checkpoint and makes it durable. `changes` must list every existing database,
+   * including unchanged ones. If the device is full or `changes` cannot be read, the previous
+   * checkpoint remains intact and the call may be retried. Any other failure is permanent.
    */
   async write(
     meta: SnapshotMeta,
@@ -185,8 +207,9 @@ export class CheckpointFile {
       await this.#makeDurable();
       const next = await writer.write(this.#current, number, meta, changes);
       await this.#writing.sync();
-      // From here on a crash may bring back this generation, even if the next lines fail. So its blocks must not be used again
-      // before its root record is overwritten.
+      // Once the write of the root record begins, a restart may find this checkpoint even if the
+      // write or the fsync reports an error. Its blocks must therefore not be reused until a later
+      // checkpoint has overwritten that root record.
       const abandoned = this.#abandoned;
       this.#abandoned = abandoned.concat(writer.taken.splice(0));
       this.#nextNumber += rootBlocks;
@@ -200,7 +223,7 @@ export class CheckpointFile {
       this.#hasWritten = true;
     } catch (error) {
       if (!(error instanceof DiskFullError || writer.sourceFailed)) this.#failure = error;
-      this.#blocks.give(writer.taken);
+      this.#blocks.freeNow(writer.taken);
       throw error;
     } finally {
       this.#busy = false;
@@ -208,8 +231,8 @@ export class CheckpointFile {
   }
 
   /**
-   * Writes a damaged page again. Returns false if the newest checkpoint does not have this page any more. A crash may tear the write:
-   * then the page is as damaged as before.
+   * Rewrites a corrupt page in place. Returns false if the page is no longer part of the latest
+   * checkpoint. A crash may tear the write, but that leaves the page no worse than before.
    */
   async repairPage(page: StoredPage, content: Uint8Array): Promise<boolean> {
     const database = this.#current.databases.get(page.database);
@@ -221,7 +244,7 @@ export class CheckpointFile {
     return true;
   }
 
-  /** Writes everything again that says where the pages are. All of it is in memory. */
+  /** Rewrites the page tables, the directory and the root record from their in-memory copies. */
   async repairTables(): Promise<void> {
     const { databases, directoryBlocks, meta, number } = this.#current;
     const checksum = this.#checksum;
@@ -259,13 +282,16 @@ export class CheckpointFile {
     }
   }
 
-  /** A start does not wait for this sync: a large checkpoint may have been under way when the process was killed. */
+  /**
+   * Syncs the file before it is first modified. This is deferred so that startup does not wait for
+   * it: the fsync can be slow if a large checkpoint was in progress when the process was killed.
+   */
   async #makeDurable(): Promise<void> {
     if (!this.#isDurable) await this.#writing.sync();
     this.#isDurable = true;
   }
 
-  /** Moves pages from the end of the file to free blocks, so that the file becomes shorter. */
+  /** Shrinks the file by moving pages from its end into free blocks. */
   async compact(): Promise<void> {
     const { meta } = this;
     if (meta === undefined) return;
@@ -281,7 +307,7 @@ export class CheckpointFile {
     if (length !== undefined) await this.#writing.truncate(length * checkpointBlockBytes);
   }
 
-  /** Who reads the file already can read on, also when it is removed. */
+  /** Closes the file. Existing readers can continue, even if the file is removed. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#writing.close();
@@ -293,10 +319,10 @@ export class CheckpointFile {
   }
 }
 
-/** Only a longer file becomes shorter: 1 MiB. */
+/** Files below this many blocks (1 MiB) are never compacted. */
 const shortFile = 256;
 
-/** A file of which a smaller share is used becomes shorter. */
+/** A file is compacted once its utilization drops below this fraction. */
 const leastUsedShare = 0.5;
 
 const nowhere: Place = { block: 0, checksum: 0 };

@@ -21,35 +21,43 @@ import type { GenerationReader } from './generation-reader.ts';
 import type { OnMeta } from './load-generation.ts';
 import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
-/** A checkpoint of a snapshot that has arrived. */
+/** A checkpoint built from a received snapshot. */
 export interface ReceivedCheckpoint {
   readonly file: CheckpointFile;
   readonly path: string;
   readonly data: CheckpointData;
-  /** Removes it. */
+  /** Closes and removes the file. */
   discard(): Promise<void>;
 }
 
-/** Tables that are searched between two turns of the event loop: a tenth of a millisecond. */
+/**
+ * The number of page tables searched per event loop turn, which takes about a tenth of a
+ * millisecond.
+ */
 const tablesPerTurn = 64;
 
 /**
- * Keeps the newest checkpoint of the databases in the data directory. The snapshots and the log hold everything that the
- * checkpoint holds. So whenever something is wrong with it, it is removed, and the next one is written from the beginning.
+ * Maintains the latest checkpoint in the data directory. The checkpoint is redundant with the
+ * snapshots and the log, so whenever something goes wrong with it, it is removed and the next one
+ * is written from scratch.
  *
- * The state machine may need the file, because not all pages are in memory. Then the file stays.
+ * The exception is when the state machine depends on the file because not all pages are in memory.
+ * In that case, the file is kept.
  */
 export class CheckpointKeeper {
   readonly #deps: DiskRaftStoreOptions;
   readonly #path: string;
   #file: CheckpointFile | undefined;
   #closed = false;
-  /** How many checkpoints in the file the state machine needs. */
+  /**
+   * The number of outstanding pins that the state machine holds on checkpoints in the file. While
+   * it is nonzero, the state machine may read pages from the file, so the file must be kept.
+   */
   #needed = 0;
-  /** The newest checkpoint whose places the state machine knows, and its file. */
+  /** The latest checkpoint whose page locations the state machine knows, and its file. */
   #known: { readonly file: CheckpointFile; readonly generation: Generation } | undefined;
   #received = 0;
-  /** One change after the other. */
+  /** Serializes changes to the file. */
   readonly #changes = new SerialQueue();
 
   constructor(deps: DiskRaftStoreOptions) {
@@ -58,8 +66,10 @@ export class CheckpointKeeper {
   }
 
   /**
-   * Opens the checkpoint, if `names`, the files of the directory, have one. Its pages are checked when they are read.
-   * @param onMeta is not called when the file is open already
+   * Opens the checkpoint if the directory listing `names` includes one. Its pages are verified
+   * lazily, as they are read.
+   * @param onMeta called early, as soon as the checkpoint's last log entry is known. It is not
+   * called if the file is already open
    */
   async open(names: readonly string[], onMeta?: OnMeta): Promise<void> {
     if (this.#file !== undefined || !names.includes(checkpointName)) return;
@@ -74,8 +84,9 @@ export class CheckpointKeeper {
   }
 
   /**
-   * The first checkpoint after a start has to know which blocks are free: see `CheckpointFile.checkSomeBlocks`.
-   * @throws StorageError when the file is damaged. It is removed, and the server has to start again
+   * Builds the free block map, which the first checkpoint after startup needs. See
+   * `CheckpointFile.checkSomeBlocks`.
+   * @throws StorageError if the file is corrupt. It is then removed, and the server must restart.
    */
   async #checkBlocks(): Promise<void> {
     const { clock } = this.#deps;
@@ -88,17 +99,23 @@ export class CheckpointKeeper {
     }
   }
 
-  /** The last entry of the newest checkpoint. Undefined: there is none. */
+  /**
+   * Identifies the last log entry that the latest checkpoint includes. Undefined if there is no
+   * checkpoint.
+   */
   get meta(): SnapshotMeta | undefined {
     return this.#file?.meta;
   }
 
-  /** The size of the databases in the newest checkpoint. */
+  /** The total size of the databases in the latest checkpoint. */
   get sizeBytes(): number {
     return snapshotBytes([...(this.#file?.generation.databases.values() ?? [])]);
   }
 
-  /** Reads the newest checkpoint, if it ends with this entry. */
+  /**
+   * Opens the latest checkpoint as snapshot data, provided that the last log entry it includes has
+   * this index and term. Returns undefined otherwise.
+   */
   read({ index, term }: SnapshotMeta): SnapshotData | undefined {
     const file = this.#file;
     if (file === undefined || file.meta?.index !== index || file.meta.term !== term) {
@@ -119,14 +136,18 @@ export class CheckpointKeeper {
     });
   }
 
-  /** Reads the pages of the newest checkpoint, whatever its last entry is. Release the reader. */
+  /**
+   * Opens a reader on the latest checkpoint, whichever entry it ends at. The caller must release
+   * it.
+   */
   readPages(): GenerationReader | undefined {
     return this.meta && this.#file?.read();
   }
 
   /**
-   * Writes the content of a snapshot into a checkpoint beside the present one. So the databases can be restored although they do not fit
-   * into the memory. Undefined: it cannot be written.
+   * Writes a snapshot's contents to a new checkpoint file alongside the current one, so that
+   * databases that do not fit in memory can be restored. Returns undefined if the file cannot be
+   * written.
    */
   async receive(
     meta: SnapshotMeta,
@@ -148,13 +169,13 @@ export class CheckpointKeeper {
       data.release();
       return { file, path, data, discard };
     } catch (error) {
-      logger.warn({ err: error }, 'a snapshot could not become a checkpoint');
+      logger.warn({ err: error }, 'cannot write a checkpoint from a snapshot');
       await discard();
       return undefined;
     }
   }
 
-  /** Puts a checkpoint from `receive` in place of the present one, durably. */
+  /** Durably replaces the current checkpoint with one from `receive`. */
   take({ discard, file, path }: ReceivedCheckpoint): Promise<void> {
     return this.#changes.run(async () => {
       if (this.#closed) return discard();
@@ -166,7 +187,11 @@ export class CheckpointKeeper {
     });
   }
 
-  /** The state in a snapshot, if databases like these have checkpoints. */
+  /**
+   * Returns the database state from which a checkpoint can be written for this snapshot, or
+   * undefined if no checkpoint is needed. One is needed if the databases are large, or if the state
+   * machine wants to evict pages and read them back from the checkpoint.
+   */
   stateOf(data: SnapshotData): PinnedState | undefined {
     if (!(data instanceof StateSnapshot)) return undefined;
     const { checkpointFromBytes = Number.POSITIVE_INFINITY } = this.#deps;
@@ -176,11 +201,15 @@ export class CheckpointKeeper {
   }
 
   /**
-   * Makes a new checkpoint: writes what has changed since the last one. Returns the size of the changes. Undefined: there is no
-   * checkpoint of this snapshot. Rejects only when the disk has failed.
-   * @param state from `stateOf`
+   * Writes an incremental checkpoint and returns the number of bytes of changed pages, or undefined
+   * if no checkpoint was written. Rejects only on a disk failure.
+   * @param state the state to write (see `stateOf`). If it is undefined, no checkpoint is needed,
+   * and an existing one is removed unless the state machine depends on it
    */
-  async follow(meta: SnapshotMeta, state: PinnedState | undefined): Promise<number | undefined> {
+  async writeIncremental(
+    meta: SnapshotMeta,
+    state: PinnedState | undefined,
+  ): Promise<number | undefined> {
     if (state === undefined) {
       await this.dropUnneeded();
       return undefined;
@@ -191,7 +220,7 @@ export class CheckpointKeeper {
       try {
         const written = await this.#write(meta, state);
         if (this.#file?.isMostlyFree) await this.#file.compact();
-        await this.#tellPlaces(state);
+        await this.#reportPlaces(state);
         return written;
       } catch (error) {
         await this.#endAttempt(error);
@@ -200,7 +229,10 @@ export class CheckpointKeeper {
     });
   }
 
-  /** A page of the newest checkpoint with this checksum. Undefined: there is none. */
+  /**
+   * Finds a page with this checksum in the latest checkpoint, or returns undefined if there is
+   * none.
+   */
   async pageWith(checksum: number): Promise<StoredPage | undefined> {
     for (const { name, tables } of this.#file?.generation.databases.values() ?? []) {
       for (const [table, { entries }] of tables.entries()) {
@@ -214,12 +246,15 @@ export class CheckpointKeeper {
     return undefined;
   }
 
-  /** Writes a damaged page again. @param content the right one: its checksum tells */
+  /**
+   * Rewrites a corrupt page.
+   * @param content the correct contents, as verified by the checksum
+   */
   repairPage(page: StoredPage, content: Uint8Array): Promise<Repaired> {
     return this.#repair((file) => file.repairPage(page, content));
   }
 
-  /** Writes everything again that says where the pages are. */
+  /** Rewrites the checkpoint's page tables, directory and root record. */
   repairTables(): Promise<Repaired> {
     return this.#repair(async (file) => {
       await file.repairTables();
@@ -227,26 +262,30 @@ export class CheckpointKeeper {
     });
   }
 
-  /** @param repair returns false if there is nothing to repair any more */
+  /**
+   * Runs `repair` on the checkpoint file, if there is one, once no other change to the file is in
+   * progress.
+   * @param repair resolves to false if there is no longer anything to repair
+   */
   #repair(repair: (file: CheckpointFile) => Promise<boolean>): Promise<Repaired> {
     return this.#changes.run(async () =>
       this.#file !== undefined && (await repair(this.#file)) ? 'mended' : 'unneeded',
     );
   }
 
-  /** Removes the checkpoint, durably. The state machine must not need it any more. */
+  /** Durably removes the checkpoint. The state machine must no longer depend on it. */
   drop(): Promise<void> {
     return this.#changes.run(() => this.#remove());
   }
 
-  /** Removes the checkpoint, unless the state machine needs it. */
+  /** Removes the checkpoint, unless the state machine depends on it. */
   dropUnneeded(): Promise<void> {
     return this.#changes.run(async () => {
       if (this.#needed === 0) await this.#remove();
     });
   }
 
-  /** A checkpoint that is being written is given up. The last one stays. */
+  /** Closes the file, abandoning any checkpoint in progress. The previous one remains intact. */
   close(): Promise<void> {
     this.#closed = true;
     return this.#changes.run(async () => {
@@ -255,7 +294,7 @@ export class CheckpointKeeper {
     });
   }
 
-  /** Keeps the newest checkpoint in the file until the result is called. */
+  /** Pins the latest checkpoint's blocks until the returned function is called. */
   #hold(file: CheckpointFile): () => void {
     const reader = file.read();
     this.#known = { file, generation: file.generation };
@@ -273,7 +312,10 @@ export class CheckpointKeeper {
     file.onUnread = () => this.#compactLater(file);
   }
 
-  /** Makes the file shorter when its last reader has gone: a server without further writes makes no checkpoint after this one. */
+  /**
+   * Compacts the file after its last reader is released. This cannot wait for the next checkpoint,
+   * because a server without further writes never takes one.
+   */
   #compactLater(file: CheckpointFile): void {
     if (this.#closed || file !== this.#file || !file.isMostlyFree) return;
     this.#changes
@@ -281,22 +323,24 @@ export class CheckpointKeeper {
         if (!this.#closed && file === this.#file && file.isMostlyFree) await file.compact();
       })
       .catch((error) => {
-        this.#deps.logger.warn({ err: error }, 'the checkpoint could not become shorter');
+        this.#deps.logger.warn({ err: error }, 'cannot compact the checkpoint');
       });
   }
 
-  async #tellPlaces(state: PinnedState): Promise<void> {
+  async #reportPlaces(state: PinnedState): Promise<void> {
     const file = this.#file;
     if (file === undefined || state.wantsPlaces === undefined) return;
     const isKnown = state.wantsPlaces === 'changed' && this.#known?.file === file;
     const known = isKnown ? this.#known?.generation : undefined;
-    // Nobody writes over the blocks of `known`: the state machine still holds it.
+    // Compare the new checkpoint with `known`, the previous one whose page locations were reported.
+    // That is safe because the state machine still has `known` pinned, so its blocks cannot have
+    // been overwritten.
     const release = this.#hold(file);
     const changes = await changedPlaces(known, file.generation, this.#deps.clock);
     state.placed({ path: file.openPath, ...changes, release });
   }
 
-  /** Returns the size of the changes. */
+  /** Writes the checkpoint, creating the file if necessary, and returns the size of the changes. */
   async #write(meta: SnapshotMeta, state: PinnedState): Promise<number> {
     const { disk, directory } = this.#deps;
     let file = this.#file;
@@ -322,7 +366,11 @@ export class CheckpointKeeper {
     return written;
   }
 
-  /** The last checkpoint stays when the changes could not be read. It gives its space to the log when the disk is full. */
+  /**
+   * Handles a failed attempt to write a checkpoint. If the changed pages could not be read, the
+   * previous checkpoint is kept. If the disk is full, the previous checkpoint is removed to make
+   * room for the log, unless the state machine depends on it. Any other error is rethrown.
+   */
   async #endAttempt(error: unknown): Promise<void> {
     const isFull = error instanceof DiskFullError;
     if (!isFull && (this.#file === undefined || this.#file.failed)) throw error;

@@ -1,60 +1,81 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Entry } from '../../raft/types.ts';
 
-/** The pause after a checkpoint takes so many times as long as the checkpoint did. */
+/**
+ * The minimum wait between a checkpoint and the next early one, as a multiple of the time that the
+ * checkpoint took to write.
+ */
 const pauseFactor = 2;
 
-/** No pause is shorter. A server that starts has such a pause, too. */
+/**
+ * The shortest wait before an early checkpoint is requested, either after the previous checkpoint
+ * or after startup.
+ */
 const shortestPauseMs = 1000;
 
-/** When a checkpoint comes early. */
+/** The thresholds for taking a checkpoint early. */
 export interface EarlyCheckpoints {
-  /** The log has grown by this size since the last checkpoint. */
+  /** How much the log must have grown since the last checkpoint. */
   readonly logBytes: number;
-  /** The databases have this size or more. In smaller ones the same pages change again and again: a late checkpoint writes each only once. */
+  /**
+   * Early checkpoints are only taken if the databases total at least this many bytes. In smaller
+   * databases, the same pages change repeatedly, so it is cheaper to wait and write each of them
+   * only once.
+   */
   readonly dataBytes: number;
 }
 
 const never = { logBytes: Number.POSITIVE_INFINITY, dataBytes: Number.POSITIVE_INFINITY };
 
 /**
- * Asks for checkpoints earlier than Raft would, because a start has to apply the log behind the last one. These checkpoints take at most
- * a third of the time. So a server that is busy with checkpoints anyway gets no more of them.
+ * Requests checkpoints earlier than Raft would, to shorten the log that a restart has to replay.
+ * These checkpoints take up at most a third of the elapsed time, so a server that is already busy
+ * checkpointing takes no extra ones.
  */
 export class CheckpointPace {
   readonly #onDue: () => void;
   readonly #clock: Clock;
   readonly #from: EarlyCheckpoints;
-  /** The size of the entries that were appended since the last checkpoint began. */
+  /** The size of the entries appended since the last checkpoint began. */
   #logBytes = 0;
-  /** There is a checkpoint, its pause is over, and nobody has asked for the next one yet. */
+  /**
+   * Whether an early checkpoint may be requested now. That requires that a checkpoint exists, that
+   * the minimum wait since it was written has elapsed, and that the next one has not been requested
+   * already.
+   */
   #mayAsk = false;
   #pause: Timer | undefined;
   #closed = false;
 
-  /** @param onDue called once when the next checkpoint is due */
+  /** @param onDue called once each time a checkpoint becomes due */
   constructor(clock: Clock, from: EarlyCheckpoints = never, onDue = (): void => {}) {
     this.#onDue = onDue;
     this.#clock = clock;
     this.#from = from;
   }
 
-  /** The server has started from a checkpoint of this size, and the log has these entries behind it. */
+  /**
+   * Records that the server started from a checkpoint of this size, followed by these log entries.
+   */
   startsWith(dataBytes: number, entries: readonly Entry[]): void {
     this.#begin();
-    this.logGets(entries);
+    this.recordAppend(entries);
     this.#pauseAfter(0, dataBytes);
   }
 
-  /** Counts entries that the store appends to the log now. */
-  logGets(entries: readonly Entry[]): void {
+  /** Accounts for entries that the store is appending to the log. */
+  recordAppend(entries: readonly Entry[]): void {
     for (const { data } of entries) this.#logBytes += data.length;
     if (!this.#mayAsk || this.#logBytes < this.#from.logBytes) return;
     this.#mayAsk = false;
     this.#onDue();
   }
 
-  /** Runs `write`, and returns its result. Undefined means that it has made no checkpoint: then none is asked for. */
+  /**
+   * Runs `write`, which writes a checkpoint, and returns its result. The time that it takes
+   * determines the wait before the next early checkpoint. If the result is undefined, no checkpoint
+   * was written, and no early one will be requested.
+   */
   async around<Result>(
     dataBytes: number,
     write: () => Promise<Result | undefined>,
@@ -81,7 +102,7 @@ export class CheckpointPace {
     if (this.#closed || dataBytes < this.#from.dataBytes) return;
     this.#pause = this.#clock.after(Math.max(shortestPauseMs, tookMs * pauseFactor), () => {
       this.#mayAsk = true;
-      this.logGets([]);
+      this.recordAppend([]);
     });
   }
 }

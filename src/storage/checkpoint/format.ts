@@ -3,47 +3,62 @@ import { decodeConfiguration, encodeConfiguration } from '../../protocol/configu
 import type { Index, SnapshotMeta, Term } from '../../raft/types.ts';
 
 /*
- * A checkpoint file consists of blocks of 4096 bytes.
+ * A checkpoint file consists of 4096-byte blocks. Successive checkpoints are written into the same
+ * file, and are numbered. Each one is called a generation.
  *
- *   blocks 0 and 1   the root records: the first has the even generations, the second the odd ones
- *   other blocks     pages of databases, tables, or pieces of a directory; or free
+ *   blocks 0 and 1   the root records of the even and odd generations, respectively
+ *   other blocks     database pages, page tables, pieces of a directory, or free space
  *
- * A root record says where the directory of its generation is. The directory lists the databases and their tables, and a table
- * lists 512 pages. Whoever names a block also holds its checksum. So a block that was not written, or was written to a wrong
- * place, is found like one that is damaged.
+ * A root record points to its generation's directory. The directory lists the databases and their
+ * page tables, each of which locates 512 pages. Every reference to a block includes the block's
+ * checksum, so lost and misdirected writes are detected just like corruption.
  *
- * No block that the last durable generation needs is ever overwritten.
+ * A block that the last durable generation depends on is never overwritten.
  */
 export const checkpointBlockBytes = 4096;
 
-/** Blocks for root records, at the beginning of the file. */
+/**
+ * The number of blocks at the start of a checkpoint file that hold root records. A root record is
+ * the entry point to one checkpoint, and successive checkpoints alternate between these blocks.
+ */
 export const rootBlocks = 2;
 
-/** A block and its checksum. Block 0: there is none. */
+/**
+ * A reference to a block of the checkpoint file: its number and the checksum of its contents. A
+ * block number of 0 is a null reference.
+ */
 export interface Place {
   readonly block: number;
   readonly checksum: number;
 }
 
-/** Pages in one table. */
+/** The number of pages that one page table covers. */
 export const tablePages = checkpointBlockBytes / 8;
 
-/** The places of 512 pages: for each page its block and its checksum. */
+/**
+ * The contents of a page table: the locations of 512 pages, as pairs of block number and checksum.
+ */
 export type TableEntries = Uint32Array;
 
-/** What a root record says. */
+/** A decoded root record. */
 export interface RootRecord {
   readonly generation: number;
-  /** The directory lies in consecutive blocks. */
+  /**
+   * The location of the checkpoint's directory, which lists its databases and their page tables.
+   * The directory occupies consecutive blocks, starting at this one.
+   */
   readonly directory: Place;
   readonly directoryBytes: number;
 }
 
 /**
- *   u32 magic, u32 format, u64 generation, u32 block, u32 checksum, u64 length, u32 checksum of all before
+ * The layout of a root record:
  *
- * The record fills one sector, which a disk writes completely or not at all. The block has eight copies of it: a damaged
- * sector does no harm.
+ *   u32 magic, u32 format, u64 generation, u32 block, u32 checksum, u64 length,
+ *   u32 checksum of the preceding fields
+ *
+ * The record occupies one sector, which a disk writes atomically. The block holds eight copies, so
+ * a corrupt sector does no harm.
  */
 const magic = 0x50435144;
 const format = 1;
@@ -52,7 +67,7 @@ const recordBytes = 36;
 
 type Checksum = (bytes: Uint8Array) => number;
 
-/** A block with eight copies of a root record. */
+/** Encodes a block with eight copies of a root record. */
 export function encodeRoot(root: RootRecord, checksum: Checksum): Buffer {
   const sector = Buffer.alloc(sectorBytes);
   sector.writeUInt32LE(magic, 0);
@@ -65,7 +80,7 @@ export function encodeRoot(root: RootRecord, checksum: Checksum): Buffer {
   return Buffer.concat(Array.from({ length: checkpointBlockBytes / sectorBytes }, () => sector));
 }
 
-/** The newest root record in these bytes. Undefined: none is whole. */
+/** Returns the latest intact root record in `bytes`, or undefined if there is none. */
 export function newestRoot(bytes: Buffer, checksum: Checksum): RootRecord | undefined {
   let newest: RootRecord | undefined;
   for (let at = 0; at + recordBytes <= bytes.length; at += sectorBytes) {
@@ -83,24 +98,32 @@ export function newestRoot(bytes: Buffer, checksum: Checksum): RootRecord | unde
   return newest;
 }
 
-/** A database in a directory. */
+/**
+ * One database in a checkpoint's directory. `tables` locates its page tables, which in turn locate
+ * its pages.
+ */
 export interface DirectoryEntry {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly pageCount: number;
   readonly tables: readonly Place[];
 }
 
-/** What a directory holds. `meta` is undefined in a new file. */
+/**
+ * The decoded directory of a checkpoint, which lists its databases. `meta` identifies the last log
+ * entry that the checkpoint includes, and is undefined in a new file that holds no checkpoint yet.
+ */
 export interface Directory {
   readonly meta: SnapshotMeta | undefined;
   readonly databases: readonly DirectoryEntry[];
 }
 
 /**
- *   u64 index, u64 term, u64 configuration index, u32 length, configuration; index 0: there is no checkpoint yet
+ * Encodes a directory. An index of 0 means that there is no checkpoint yet.
+ *
+ *   u64 index, u64 term, u64 configuration index, u32 length, configuration
  *   u32 number of databases
- *   for each: u32 length, name, u32 pages, and for each table u32 block, u32 checksum
+ *   per database: u32 length, name, u32 pages, and per table: u32 block, u32 checksum
  */
 export function encodeDirectory({ meta, databases }: Directory): Buffer {
   const configuration =
@@ -118,7 +141,10 @@ export function encodeDirectory({ meta, databases }: Directory): Buffer {
   return Buffer.concat(pieces);
 }
 
-/** The inverse of `encodeDirectory`. @throws WireError, RangeError when these bytes are no directory */
+/**
+ * The inverse of `encodeDirectory`.
+ * @throws WireError, RangeError if the bytes are not a valid directory
+ */
 export function decodeDirectory(bytes: Buffer): Directory {
   let at = 28 + bytes.readUInt32LE(24);
   const index = Number(bytes.readBigUInt64LE(0)) as Index;
@@ -146,11 +172,11 @@ export function decodeDirectory(bytes: Buffer): Directory {
     });
     return { name, pageCount, tables };
   });
-  if (at !== bytes.length) throw new WireError('a directory with bytes behind its end');
+  if (at !== bytes.length) throw new WireError('a directory with trailing bytes');
   return { meta, databases };
 }
 
-/** How many tables a database of this size has. */
+/** Returns the number of page tables that a database of this size needs. */
 export function tablesFor(pageCount: number): number {
   return Math.ceil(pageCount / tablePages);
 }
@@ -161,7 +187,10 @@ function number(value: number): Buffer {
   return bytes;
 }
 
-/** Each checkpoint writes the places of all tables: 512 for each GiB. */
+/**
+ * Encodes the locations of page tables for the checkpoint's directory. This is a hot path, because
+ * every checkpoint rewrites the locations of all tables, and there are 512 tables per GiB of data.
+ */
 function encodePlaces(places: readonly Place[]): Buffer {
   const bytes = Buffer.alloc(8 * places.length);
   let at = 0;

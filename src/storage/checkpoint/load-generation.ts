@@ -20,17 +20,26 @@ import {
 } from './format.ts';
 import type { Generation, StoredDatabase, Table } from './generation.ts';
 
-/** Reads that are under way at the same time. */
+/** The maximum number of concurrent reads. */
 const readsAtOnce = 8;
-/** Tables that lie near each other are read together: up to 512 KiB. */
+/**
+ * Page tables that are close together are read in one call, in runs of up to this many blocks (512
+ * KiB).
+ */
 const longestRun = 128;
-/** Up to this many blocks without a table are read, too: two reads would take longer. */
+/**
+ * A read spans gaps of up to this many blocks between page tables, because that is faster than two
+ * reads.
+ */
 const longestGap = 32;
 
-/** Gets the last entry of a checkpoint before the tables are read, which takes long. They may still turn out to be damaged. */
+/**
+ * Called with a checkpoint's last log entry before its page tables are read, which is slow. The
+ * tables may still turn out to be corrupt.
+ */
 export type OnMeta = (meta: SnapshotMeta | undefined) => void;
 
-/** Where a generation is read from. */
+/** The checkpoint file to load from. */
 export interface LoadedFrom {
   readonly path: string;
   readonly file: ReadableFile;
@@ -39,15 +48,16 @@ export interface LoadedFrom {
 }
 
 /**
- * Reads the newest generation of a checkpoint file. The pages are not read.
- * @param blocks see `claimBlocks`
- * @throws StorageError when the file is damaged
+ * Loads the directory and page tables of the latest checkpoint in a file, without reading its
+ * pages.
+ * @param blocks if given, the checkpoint's blocks are marked as in use in this allocator
+ * @throws StorageError if the file is corrupt
  */
 export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise<Generation> {
   const bytes = Buffer.alloc(rootBlocks * checkpointBlockBytes);
   await from.file.read(bytes, 0);
   const root = newestRoot(bytes, from.checksum);
-  if (root === undefined) throw damaged(from, 0, 'no root record is whole');
+  if (root === undefined) throw damaged(from, 0, 'no root record is intact');
   const directory = await readDirectory(from, root);
   from.onMeta?.(directory.meta);
   const databases = new Map<string, StoredDatabase>();
@@ -60,10 +70,13 @@ export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise
   return generation;
 }
 
-/** Tables whose blocks are marked in one step: about a millisecond. */
+/** The number of page tables processed per step, which takes about a millisecond. */
 const tablesPerStep = 64;
 
-/** Marks the blocks of a generation as used, in steps. @throws StorageError when two pages have the same block */
+/**
+ * Incrementally marks a generation's blocks as in use.
+ * @throws StorageError if a block is referenced twice
+ */
 export function* claimBlocks(
   from: LoadedFrom,
   { databases, directoryBlocks }: Generation,
@@ -81,7 +94,7 @@ export function* claimBlocks(
   }
 }
 
-/** Whether every copy of the root record of this generation is whole. */
+/** Returns whether every copy of this generation's root record is intact. */
 export async function isWholeRoot(from: LoadedFrom, generation: number): Promise<boolean> {
   const bytes = Buffer.alloc(checkpointBlockBytes);
   await from.file.read(bytes, (generation % rootBlocks) * checkpointBlockBytes);
@@ -99,7 +112,10 @@ async function readDirectory(from: LoadedFrom, root: RootRecord): Promise<Direct
   }
 }
 
-/** A table in the memory that has all tables of its database. `entries` is made at its first use: thousands of them would slow down a start. */
+/**
+ * A page table within the buffer that holds all tables of its database. `entries` is created
+ * lazily, because creating thousands of views would slow down startup.
+ */
 class LoadedTable implements Table {
   readonly block: number;
   readonly checksum: number;
@@ -126,13 +142,14 @@ class LoadedTable implements Table {
 
 async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<StoredDatabase> {
   const { name, pageCount } = entry;
-  // Like SQLite in WebAssembly, this needs a machine with little-endian numbers.
+  // The entries are read in native byte order. That assumes a little-endian machine, as running
+  // SQLite in WebAssembly already does.
   const memory = new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes);
   const tables = entry.tables.map(
     (place, at) => new LoadedTable(place, memory, at * checkpointBlockBytes),
   );
   const runs = runsOf(tables);
-  // The blocks between the tables of a run are read into this buffer, and are not used.
+  // The blocks between the tables of a run are read into this buffer and discarded.
   const gap = Buffer.allocUnsafeSlow(longestGap * checkpointBlockBytes);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
     for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
@@ -141,7 +158,7 @@ async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<Stor
   return { name, pageCount, tables, places: new Uint32Array(memory) };
 }
 
-/** Tables that are read together, in the order of the file. */
+/** Groups tables into runs that can be read together, in file order. */
 function runsOf(tables: readonly LoadedTable[]): LoadedTable[][] {
   const runs: LoadedTable[][] = [];
   let run: LoadedTable[] = [];
@@ -161,7 +178,11 @@ function runsOf(tables: readonly LoadedTable[]): LoadedTable[][] {
   return runs;
 }
 
-/** The kernel writes each table to its place. So the first use of this memory, which is slow, happens on the threads that read. */
+/**
+ * Reads a run of page tables with scatter I/O, so that the kernel copies each table directly to its
+ * final place in memory. That memory is newly allocated, so touching it causes slow page faults.
+ * This way they occur on the I/O threads rather than on the calling thread.
+ */
 async function readRun(from: LoadedFrom, run: readonly LoadedTable[], gap: Buffer): Promise<void> {
   const first = run[0]?.block ?? 0;
   const contents: Uint8Array[] = [];

@@ -9,25 +9,27 @@ import { writeWhole } from '../disk/disk.ts';
 import { NodeDisk, touch } from '../disk/node-disk.ts';
 
 /**
- * Reads and writes the files that go-dqlite's app package keeps beside the log:
+ * Reads and writes the files that go-dqlite's app package keeps next to the log:
  *
- *   info.yaml      { ID, Address, Role } of this server; Role is always 0
- *   cluster.yaml   a list of { ID, Address, Role }, one for each member that this server knows
- *   join           an empty file: this server waits until a cluster has added it
+ *   info.yaml      this server's { ID, Address, Role }; Role is always 0
+ *   cluster.yaml   a list of { ID, Address, Role }, one for each known member
+ *   join           an empty marker: this server is waiting to be added to a cluster
  *
- * dqlited also keeps there:
+ * dqlited adds these files:
  *
- *   founding.json  the name of the cluster, and how it began
- *   only-tls       an empty file: this server has served with TLS, and must not serve without it by mistake
- *   restored       an empty file: `dqlited restore` has made this directory, whose server needs TLS or --insecure like a new one
- *   renew          an id: the databases of the server with this id are wrong, and its next start gets them from the others
+ *   founding.json  the cluster's name, and how it was bootstrapped
+ *   only-tls       an empty marker: this server has used TLS, and must not drop it by accident
+ *   restored       an empty marker: `dqlited restore` created this directory, so its server
+ *                  requires TLS or --insecure, like a new one
+ *   renew          the id of a server whose databases have diverged, and will be fetched from
+ *                  the other members at its next startup
  *
- * info.yaml exists exactly when cluster.yaml exists. go-dqlite writes the ID 0 for members whose id it does not know yet.
- * C's program dqlite_server keeps a file server-info instead, with the lines "v1", address and id: this module reads that
- * file and never writes it.
+ * info.yaml exists if and only if cluster.yaml does. go-dqlite writes ID 0 for members whose id it
+ * does not know yet. The C program dqlite_server instead keeps a file called server-info, whose
+ * lines are "v1", the address and the id. This module reads that file but never writes it.
  */
 
-/** The id of a server and the address under which the other members reach it. */
+/** A server's id, and the address at which the other members reach it. */
 export interface Identity {
   readonly id: ServerId;
   readonly address: string;
@@ -42,7 +44,7 @@ const restoredName = 'restored';
 const renewName = 'renew';
 const serverInfoName = 'server-info';
 
-/** The files that say to which server and cluster a directory belongs. */
+/** The files that record which server and cluster a directory belongs to. */
 export const identityNames: readonly string[] = [
   foundingName,
   clusterName,
@@ -50,13 +52,16 @@ export const identityNames: readonly string[] = [
   infoName,
 ];
 
-/** The position of a role is its number in these files and in messages to clients. The log numbers roles differently. */
+/**
+ * The server roles. A role's position in this array is its numeric code in info.yaml, cluster.yaml
+ * and the client protocol. The Raft log uses different codes.
+ */
 const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 
 /**
- * The identity of the server that owns this directory; undefined when no file tells it.
+ * Returns the identity of the server that owns this directory, or undefined if no file records it.
  *
- * @throws UsageError when a file exists but cannot be parsed
+ * @throws UsageError if a file exists but cannot be parsed
  */
 export async function readIdentity(directory: string): Promise<Identity | undefined> {
   const path = join(directory, infoName);
@@ -75,9 +80,9 @@ export async function readIdentity(directory: string): Promise<Identity | undefi
 }
 
 /**
- * The members in cluster.yaml; undefined when the file does not exist.
+ * Returns the members listed in cluster.yaml, or undefined if the file does not exist.
  *
- * @throws UsageError when the file cannot be parsed
+ * @throws UsageError if the file cannot be parsed
  */
 export async function readCluster(directory: string): Promise<readonly Server[] | undefined> {
   const text = await readOptional(join(directory, clusterName));
@@ -88,7 +93,10 @@ export async function readCluster(directory: string): Promise<readonly Server[] 
   return list.map((item) => memberOf(path, item));
 }
 
-/** Writes info.yaml. Writes cluster.yaml first when it does not exist: go-dqlite expects both files or none. */
+/**
+ * Writes info.yaml, first creating cluster.yaml if it is missing, because go-dqlite expects both
+ * files or neither.
+ */
 export async function writeIdentity(directory: string, identity: Identity): Promise<void> {
   const self: Server = { ...identity, role: 'voter' };
   if ((await readOptional(join(directory, clusterName))) === undefined) {
@@ -97,7 +105,10 @@ export async function writeIdentity(directory: string, identity: Identity): Prom
   await replace(join(directory, infoName), stringify(itemOf(self)));
 }
 
-/** Removes what says to which server and cluster the directory belongs. info.yaml goes last, so that this can be repeated. */
+/**
+ * Removes the files that tie the directory to a server and cluster. info.yaml is removed last, so
+ * that an interrupted call can be retried.
+ */
 export async function removeIdentity(directory: string): Promise<void> {
   for (const name of identityNames) {
     await unlink(join(directory, name)).catch(ignoreMissing);
@@ -109,14 +120,18 @@ export async function writeCluster(directory: string, servers: readonly Server[]
   await replace(join(directory, clusterName), stringify(servers.map(itemOf)));
 }
 
-/** The cluster to which this directory belongs. Undefined: C servers or older versions have founded it, or there is none. */
+/**
+ * Reads founding.json, which records the cluster's name and how it was bootstrapped. Returns
+ * undefined if this server does not belong to a cluster yet, or if the cluster was bootstrapped by
+ * C dqlite or an older dqlited release, which do not write the file.
+ */
 export async function readFoundingFile(directory: string): Promise<Founding | undefined> {
   const path = join(directory, foundingName);
   const text = await readOptional(path);
   try {
     return text === undefined ? undefined : readFounding(text);
   } catch {
-    throw new UsageError(`${path} cannot be understood: correct it, or remove it`);
+    throw new UsageError(`${path} cannot be parsed: correct it, or remove it`);
   }
 }
 
@@ -125,44 +140,54 @@ export async function writeFoundingFile(directory: string, founding: Founding): 
   await replace(join(directory, foundingName), `${toWireJson(founding)}\n`);
 }
 
-/** Whether this server waits to be added to a cluster. */
+/** Returns whether this server is waiting to be added to a cluster. */
 export function isJoining(directory: string): Promise<boolean> {
   return exists(join(directory, joinName));
 }
 
-/** Whether this server has served with TLS. */
+/** Returns whether this server has ever served with TLS. */
 export function hasServedTls(directory: string): Promise<boolean> {
   return exists(join(directory, onlyTlsName));
 }
 
-/** Remembers that this server serves with TLS. */
+/** Records that this server serves with TLS. */
 export function markTls(directory: string): Promise<void> {
   return touch(join(directory, onlyTlsName));
 }
 
-/** Whether the data in this directory comes from an archive. */
+/** Returns whether this directory was restored from an archive. */
 export function isRestored(directory: string): Promise<boolean> {
   return exists(join(directory, restoredName));
 }
 
-/** Remembers that the data in this directory comes from an archive. */
+/** Records that this directory was restored from an archive. */
 export function markRestored(directory: string): Promise<void> {
   return touch(join(directory, restoredName));
 }
 
-/** The id of the server whose databases are wrong, as `markWrong` has written it. */
+/**
+ * Reads the marker that `markWrong` leaves when this server's databases have diverged from the
+ * other members'. Returns the server id recorded in it, or undefined if there is no marker.
+ */
 export async function readWrong(directory: string): Promise<string | undefined> {
   return readOptional(join(directory, renewName));
 }
 
-/** Remembers that the databases of this server are wrong. Undefined: they are gone. */
+/**
+ * Writes a marker file recording that the databases of this server, whose id is `id`, have diverged
+ * from the other members'. Pass undefined to remove the marker once the diverged databases have
+ * been removed.
+ */
 export async function markWrong(directory: string, id: ServerId | undefined): Promise<void> {
   const path = join(directory, renewName);
   if (id === undefined) await unlink(path).catch(ignoreMissing);
   else await replace(path, String(id));
 }
 
-/** Records in the file `join` whether this server waits to be added to a cluster. */
+/**
+ * Creates or removes the `join` file, which marks a server that is waiting to be added to a
+ * cluster.
+ */
 export async function markJoining(directory: string, joining: boolean): Promise<void> {
   const path = join(directory, joinName);
   if (joining) await touch(path);
@@ -199,11 +224,11 @@ function parseYaml(path: string, text: string): unknown {
 
 function misread(path: string): UsageError {
   return new UsageError(
-    `${path} cannot be understood: correct it, or remove it and give --id and --address`,
+    `${path} cannot be parsed: correct it, or remove it and give --id and --address`,
   );
 }
 
-/** The text of a file. Undefined: there is no such file. */
+/** Reads a text file, or returns undefined if it does not exist. */
 export async function readOptional(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8');
@@ -217,7 +242,7 @@ function ignoreMissing(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }
 
-/** Replaces a file in one step: after a crash either the old or the new content is there. */
+/** Replaces a file atomically, so that a crash leaves either the old or the new contents. */
 export async function replace(path: string, content: string | Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   await rm(temporary, { force: true });

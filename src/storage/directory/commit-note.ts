@@ -7,17 +7,21 @@ import type { EntryName } from '../../protocol/log.ts';
 import { touch } from '../disk/node-disk.ts';
 
 /**
- * The file `committed` has one line: the index and the term of a committed entry, each with 16 digits. The log does not tell which of its
- * entries are committed. Without the note, a server that restarts would let a leader with another history overwrite them.
+ * The name of a file that holds a single line with the index and term of a committed entry, 16
+ * digits each. The log does not record which entries are committed, so without this file, a
+ * restarted server would let a leader with a diverged history overwrite committed entries.
  *
- * Nothing else depends on the note. So it is never synced, and it may be old, damaged or missing.
+ * Nothing else depends on the file, so it is never synced, and may be stale, corrupt or missing.
  */
 export const commitNoteName = 'committed';
 
-/** The shortest time between two writes of the note. */
+/** The minimum interval between writes of the `committed` file. */
 const pauseMs = 100;
 
-/** The entry in the note of a data directory. Undefined: there is no valid note. */
+/**
+ * Returns the committed entry recorded in a data directory's `committed` file, or undefined if the
+ * file is missing or invalid.
+ */
 export function readCommitNote(directory: string): EntryName | undefined {
   try {
     const text = readFileSync(join(directory, commitNoteName), 'latin1');
@@ -30,12 +34,18 @@ export function readCommitNote(directory: string): EntryName | undefined {
   }
 }
 
-/** Keeps the note of a data directory up to date, in the background. */
+/**
+ * Keeps a data directory's `committed` file, which records a recently committed entry, up to date
+ * in the background.
+ */
 export class CommitNote {
   readonly #path: string;
   readonly #clock: Clock;
   #unwritten: EntryName | undefined;
-  /** Undefined: no write is under way, and the pause after the last one is over. */
+  /**
+   * The latest write of the file. It stays set during the `pauseMs` interval after that write, and
+   * is undefined when a new write may start immediately.
+   */
   #writing: Promise<void> | undefined;
   #pause: Timer | undefined;
   #exists = false;
@@ -45,24 +55,24 @@ export class CommitNote {
     this.#clock = clock;
   }
 
-  /** Call it when entries up to this one are committed. */
+  /** Records that all entries up to this one are committed. */
   committed(entry: EntryName): void {
     this.#unwritten = entry;
-    if (this.#writing === undefined) this.#goOn();
+    if (this.#writing === undefined) this.#writeNext();
   }
 
-  /** Resolves when the newest entry is in the note. */
+  /** Writes any pending update to the file immediately, and resolves when that is done. */
   async close(): Promise<void> {
     await this.#writing;
     this.#pause?.cancel();
     await this.#write();
   }
 
-  #goOn(): void {
+  #writeNext(): void {
     this.#writing = undefined;
     if (this.#unwritten === undefined) return;
     this.#writing = this.#write().then(() => {
-      this.#pause = this.#clock.after(pauseMs, () => this.#goOn());
+      this.#pause = this.#clock.after(pauseMs, () => this.#writeNext());
     });
   }
 
@@ -73,12 +83,14 @@ export class CommitNote {
     const line = [entry.index, entry.term].map((value) => String(value).padStart(16, '0'));
     try {
       if (!this.#exists) await touch(this.#path);
-      // A file that is cut to nothing first would make some file systems write it at once.
+      // Overwrite in place, because some file systems flush a file immediately if it is truncated
+      // and rewritten.
       const file = await open(this.#path, 'r+');
       await file.write(`${line.join(' ')}\n`, 0).finally(() => file.close());
       this.#exists = true;
     } catch {
-      // The log reports a disk that is full or broken.
+      // Ignore the error. This file is not essential, and a full or failing disk will be reported
+      // when a write to the Raft log fails.
       this.#exists = false;
     }
   }

@@ -6,20 +6,24 @@ import { StorageError } from '../errors.ts';
 import { rejoin } from '../recovery/findings.ts';
 
 /**
- * The files metadata1 and metadata2 hold the term and the vote. They are written alternately, so that one of them is always
- * whole. Each has 32 bytes:
+ * The files metadata1 and metadata2 hold the term and the vote. They are written alternately, so
+ * that one of them is always intact. Each is 32 bytes long:
  *
  *   u64 format    1
- *   u64 version   1 for the first write, 2 for the second, ...; metadata1 has the odd versions, metadata2 the even ones
+ *   u64 version   counts the writes from 1; odd versions go to metadata1, even ones to metadata2
  *   u64 term
- *   u64 vote      id of the server that this server voted for in this term, or 0
+ *   u64 vote      the id of the server that this one voted for in this term, or 0
  *
- * They need no checksum: 32 bytes are always in one sector of the disk, which is written completely or not at all. Each
- * file is created under a temporary name, so that after a crash it is complete or does not exist.
+ * They need no checksum, because 32 bytes always fall within one disk sector, which is written
+ * atomically. Each file is created under a temporary name, so after a crash it is either complete
+ * or absent.
  */
 const metadataBytes = 32;
 
-/** The term and the vote with their version; version 0 when none was ever stored. */
+/**
+ * The term and vote, with a version number that counts how often they have been stored. The version
+ * is 0 if they never have.
+ */
 export interface Metadata {
   readonly version: number;
   readonly vote: Vote;
@@ -31,12 +35,12 @@ export const noMetadata: Metadata = {
   vote: { term: 0 as Term, votedFor: undefined },
 };
 
-/** The name of the file that holds this version. */
+/** Returns the name of the file that holds this version. */
 function metadataName(version: number): string {
   return version % 2 === 1 ? 'metadata1' : 'metadata2';
 }
 
-/** Stores `vote` durably, as the version after `previous`. May be called again after a DiskFullError. */
+/** Durably stores `vote` as the version after `previous`. May be retried after a DiskFullError. */
 export async function storeMetadata(
   disk: Disk,
   directory: string,
@@ -50,7 +54,10 @@ export async function storeMetadata(
   return next;
 }
 
-/** Syncs the existing files: an interrupted `storeMetadata` may have written a version that is not durable yet. */
+/**
+ * Syncs the existing metadata files, because an interrupted `storeMetadata` may have left a version
+ * that is not durable yet.
+ */
 export async function syncMetadata(
   disk: Disk,
   directory: string,
@@ -67,7 +74,7 @@ export async function syncMetadata(
   }
 }
 
-/** The content of a metadata file. */
+/** Encodes the contents of a metadata file. */
 export function encodeMetadata({ version, vote }: Metadata): Buffer {
   const bytes = Buffer.alloc(metadataBytes);
   bytes.writeBigUInt64LE(1n, 0);
@@ -78,13 +85,15 @@ export function encodeMetadata({ version, vote }: Metadata): Buffer {
 }
 
 /**
- * Reads both files and returns the newest version.
+ * Reads the files metadata1 and metadata2, which are written alternately, and returns the newer
+ * term and vote.
  *
- * A server that forgets a vote may vote twice in one term, and two leaders may be elected. Therefore a file may be missing
- * or cut off only when a crash explains it: metadata1 when metadata2 does not exist either (a crash during the first
- * write), metadata2 when metadata1 holds version 1 (a crash during the second write).
+ * A server that forgets its vote can vote twice in one term, allowing two leaders to be elected. A
+ * missing or truncated file is therefore only accepted if a crash explains it:
+ * - metadata1 may be missing if metadata2 is too (a crash during the first write).
+ * - metadata2 may be missing if metadata1 holds version 1 (a crash during the second write).
  *
- * @throws StorageError when the newest version may be lost
+ * @throws StorageError if the latest version may have been lost
  */
 export async function loadMetadata(
   disk: Disk,
@@ -95,7 +104,7 @@ export async function loadMetadata(
   const two = await readVersion(disk, directory, names, 'metadata2');
   if (one && two) {
     if (Math.abs(one.version - two.version) === 1) return one.version > two.version ? one : two;
-    const what = `versions ${one.version} and ${two.version} do not follow each other`;
+    const what = `versions ${one.version} and ${two.version} are not consecutive`;
     throw lost(join(directory, 'metadata2'), what);
   }
   if (one && one.version > 1) {
@@ -107,7 +116,12 @@ export async function loadMetadata(
 }
 
 function lost(path: string, what: string): StorageError {
-  return new StorageError(path, undefined, `term and vote are not certain: ${what}`, rejoin);
+  return new StorageError(
+    path,
+    undefined,
+    `the term and vote cannot be determined: ${what}`,
+    rejoin,
+  );
 }
 
 async function readVersion(

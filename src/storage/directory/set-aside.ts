@@ -8,60 +8,75 @@ import { commitNoteName } from './commit-note.ts';
 import { changesFolderName, parseFileName } from './file-names.ts';
 
 /**
- * A server whose data differs from that of its cluster moves its log and its snapshots into a folder of the data directory:
+ * A server whose data has diverged from its cluster's moves its log and snapshots into a
+ * subdirectory of the data directory:
  *
- *   aside.json                  an `AsideRecord`: the next start has to move the files, or to go on with that
- *   aside-<time>/               the data directory as it was, with copies of the identity and the vote
- *   aside-<time>/why.json       the same record, when all files are there
+ *   aside.json              an `AsideRecord`, telling the next startup to begin or resume the move
+ *   aside-<time>/           the former data directory, with copies of the identity and the vote
+ *   aside-<time>/why.json   the same record, once all files have been moved
  *
- * The files may be the only copy of acknowledged writes. No server removes them.
+ * These files may be the only copy of acknowledged writes, so no server ever removes them.
  */
 
-/** Why files were set aside. */
+/** Records why a server's log and snapshots were moved to an `aside-<time>` directory. */
 export interface AsideRecord {
-  /** The id of the server, and the name of its cluster. */
+  /** The server's id and its cluster's name. */
   readonly server: string;
   readonly cluster?: string | undefined;
-  /** The time, as ISO 8601 writes it. */
+  /** When the server decided to move the files aside, in ISO 8601 format. */
   readonly at: string;
   readonly why: string;
-  /** The term of the leader whose log the server gets instead. Absent: the server gets a new id. */
+  /**
+   * The term of the leader whose log will replace the one that was moved aside. If absent, the
+   * server restarts under a new id instead of keeping its old one.
+   */
   readonly term?: number | undefined;
 }
 
-/** A folder with files that were set aside. */
+/**
+ * An `aside-<time>` directory, which holds a log and snapshots that diverged from the cluster's.
+ */
 export interface AsideFolder extends AsideRecord {
   readonly path: string;
 }
 
 const markName = 'aside.json';
-/** Not the name of the mark, because a server may be started on the folder. */
+/**
+ * The name under which the `AsideRecord` is kept inside an `aside-<time>` directory. It is not
+ * `aside.json`, because an operator may start a server on that directory, and a file of that name
+ * would tell the server to move its files aside again.
+ */
 const recordName = 'why.json';
 const folderPrefix = 'aside-';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
 const movedNames: readonly string[] = [commitNoteName, changesFolderName];
 
-/** Makes the next `finishAside` move the files. The server may still use them. */
+/**
+ * Writes a marker so that the next call to `finishAside` moves the log and snapshots into an
+ * `aside-<time>` directory. The server may keep using them until then.
+ */
 export async function markAside(directory: string, record: AsideRecord): Promise<void> {
   await replace(join(directory, markName), `${JSON.stringify(record)}\n`);
   await new NodeDisk().syncDirectory(directory);
 }
 
-/** Whether the directory has files that `finishAside` would move. */
+/** Returns whether the directory contains files that `finishAside` would move. */
 export async function hasFilesToSetAside(directory: string): Promise<boolean> {
   return (await readdir(directory)).some((name) => movedKinds.includes(parseFileName(name).kind));
 }
 
 /**
- * Moves the files if `markAside` was called. After a crash it goes on where it was. The identity and the vote stay in the directory, too.
- * @throws UsageError when the mark cannot be understood
+ * If `markAside` has left a marker, moves the log and snapshots into an `aside-<time>` directory.
+ * After a crash, it resumes where it left off. The files that hold the server's identity and vote
+ * are copied rather than moved, so they also remain in the data directory.
+ * @throws UsageError if the marker cannot be parsed
  */
 export async function finishAside(directory: string): Promise<void> {
   const mark = join(directory, markName);
   const text = await readOptional(mark);
   if (text === undefined) return;
   const record = parseRecord(text);
-  if (record === undefined) throw new UsageError(`${mark} cannot be understood: remove it`);
+  if (record === undefined) throw new UsageError(`${mark} cannot be parsed: remove it`);
   const folder = join(directory, `${folderPrefix}${record.at.replaceAll(/\W/g, '')}`);
   const disk = new NodeDisk();
   await createFolder(folder, 0o700);
@@ -81,7 +96,7 @@ export async function finishAside(directory: string): Promise<void> {
   await sync();
 }
 
-/** The folders with files that were set aside, the oldest first. */
+/** Lists the `aside-<time>` directories, which hold diverged logs and snapshots, oldest first. */
 export async function asideFolders(directory: string): Promise<AsideFolder[]> {
   const names = await readdir(directory).catch(() => []);
   const folders: AsideFolder[] = [];

@@ -8,36 +8,45 @@ const read = promisify(fs.read);
 const write = promisify(fs.write);
 const fdatasync = promisify(fs.fdatasync);
 
-/** Scratch files leave this share of the free space to the log. */
+/**
+ * Scratch files may not fill the disk. This fraction of the space that was free when a scratch file
+ * was opened is kept free for the Raft log.
+ */
 const shareLeft = 0.1;
-/** The free space is looked at when a file has grown by so much. */
-const lookAfterBytes = 16 * 1024 * 1024;
+/** Free space is rechecked each time a file has grown by this much. */
+const recheckAfterBytes = 16 * 1024 * 1024;
 
 /**
- * The disk gets so much at a time, as soon as it is written. Otherwise the system keeps gigabytes and then writes all of them together, and
- * durable writes to the same disk wait.
+ * Writes are synced every this many bytes. Otherwise, the operating system would buffer gigabytes
+ * and flush them all at once, stalling durable writes to the same disk.
  */
 const syncAfterBytes = 8 * 1024 * 1024;
-/** Most files are small, and closed before the system writes them at all. */
+/**
+ * A scratch file is not synced until it exceeds this size. Most scratch files are small, and are
+ * closed before the operating system writes them out at all.
+ */
 const smallBytes = 32 * 1024 * 1024;
 
-/** Gives each file of this thread another name. */
+/** A counter that gives each of this thread's files a unique name. */
 let lastNumber = 0;
 
 /**
- * A file without a name in this directory: see vfs/backing/scratch-file.ts. Its methods wait for the disk, and are for threads on which nobody
- * else waits.
+ * An unlinked temporary file in a directory (see vfs/backing/scratch-file.ts). Its synchronous
+ * methods block on the disk, so they are meant for threads with no other work waiting.
  */
 export class NodeScratchFile {
   readonly descriptor: number;
   readonly #directory: string;
-  /** Free bytes that must stay. */
+  /** The amount of space that must remain free. */
   readonly #leftBytes: number;
-  /** The file may become so long before somebody looks at the free space again. */
+  /** The size that the file may reach before free space is checked again. */
   #grantedBytes = 0;
   #unsyncedBytes = 0;
 
-  /** @param descriptor of a scratch file that another thread of this process has made. Undefined: makes a new one. */
+  /**
+   * @param descriptor a scratch file created by another thread of this process. If omitted, a new
+   * one is created.
+   */
   constructor(directory: string, descriptor?: number) {
     this.#directory = directory;
     this.#leftBytes = shareLeft * this.#freeBytes();
@@ -45,7 +54,8 @@ export class NodeScratchFile {
       this.descriptor = descriptor;
       return;
     }
-    // If the process ends between the two calls, recovery removes the file: it has the name of an unfinished one.
+    // Give the file a `tmp-` prefix, so that startup recovery removes it if the process dies before
+    // the unlink below.
     const unique = `${process.pid}-${process.hrtime.bigint()}-${++lastNumber}`;
     const path = join(directory, `tmp-scratch-${unique}`);
     this.descriptor = fs.openSync(path, newFile | withoutAccessTime, 0o600);
@@ -76,7 +86,7 @@ export class NodeScratchFile {
     }
   }
 
-  /** Like `read`, while the thread does other things. */
+  /** The asynchronous form of `read`. */
   async readLater(target: Uint8Array, offset: number): Promise<void> {
     for (let at = 0; at < target.length; ) {
       const { bytesRead } = await read(
@@ -91,7 +101,7 @@ export class NodeScratchFile {
     }
   }
 
-  /** Like `write`, while the thread does other things. */
+  /** The asynchronous form of `write`. */
   async writeLater(source: Uint8Array, offset: number): Promise<boolean> {
     if (!this.#mayReach(offset + source.length)) return false;
     try {
@@ -125,8 +135,8 @@ export class NodeScratchFile {
 
   #mayReach(endBytes: number): boolean {
     if (endBytes <= this.#grantedBytes) return true;
-    if (this.#freeBytes() < this.#leftBytes + lookAfterBytes) return false;
-    this.#grantedBytes = endBytes + lookAfterBytes;
+    if (this.#freeBytes() < this.#leftBytes + recheckAfterBytes) return false;
+    this.#grantedBytes = endBytes + recheckAfterBytes;
     return true;
   }
 

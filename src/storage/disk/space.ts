@@ -3,20 +3,21 @@ import type { Logger } from '../../base/logger.ts';
 import type { DiskSpace } from '../../raft/ports.ts';
 import { DiskFullError } from '../errors.ts';
 
-/** The pause before the next attempt on a full device. It doubles from the first value up to the last. */
+/** The retry delay on a full device, which doubles from the first value up to the last. */
 const firstPauseMs = 100;
 const lastPauseMs = 2000;
 
 /**
- * Repeats work that finds the device full until it succeeds. Meanwhile `lacking` is true, and the server refuses new writes.
+ * Retries operations that hit a full device until they succeed. In the meantime, `lacking` is true
+ * and the server rejects new writes.
  */
 export class Space implements DiskSpace {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #listeners: (() => void)[] = [];
-  /** Each function ends one pause. */
+  /** One callback for each retry delay in progress. Calling it ends that delay immediately. */
   readonly #pauses = new Set<() => void>();
-  /** How many calls of `patiently` wait for space. */
+  /** The number of `retryWhileFull` calls that are waiting for space. */
   #waiting = 0;
   #givenUp = false;
 
@@ -39,10 +40,10 @@ export class Space implements DiskSpace {
   }
 
   /**
-   * Runs `work`, and repeats it as long as it fails with a DiskFullError. Rejects when it fails in another way, or after
-   * `giveUp`. A failed attempt must leave nothing behind.
+   * Runs `work`, retrying for as long as it fails with a DiskFullError. Rejects on any other error,
+   * or after `giveUp`. A failed attempt must not leave anything behind.
    */
-  async patiently<T>(work: () => Promise<T>): Promise<T> {
+  async retryWhileFull<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
@@ -56,7 +57,8 @@ export class Space implements DiskSpace {
         this.#leave();
         return result;
       } catch (error) {
-        // `lacking` stays true: the process stops after both.
+        // Rethrow if the server is shutting down or the disk has failed. The process is about to
+        // exit in both cases, so there is no need to clear the `lacking` flag first.
         if (this.#givenUp || !(error instanceof DiskFullError)) throw error;
       }
     }

@@ -15,7 +15,7 @@ import {
   segmentHeaderBytes,
 } from './segment.ts';
 
-/** One batch of a segment, with correct checksums. */
+/** A batch whose checksums have been verified. */
 export interface Batch {
   readonly offset: number;
   readonly sizeBytes: number;
@@ -26,9 +26,12 @@ export interface Batch {
 export type SegmentEnd =
   /** The end of the file. */
   | { readonly kind: 'exact' }
-  /** Zeros up to the end of the file: the unused space of an open segment. */
+  /** Zeros up to the end of the file, which are an open segment's unused space. */
   | { readonly kind: 'zeros' }
-  /** Other bytes. `wholeBatchAt` is the offset of the next whole batch behind them, if there is one. */
+  /**
+   * Bytes that are neither a valid batch nor unused space. `wholeBatchAt` is the offset of the next
+   * intact batch after the corruption, if there is one.
+   */
   | {
       readonly kind: 'damaged';
       readonly offset: number;
@@ -36,19 +39,22 @@ export type SegmentEnd =
       readonly wholeBatchAt: number | undefined;
     };
 
-/** The result of reading a segment. `batches` and `entries` are numbers. */
+/** The result of scanning a segment. `batches` and `entries` are counts. */
 export interface SegmentScan {
   readonly batches: number;
   readonly entries: number;
-  /** Where the last readable batch ends; 0 when the file does not start with a known format. */
+  /**
+   * The offset at which the last readable batch ends, or 0 if the file does not start with a known
+   * format version.
+   */
   readonly usedBytes: number;
   readonly end: SegmentEnd;
 }
 
 /**
- * Reads a segment up to the first damage and calls `visit` for each batch. `first` is the index of the segment's first
- * entry. Holds only 1 MiB of the file in memory, or one batch if it is longer. The data of an entry points into that memory:
- * copy the data if you keep only a few entries.
+ * Scans a segment up to the first corruption, calling `visit` for each batch. `first` is the index
+ * of the segment's first entry. Only 1 MiB of the file is buffered at a time, or one batch if that
+ * is larger. Entry payloads are views into that buffer, so copy them if you only keep a few.
  */
 export async function scanSegment(
   file: ReadableFile,
@@ -75,13 +81,13 @@ export async function scanSegment(
   }
 }
 
-/** Where a batch starts in its segment, and the index of its first entry. */
+/** A batch's offset in its segment, and the index of its first entry. */
 export interface BatchPlace {
   readonly offset: number;
   readonly first: Index;
 }
 
-/** Finds the batches of a closed segment by their headers. It does not check the data. */
+/** Locates the batches of a closed segment from their headers, without verifying their data. */
 export async function listBatches(file: ReadableFile, first: Index): Promise<BatchPlace[]> {
   const window = new Window(file, crc, headerWindowBytes);
   const places: BatchPlace[] = [];
@@ -100,7 +106,7 @@ export async function listBatches(file: ReadableFile, first: Index): Promise<Bat
   return places;
 }
 
-/** Reads one batch. Undefined: it is damaged. */
+/** Reads one batch, or returns undefined if it is corrupt. */
 export async function readBatchAt(
   file: ReadableFile,
   { first, offset }: BatchPlace,
@@ -110,7 +116,7 @@ export async function readBatchAt(
   return found.kind === 'batch' ? found.batch : undefined;
 }
 
-/** Whether a file holds only zeros: an open segment without entries. */
+/** Returns whether a file contains only zeros, as an unused open segment does. */
 export function isUnwritten(file: ReadableFile): Promise<boolean> {
   return new Window(file, crc).isZeroFrom(0);
 }
@@ -121,13 +127,16 @@ type Found =
   | {
       readonly kind: 'damaged';
       readonly what: string;
-      /** The offset behind the damaged batch; undefined when its length is unknown. */
+      /** The offset just past the corrupt batch, or undefined if its length is unknown. */
       readonly nextAt: number | undefined;
-      /** The checksums are correct, but we cannot read the content: a crash cannot cause this. */
+      /**
+       * True if the checksums are valid but the contents cannot be decoded, which a crash cannot
+       * cause.
+       */
       readonly whole: boolean;
     };
 
-/** Reads a file through a buffer. */
+/** A buffered window onto a file. */
 class Window {
   readonly sizeBytes: number;
   readonly checksum: typeof crc;
@@ -136,7 +145,7 @@ class Window {
   #from = 0;
   readonly #leastBytes: number;
 
-  /** @param leastBytes is read at a time, or more when a piece is longer */
+  /** @param leastBytes the minimum size of each read */
   constructor(file: ReadableFile, checksum: typeof crc, leastBytes = windowBytes) {
     this.#file = file;
     this.#leastBytes = leastBytes;
@@ -144,14 +153,14 @@ class Window {
     this.sizeBytes = file.sizeBytes;
   }
 
-  /** Returns `length` bytes from `offset`. They must lie inside the file. */
+  /** Returns `length` bytes at `offset`. The range must lie within the file. */
   async at(offset: number, length: number): Promise<Buffer> {
     const start = offset - this.#from;
     if (start >= 0 && start + length <= this.#bytes.length) {
       return this.#bytes.subarray(start, start + length);
     }
     const size = Math.min(Math.max(length, this.#leastBytes), this.sizeBytes - offset);
-    // A new buffer each time: entries that were handed out point into the old one.
+    // Allocate a new buffer each time, because entries already returned are views into the old one.
     const bytes = Buffer.allocUnsafeSlow(size);
     const count = await this.#file.read(bytes, offset);
     if (count < size) bytes.fill(0, count);
@@ -160,12 +169,13 @@ class Window {
     return bytes.subarray(0, length);
   }
 
-  /** Whether the file holds only zeros from `offset` to its end. */
+  /** Returns whether the file contains only zeros from `offset` onward. */
   async isZeroFrom(offset: number): Promise<boolean> {
     if (offset >= this.sizeBytes) return true;
     const firstBytes = Math.min(this.#leastBytes, this.sizeBytes - offset);
     if (!isZero(await this.at(offset, firstBytes))) return false;
-    // No entry points into the rest, so one buffer is enough for it.
+    // The rest of the file is only compared with zeros and is never handed to the caller, so a
+    // single buffer can be reused for all of these reads.
     const buffer = Buffer.allocUnsafeSlow(windowBytes);
     for (let at = offset + firstBytes; at < this.sizeBytes; at += windowBytes) {
       if (!isZero(buffer.subarray(0, await this.#file.read(buffer, at)))) return false;
@@ -176,7 +186,10 @@ class Window {
 
 const windowBytes = 1024 * 1024;
 
-/** Enough for the headers of a batch. */
+/**
+ * The read size for scanning only batch headers. It is large enough for all the headers of one
+ * batch.
+ */
 const headerWindowBytes = 64 * 1024;
 
 const zeros = Buffer.alloc(windowBytes);
@@ -185,7 +198,10 @@ function isZero(bytes: Buffer): boolean {
   return bytes.equals(zeros.subarray(0, bytes.length));
 }
 
-/** Checks the format word at the start. Returns undefined when the format is known; otherwise what the file holds. */
+/**
+ * Checks the format version in the first 8 bytes of the file. Returns undefined if it is supported.
+ * Otherwise, returns whether the file is empty, all zeros, or damaged.
+ */
 async function readFormat(window: Window): Promise<SegmentEnd | undefined> {
   if (window.sizeBytes === 0) return { kind: 'exact' };
   if (await window.isZeroFrom(0)) return { kind: 'zeros' };
@@ -207,7 +223,7 @@ async function readBatch(window: Window, offset: number, first: Index): Promise<
   if (remaining <= 0) return { kind: 'end' };
   if (remaining < batchHeaderBytes) return cutOff;
   const count = batchCount(await window.at(offset, batchHeaderBytes), remaining);
-  if (count === undefined) return damaged('a batch header is not possible');
+  if (count === undefined) return damaged('a batch header is invalid');
   const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
   const checked = await window.at(offset, headerBytes);
   if (!headerMatches(checked)) return damaged('the checksum of a batch header is wrong');
@@ -232,7 +248,7 @@ function damaged(what: string): Found {
   return { kind: 'damaged', what, nextAt: undefined, whole: false };
 }
 
-const cutOff: Found = damaged('a batch is cut off by the end of the file');
+const cutOff: Found = damaged('the file ends in the middle of a batch');
 
 async function judgeEnd(
   window: Window,
@@ -246,7 +262,7 @@ async function judgeEnd(
   return { kind: 'damaged', offset, what, wholeBatchAt };
 }
 
-/** Searches for a batch with correct checksums from `from` on. Returns the offset of the first one. */
+/** Returns the offset of the first batch with valid checksums at or after `from`. */
 async function findBatch(window: Window, from: number): Promise<number | undefined> {
   const shortest = batchHeaderBytes + entryHeaderBytes;
   for (let start = from; start + shortest <= window.sizeBytes; start += searchStepBytes) {

@@ -15,51 +15,70 @@ import {
 import type { SpareSegment } from './spare-segments.ts';
 
 /**
- * A batch of up to this size is written in one write: the parts of a large transaction that are on their way together fit in (src/replica/proposals.ts).
- * Only a batch with one large entry can be longer.
+ * The maximum size of a batch of entries that is written in one operation. It is large enough to
+ * hold all the log entries that a large transaction can have in flight at once (see
+ * src/replica/proposals.ts). A batch can only exceed it if it consists of a single larger entry.
  */
 export const batchBytesLimit = 2304 * 1024;
 
-/** Capacity for the last partial block and for a batch behind it. Memory that is not used costs nothing. */
+/**
+ * The size of the write buffer, which holds the last partial block plus one batch. The unused part
+ * costs nothing, because the OS allocates memory only when it is first touched.
+ */
 const bufferBytes = batchBytesLimit + 2 * blockBytes;
 
-/** Batches from this size on hold parts of large transactions. */
+/**
+ * A batch above this size is considered large. Such batches come from large transactions, and may
+ * be written beyond a segment's preallocated space (see `lengthenFor`).
+ */
 const largeBatchBytes = 500 * 1024;
 
-/** For large batches a segment may become so many times as long. */
+/**
+ * To make room for large batches, a segment file may be extended to this many times its
+ * preallocated size.
+ */
 const mostLengthening = 8;
 
-/** An open segment that gets no more batches. */
+/** An open segment to which no more batches will be appended. */
 export interface FinishedSegment {
   readonly path: string;
   readonly file: LogFile;
-  /** The length of the format word and of all batches. */
+  /**
+   * The number of bytes written so far: the 8-byte format version at the start of the file, plus
+   * all batches.
+   */
   readonly usedBytes: number;
 }
 
-/** The segment that is being written. */
+/** The segment currently being written. */
 interface Current extends FinishedSegment {
   sizeBytes: number;
-  /** Up to here the file has blocks. Behind it each write has to get some, which takes longer: only large batches go there. */
+  /**
+   * The preallocated length. Writes beyond it must allocate blocks, which is slower, so only large
+   * batches go there.
+   */
   readonly zeroedBytes: number;
   usedBytes: number;
 }
 
 /**
- * Writes batches to an open segment. A batch is durable when `append` resolves.
+ * Writes batches to an open segment. A batch is durable once `append` resolves.
  *
- * Writes cover whole blocks of the disk. The last block of a batch is usually only partly filled, so the next write starts
- * with that block again. The writer keeps the bytes of this block and repeats them: they stay on the disk even when a crash
- * interrupts the write.
+ * Writes cover whole disk blocks. A batch usually ends partway through a block, so the next write
+ * starts with that same block. The writer retains the block's bytes and rewrites them unchanged, so
+ * they survive even if a crash tears the write.
  */
 export class SegmentWriter {
   readonly #disk: Disk;
   readonly #space: Space;
   readonly #watch: StallWatch;
   readonly #crc: (bytes: Uint8Array, previous: number) => number;
-  /** The next write. Starts with the bytes of the last partial block. Allocated for the first segment. */
+  /**
+   * The buffer for the next write, which starts with the last partial block. It is allocated for
+   * the first segment.
+   */
   #buffer: Buffer = Buffer.alloc(0);
-  /** How many bytes of `#buffer` are in use. */
+  /** The number of bytes of `#buffer` in use. */
   #filled = 0;
   #current: Current | undefined;
 
@@ -70,7 +89,7 @@ export class SegmentWriter {
     this.#crc = disk.crc ?? crc;
   }
 
-  /** Whether a batch of this size fits into the present segment. */
+  /** Returns whether a batch of this size fits in the current segment. */
   hasCapacityFor(batchBytes: number): boolean {
     const current = this.#current;
     if (current === undefined) return false;
@@ -79,8 +98,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Lengthens the present segment if the next batch, which has this size, is large. Otherwise the log would wait for new segments of zeros, and
-   * the disk would write everything twice. Returns false when the batch belongs into a new segment.
+   * Extends the current segment if the next batch, of the given size, is large. If large batches
+   * went into fresh segments instead, the log would stall waiting for those to be zeroed, and the
+   * disk would write every byte twice. Returns false if the batch must go in a new segment.
    */
   async lengthenFor(batchBytes: number): Promise<boolean> {
     const current = this.#current;
@@ -88,12 +108,15 @@ export class SegmentWriter {
     const { path, sizeBytes: before, usedBytes, zeroedBytes } = current;
     const sizeBytes = mostLengthening * zeroedBytes;
     if (before >= sizeBytes || !leavesValidRest({ sizeBytes, usedBytes }, batchBytes)) return false;
-    await this.#space.patiently(() => this.#extend(path, sizeBytes));
+    await this.#space.retryWhileFull(() => this.#extend(path, sizeBytes));
     current.sizeBytes = sizeBytes;
     return true;
   }
 
-  /** Starts to write to a new segment. Its first batch has the given size. Call `finish` for the present segment first. */
+  /**
+   * Starts writing to the preallocated segment `spare`, extending it if the first batch, of
+   * `firstBatchBytes`, would not fit. Call `finish` on the current segment first.
+   */
   async begin(spare: SpareSegment, firstBatchBytes: number): Promise<void> {
     assert(this.#current === undefined, 'a segment is being written');
     if (this.#buffer.length === 0) this.#buffer = this.#disk.allocate(bufferBytes);
@@ -102,7 +125,7 @@ export class SegmentWriter {
     if (!leavesValidRest({ sizeBytes, usedBytes: segmentHeaderBytes }, firstBatchBytes)) {
       sizeBytes = sizeFor(segmentHeaderBytes + firstBatchBytes);
       await file.close();
-      await this.#space.patiently(() => this.#extend(path, sizeBytes));
+      await this.#space.retryWhileFull(() => this.#extend(path, sizeBytes));
       file = await this.#disk.openLog(path);
     }
     const { sizeBytes: zeroedBytes } = spare;
@@ -113,9 +136,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Writes one batch; `hasCapacityFor` must be true for it. Wait for a call to end before the next.
-   * Returns false when the batch goes beyond the zeros and the disk is full. The segment may end
-   * with a part of the batch then, and must be finished.
+   * Writes one batch, for which `hasCapacityFor` must be true. Calls must not overlap. Returns
+   * false if the batch extends past the preallocated space and the disk is full. In that case, the
+   * segment may end with a torn batch and must be finished.
    */
   async append(entries: readonly Entry[]): Promise<boolean> {
     const current = this.#current;
@@ -148,7 +171,7 @@ export class SegmentWriter {
     return true;
   }
 
-  /** Writes a batch that is larger than the buffer: a batch with one large entry. */
+  /** Writes a batch that exceeds the buffer, which only happens for a single large entry. */
   async #appendInChunks(entries: readonly Entry[], current: Current, size: number): Promise<void> {
     const dataCrc = entries.reduce((sum, { data }) => this.#crc(data, sum), 0);
     this.#filled += encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(this.#filled));
@@ -170,14 +193,17 @@ export class SegmentWriter {
     this.#keepLastBlock();
   }
 
-  /** Writes the content of the buffer, with zeros up to the end of its last block. */
+  /** Writes the buffer's contents, padded with zeros to a block boundary. */
   #writeFilled(current: Current, fileOffset: number, waitsForSpace = true): Promise<void> {
     const end = ceilToBlock(this.#filled);
     this.#buffer.fill(0, this.#filled, end);
     return this.#write(current, this.#buffer.subarray(0, end), fileOffset, waitsForSpace);
   }
 
-  /** Ends the present segment and returns it: the caller closes its file. Undefined when there is none. */
+  /**
+   * Detaches and returns the current segment, or undefined if there is none. The caller must close
+   * its file.
+   */
   finish(): FinishedSegment | undefined {
     const current = this.#current;
     this.#current = undefined;
@@ -185,8 +211,8 @@ export class SegmentWriter {
   }
 
   /**
-   * The device can be full even in a zeroed segment: when the segment was lengthened, or the
-   * file system copies blocks instead of overwriting them.
+   * Performs a durable write. This can hit a full device even in a zeroed segment, if the segment
+   * was extended or the file system is copy-on-write.
    */
   async #write(
     { file, path }: Current,
@@ -199,7 +225,7 @@ export class SegmentWriter {
       return file.writeDurably(bytes, offset);
     };
     try {
-      await (waitsForSpace ? this.#space.patiently(write) : write());
+      await (waitsForSpace ? this.#space.retryWhileFull(write) : write());
     } finally {
       this.#watch.end();
     }
@@ -222,14 +248,15 @@ export class SegmentWriter {
   }
 }
 
-/** Only large batches go behind the zeros of a segment. */
+/** Returns whether a batch is large enough to be written beyond a segment's preallocated space. */
 function isLarge(batchBytes: number, { zeroedBytes }: Current): boolean {
   return batchBytes > Math.min(largeBatchBytes, zeroedBytes);
 }
 
 /**
- * Whether the segment stays readable for C dqlite with a batch of this size. C dqlite aborts when exactly 8 bytes are left
- * behind the last batch, so the rest must be 0 or at least 16 bytes.
+ * Returns whether C dqlite could still read the segment after a batch of this size is appended. C
+ * dqlite aborts if exactly 8 bytes remain after the last batch, so the remainder must be 0 or at
+ * least 16 bytes.
  */
 function leavesValidRest(
   segment: { readonly sizeBytes: number; readonly usedBytes: number },
@@ -239,7 +266,11 @@ function leavesValidRest(
   return rest === 0 || rest >= 16;
 }
 
-/** The length of a segment that is made for one large batch: whole blocks, with a valid rest. */
+/**
+ * Returns the file size for a segment that must hold `usedBytes`. The size is rounded up to whole
+ * blocks, plus one more block if exactly 8 bytes would be left over, because C dqlite aborts on
+ * such a file.
+ */
 function sizeFor(usedBytes: number): number {
   const sizeBytes = ceilToBlock(usedBytes);
   return sizeBytes - usedBytes === 8 ? sizeBytes + blockBytes : sizeBytes;

@@ -16,29 +16,33 @@ export interface SegmentsOptions {
   readonly space: Space;
   readonly watch: StallWatch;
   readonly directory: string;
-  /** Length of an open segment, a multiple of 4096. */
+  /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes: number;
-  /** How many zeroed segments are kept ready. */
+  /** The number of zeroed segments to keep ready. */
   readonly spareSegments: number;
-  /** The closed segments of the log, in order and without gaps. */
+  /** The log's closed segments, in order and without gaps. */
   readonly closed: readonly ClosedSegment[];
   /** The index of the next entry. */
   readonly next: Index;
-  /** Called when the disk fails while a spare segment is created in the background. */
+  /** Called if the disk fails while a spare segment is being created in the background. */
   readonly failed: (error: unknown) => void;
 }
 
-/** The caller closes the file. It can be read to its end, even if the segment is removed meanwhile. */
+/**
+ * A closed segment opened for reading. The caller must close the file, which stays readable even if
+ * the segment is removed.
+ */
 export interface OpenedSegment {
   readonly segment: ClosedSegment;
   readonly file: ReadableFile;
 }
 
 /**
- * Keeps the log in segments. Entries go to one open segment. When it is full it is closed in the background, and the next
- * open segment takes over.
+ * Stores the log as a sequence of segments. Entries are appended to one open segment. When that
+ * fills up, it is closed in the background and the next one takes over.
  *
- * Wait for each call to end before the next one. Only `removeCovered` and `settled` may run beside others.
+ * Calls must not overlap, except for `removeCovered` and `settled`, which may run concurrently with
+ * others.
  */
 export class Segments {
   readonly #disk: Disk;
@@ -50,7 +54,7 @@ export class Segments {
   #next: Index;
   /** The index of the first entry in the open segment. */
   #currentFirst: Index;
-  /** Settles when every finished segment is closed. */
+  /** Settles once every finished segment has been closed. */
   #closing: Promise<void> = Promise.resolve();
 
   constructor(options: SegmentsOptions) {
@@ -78,12 +82,12 @@ export class Segments {
     return this.#next;
   }
 
-  /** Begins to create an open segment for the next entries. */
+  /** Starts creating an open segment for the next entries. */
   prepare(): void {
     this.#spares.prepare();
   }
 
-  /** Appends entries to the log. Resolves when all of them are durable. */
+  /** Appends entries to the log, and resolves once all of them are durable. */
   async append(entries: readonly Entry[]): Promise<void> {
     assert(entries[0] === undefined || entries[0].index === this.#next, 'entries leave a gap');
     for (const { batch, sizeBytes } of batches(entries)) {
@@ -96,33 +100,45 @@ export class Segments {
     }
   }
 
-  /** The open segment cannot grow on a full disk, but the blocks of a spare one are allocated. */
+  /**
+   * Retries a batch whose write failed because the disk is full. The open segment cannot grow, so
+   * switch to a spare segment, whose blocks are already allocated.
+   */
   async #appendToSpare(batch: readonly Entry[], sizeBytes: number): Promise<void> {
     this.finishCurrent();
-    // Closing cuts off the torn batch, which recovery accepts only at the very end of the log.
+    // The failed write may have left a partial batch at the end of the old segment. Wait until that
+    // segment has been closed, which truncates it, before writing to the next one. Recovery
+    // tolerates a partial batch only at the very end of the log.
     await this.settled();
     await this.#writer.begin(await this.#spares.take(), sizeBytes);
     const isWritten = await this.#writer.append(batch);
     assert(isWritten, 'the first batch of a segment waits for space');
   }
 
-  /** Ends the open segment, if there is one, and starts to close it. `settled` resolves when it is closed. */
+  /**
+   * Finishes the open segment, if any, and starts closing it. `settled` resolves once it is closed.
+   */
   finishCurrent(): void {
     const finished = this.#writer.finish();
     const segment = { first: this.#currentFirst, last: (this.#next - 1) as Index };
     this.#currentFirst = this.#next;
     if (finished === undefined) return;
     this.#closing = this.#closing.then(() => this.#close(finished, segment));
-    // `settled` reports a failure. This handler only prevents an unhandled rejection before the next call of `settled`.
+    // `settled` reports any failure. This handler only prevents an unhandled rejection until
+    // `settled` is next called.
     this.#closing.catch(() => {});
   }
 
-  /** Resolves when every finished segment is closed. */
+  /** Resolves once every finished segment has been closed. */
   settled(): Promise<void> {
     return this.#closing;
   }
 
-  /** Opens the closed segment with an entry, which must be on the disk. Closes it first, if necessary. Undefined: it was removed. */
+  /**
+   * Opens for reading the segment that contains entry `index`, which must already be durable. If
+   * that segment is still being appended to, it is finished first and a new one takes over. Returns
+   * undefined if the segment has been removed.
+   */
   async open(index: Index): Promise<OpenedSegment | undefined> {
     if (index >= this.#currentFirst) this.finishCurrent();
     let segment = this.#closedWith(index);
@@ -134,7 +150,7 @@ export class Segments {
     try {
       return { segment, file: await this.#disk.openForReading(this.#pathOf(segment)) };
     } catch (error) {
-      // `removeCovered` was faster.
+      // A missing file means that `removeCovered` has removed the segment in the meantime.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
       throw error;
     }
@@ -144,7 +160,7 @@ export class Segments {
     return this.#closed.findLast(({ first, last }) => first <= index && index <= last);
   }
 
-  /** Removes the entry `from` and all entries after it, durably. */
+  /** Durably removes entry `from` and all later ones. */
   async truncate(from: Index): Promise<void> {
     if (from >= this.#next) return;
     this.finishCurrent();
@@ -153,7 +169,8 @@ export class Segments {
     const cut = this.#closed.find((segment) => segment.first < from && segment.last >= from);
     await this.#removeNewestFirst(dropped);
     const remaining = cut && (await this.#cut(cut, from));
-    // Filter again: `removeCovered` may have removed segments meanwhile.
+    // Recompute the list from `#closed` rather than from the earlier results, because
+    // `removeCovered` may have removed segments during the awaits above.
     this.#closed = this.#closed.filter((segment) => segment.last < from);
     if (remaining) this.#closed.push(remaining);
     this.#next = from;
@@ -161,8 +178,9 @@ export class Segments {
   }
 
   /**
-   * Removes the closed segments whose last entry is `old` or older. Of the segments whose last entry is `disposable` or older
-   * it keeps the newest, up to `keepBytes`.
+   * Removes closed segments that are no longer needed. Only segments that end at or before index
+   * `disposable` may be removed. Of those, the newest are kept, up to a total size of `keepBytes`,
+   * except that a segment that ends at or before index `old` is always removed.
    */
   async removeCovered(old: Index, disposable: Index, keepBytes: number): Promise<void> {
     const covered: ClosedSegment[] = [];
@@ -171,18 +189,20 @@ export class Segments {
       bytes += await this.#sizeOf(segment);
       if (segment.last <= old || bytes > keepBytes) covered.unshift(segment);
     }
-    // Filter again: `truncate` may have removed segments meanwhile.
+    // Filter the current `#closed` list rather than an earlier copy, because `truncate` may have
+    // removed segments during the awaits above.
     this.#closed = this.#closed.filter((segment) => !covered.includes(segment));
-    // Oldest first, and each removal durable before the next: after a crash the remaining segments still lead up to the open
-    // one without a gap. Recovery needs that, since the name of an open segment does not tell its first entry.
+    // Remove the oldest first and make each removal durable before the next, so that after a crash
+    // the remaining segments still lead up to the open one without a gap. Recovery relies on this,
+    // since an open segment's name does not give its first index.
     for (const segment of covered) {
       await this.#disk.remove(this.#pathOf(segment));
       await this.#disk.syncDirectory(this.#directory);
     }
   }
 
-  /** The size of the closed segments with entries behind `index`. */
-  async bytesBehind(index: Index): Promise<number> {
+  /** Returns the total size of the closed segments that contain entries after `index`. */
+  async bytesAfter(index: Index): Promise<number> {
     let bytes = 0;
     for (const segment of this.#closed)
       if (segment.last > index) bytes += await this.#sizeOf(segment);
@@ -195,7 +215,7 @@ export class Segments {
     return file.sizeBytes;
   }
 
-  /** Removes all entries. The next entry has the index `next`. */
+  /** Removes all entries, and restarts the log at index `next`. */
   async restart(next: Index): Promise<void> {
     this.finishCurrent();
     await this.settled();
@@ -212,7 +232,10 @@ export class Segments {
     await this.#disk.syncDirectory(this.#directory);
   }
 
-  /** Each removal is durable before the next: after a crash the older part of the log remains, without a gap. */
+  /**
+   * Makes each removal durable before the next, so that a crash leaves a contiguous prefix of the
+   * log.
+   */
   async #removeNewestFirst(segments: readonly ClosedSegment[]): Promise<void> {
     for (const segment of segments.toReversed()) {
       await this.#disk.remove(this.#pathOf(segment));
@@ -222,20 +245,23 @@ export class Segments {
 
   async #close({ file, path, usedBytes }: FinishedSegment, segment: ClosedSegment): Promise<void> {
     await file.close();
-    await this.#space.patiently(() =>
+    await this.#space.retryWhileFull(() =>
       closeSegmentFile(this.#disk, this.#directory, path, usedBytes, segment),
     );
     this.#closed.push(segment);
   }
 
-  /** Copies the entries before `from` to a new segment, then removes the old segment. */
+  /**
+   * Truncates a closed segment just before entry `from`, by copying the earlier entries to a new
+   * segment and then removing the old one.
+   */
   async #cut(segment: ClosedSegment, from: Index): Promise<ClosedSegment> {
     const remaining = { first: segment.first, last: (from - 1) as Index };
     const temporary = join(this.#directory, `tmp-${closedSegmentName(segment.first, from)}`);
-    await this.#space.patiently(() =>
+    await this.#space.retryWhileFull(() =>
       copySegmentUpTo(this.#disk, this.#pathOf(segment), temporary, segment.first, from),
     );
-    await this.#space.patiently(() => this.#disk.rename(temporary, this.#pathOf(remaining)));
+    await this.#space.retryWhileFull(() => this.#disk.rename(temporary, this.#pathOf(remaining)));
     await this.#disk.syncDirectory(this.#directory);
     await this.#disk.remove(this.#pathOf(segment));
     await this.#disk.syncDirectory(this.#directory);
@@ -247,7 +273,10 @@ export class Segments {
   }
 }
 
-/** Divides entries into batches of at most `batchBytesLimit`. An entry that is longer gets a batch of its own. */
+/**
+ * Splits entries into batches of at most `batchBytesLimit`. A larger entry goes in a batch of its
+ * own.
+ */
 function* batches(
   entries: readonly Entry[],
 ): Generator<{ batch: readonly Entry[]; sizeBytes: number }> {

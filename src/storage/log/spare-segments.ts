@@ -3,10 +3,13 @@ import { openSegmentName } from '../directory/file-names.ts';
 import type { Disk, LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
 
-/** The size of the first segment after a start. */
+/**
+ * The size of the first log segment created after startup. It is smaller than usual, so that it is
+ * ready quickly.
+ */
 const firstBytes = 1024 * 1024;
 
-/** An open segment that holds only zeros. The file and its name are durable. */
+/** A zero-filled open segment. Both the file and its name are durable. */
 export interface SpareSegment {
   readonly path: string;
   readonly sizeBytes: number;
@@ -14,12 +17,14 @@ export interface SpareSegment {
 }
 
 /**
- * Creates segments of zeros before the log needs them. Overwriting existing blocks takes half the time of appending new
- * blocks, because the file system need not record new ones. The first segment is created when `prepare` or `take` is
- * called for the first time, so that a server without a log has none.
+ * Preallocates zero-filled log files (segments) before the log needs them. Overwriting existing
+ * blocks takes half as long as appending, because the file system has no allocations to record.
+ * Nothing is created until the first call to `prepare` or `take`, so a server that has no log yet
+ * has no segment files either.
  *
- * The spare segments are also a reserve for a full device. When the next one cannot be created, the server refuses new
- * writes. The remaining segments then hold the entries that were accepted before, and those of elections.
+ * The spare segments also act as a reserve for a full device. If the next one cannot be created,
+ * the server rejects new writes, and the remaining spares absorb the entries that were already
+ * accepted, along with those needed for elections.
  */
 export class SpareSegments {
   readonly #disk: Disk;
@@ -34,8 +39,8 @@ export class SpareSegments {
   #closed = false;
 
   /**
-   * @param target how many segments are kept ready
-   * @param failed called when the disk fails while a segment is created in the background
+   * @param target the number of segments to keep ready
+   * @param failed called if the disk fails while a segment is being created in the background
    */
   constructor(
     disk: Disk,
@@ -53,7 +58,10 @@ export class SpareSegments {
     this.#target = target;
   }
 
-  /** Begins to create the first segment. It is short, so the first entries hardly wait for it. */
+  /**
+   * Starts creating the first segment. It is small, so that the first entries barely have to wait
+   * for it.
+   */
   prepare(): void {
     this.#making ??= this.#make(Math.min(this.#sizeBytes, firstBytes));
     this.#making.catch((error: unknown) => {
@@ -61,7 +69,7 @@ export class SpareSegments {
     });
   }
 
-  /** Returns the segment with the lowest number. Waits for the next one when none is ready. */
+  /** Returns the lowest-numbered spare segment, waiting for one if none is ready. */
   async take(): Promise<SpareSegment> {
     while (this.#ready.length === 0) {
       this.#making ??= this.#make();
@@ -72,7 +80,7 @@ export class SpareSegments {
     return spare;
   }
 
-  /** Removes the segments that are left. Call `Space.giveUp` first: otherwise this may wait for a full device. */
+  /** Removes the unused segments. Call `Space.giveUp` first, or this may block on a full device. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#making?.catch(() => {});
@@ -97,13 +105,16 @@ export class SpareSegments {
     try {
       this.#counter += 1;
       const name = openSegmentName(this.#counter);
-      this.#ready.push(await this.#space.patiently(() => this.#zeroed(name, sizeBytes)));
+      this.#ready.push(await this.#space.retryWhileFull(() => this.#zeroed(name, sizeBytes)));
     } finally {
       this.#making = undefined;
     }
   }
 
-  /** Creates a segment under a temporary name, so that a crash never leaves an open segment that is too short. */
+  /**
+   * Creates a segment under a temporary name first, so that a crash never leaves a short open
+   * segment.
+   */
   async #zeroed(name: string, sizeBytes: number): Promise<SpareSegment> {
     const temporary = join(this.#directory, `tmp-${name}`);
     const path = join(this.#directory, name);
@@ -128,7 +139,7 @@ export class SpareSegments {
       }
       await file.sync();
     } catch (error) {
-      // On a full device an unfinished file would only take space.
+      // Remove the unfinished file, which would only waste space on a device that may be full.
       await this.#disk.remove(path).catch(() => {});
       throw error;
     } finally {

@@ -5,19 +5,20 @@ import { StorageError } from '../errors.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
 import { bytesBefore } from './needed-segments.ts';
-import { carryOut, nanosecondsOf } from './repair.ts';
+import { applyRepairs, nanosecondsOf } from './repair.ts';
 import { type Scan, type ScanOptions, scan } from './scan.ts';
 
-/** A data directory after its repairs. */
+/** The state of a data directory after its repairs. */
 export interface Recovered extends Scan {
-  /** The files that were there before the repairs. */
+  /** The files that existed before the repairs. */
   readonly names: readonly string[];
 }
 
 /**
- * Reads the directory and repairs the leftovers of a crash. Opens the checkpoint, and removes it if the log does not lead on from it.
- * @param onSnapshot gets the checkpoint, if there is one, while the log is read
- * @throws StorageError when the directory is damaged (docs/storage-format.md, "Recovery")
+ * Reads the data directory and cleans up after any crash. Also opens the checkpoint, and removes it
+ * if the log cannot be replayed from the checkpoint's last entry.
+ * @param onSnapshot called with the checkpoint, if there is one, while the log is being read
+ * @throws StorageError if the directory is corrupt (see "Recovery" in docs/storage-format.md)
  */
 export async function recover(
   store: DiskRaftStoreOptions,
@@ -26,11 +27,11 @@ export async function recover(
 ): Promise<Recovered> {
   const { clock, directory, disk, logger } = store;
   const names = await makeVisibleDurable(store);
-  // The log behind the checkpoint is read together with its tables.
+  // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
   let quick: Promise<Scan | undefined> | undefined;
   await checkpoint.open(names, (meta) => {
     quick = scanQuickly(store, meta);
-    // The error is thrown below.
+    // Avoid an unhandled rejection. The error is thrown when the scan is awaited below.
     quick.catch(() => {});
   });
   const { meta } = checkpoint;
@@ -39,14 +40,15 @@ export async function recover(
   const behindCheckpoint = await (quick ?? scanQuickly(store, meta));
   const found = (meta && behindCheckpoint) ?? (await scanCompletely(store));
   for (const finding of found.findings) logFinding(logger, finding);
-  await carryOut(disk, directory, found.repairs, nanosecondsOf(clock));
+  await applyRepairs(disk, directory, found.repairs, nanosecondsOf(clock));
   if (!found.fromCheckpoint) await checkpoint.drop();
   return { ...found, names };
 }
 
 /**
- * Syncs the vote and the names in the directory, and returns the names. A process that was killed may have written them without a sync: this
- * process can read them, but a power cut would still lose them.
+ * Syncs the data directory and the files that hold the term and vote, and returns the directory's
+ * file names. A previous process may have been killed after changing them but before the fsync.
+ * This process would see those changes, but a power failure could still undo them.
  */
 async function makeVisibleDurable(store: DiskRaftStoreOptions): Promise<readonly string[]> {
   const { directory, disk } = store;
@@ -57,7 +59,8 @@ async function makeVisibleDurable(store: DiskRaftStoreOptions): Promise<readonly
 }
 
 /**
- * Reads only what a start from the checkpoint with this last entry needs. Changes nothing. Undefined: such a start is not possible.
+ * Reads only what is needed to start from the given checkpoint, without modifying anything. Returns
+ * undefined if that is not possible.
  */
 async function scanQuickly(
   store: DiskRaftStoreOptions,
@@ -71,8 +74,10 @@ async function scanQuickly(
 }
 
 /**
- * Scans the directory for a start without a checkpoint. With autoRecovery it applies the remedy of the first error and scans again.
- * @throws StorageError when the directory is damaged
+ * Scans the whole directory, in order to start without a checkpoint. If the scan finds an error and
+ * `autoRecovery` is set, the repairs suggested for the first error are applied and the scan is
+ * repeated once.
+ * @throws StorageError if the directory is corrupt
  */
 async function scanCompletely(store: DiskRaftStoreOptions): Promise<Scan> {
   const { disk, directory, autoRecovery, clock, logger } = store;
@@ -81,7 +86,7 @@ async function scanCompletely(store: DiskRaftStoreOptions): Promise<Scan> {
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
   if (autoRecovery && remedy !== undefined) {
     for (const finding of found.findings) logFinding(logger, finding);
-    await carryOut(disk, directory, remedy, nanosecondsOf(clock));
+    await applyRepairs(disk, directory, remedy, nanosecondsOf(clock));
     found = await scan(options);
   }
   const error = found.findings.find(({ severity }) => severity === 'error');

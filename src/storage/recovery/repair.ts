@@ -5,10 +5,11 @@ import { closeSegmentFile } from '../log/segment-files.ts';
 import type { Repair } from './findings.ts';
 
 /**
- * Makes repairs in the given order; each is durable before the next begins. After a crash the next scan finds the repairs
- * that are left. `nanoseconds`, the present time, becomes part of the names of files that are moved aside.
+ * Applies repairs in order, making each durable before starting the next. After a crash, the next
+ * scan finds the remaining ones. `nanoseconds` is the current time, which goes into the names of
+ * files that are moved aside.
  */
-export async function carryOut(
+export async function applyRepairs(
   disk: Disk,
   directory: string,
   repairs: readonly Repair[],
@@ -78,7 +79,7 @@ async function copyBytes(source: ReadableFile, target: WritableFile): Promise<vo
 
 const copyStepBytes = 1024 * 1024;
 
-/** A path `corrupt-<time>-<name>` that does not exist yet. */
+/** Returns an unused path of the form `corrupt-<time>-<name>`. */
 async function asidePath(
   disk: Disk,
   directory: string,
@@ -91,7 +92,7 @@ async function asidePath(
   return join(directory, `corrupt-${at}-${basename(path)}`);
 }
 
-/** The present time, for the names of files that are moved aside. */
+/** Returns the current time, for naming files that are moved aside. */
 export function nanosecondsOf(clock: Clock): bigint {
   return BigInt(Math.floor(clock.now() * 1000)) * 1000n;
 }

@@ -25,7 +25,10 @@ import { firstNeeded } from './needed-segments.ts';
 import type { LogScanOptions, LogScanResult, SegmentReport } from './segment-scan.ts';
 import { findUnwritten, type Unwritten } from './unwritten-segments.ts';
 
-/** Reads and checks every segment, and finds out which of them form the log. Changes nothing. */
+/**
+ * Reads and verifies every segment and determines which ones make up the log, without modifying
+ * anything.
+ */
 export async function scanSegments(options: LogScanOptions): Promise<LogScanResult> {
   const scan = new LogScan(options);
   await scan.run();
@@ -61,9 +64,10 @@ class LogScan implements LogScanResult {
   async run(): Promise<void> {
     const open = openSegments(this.#options.names);
     const run = this.#contiguousRun(closedSegments(this.#options.names));
-    // The spare segments are not in the cache of the operating system. The disk reads them beside the others.
+    // Start checking which open segments contain only zeros. Reading them is slow because they are
+    // not in the kernel's page cache, so do it concurrently with reading the closed segments.
     this.#unwritten = findUnwritten(this.#options, open);
-    // The step that waits for `#unwritten` gets the error.
+    // Avoid an unhandled rejection. The error surfaces in the step that awaits `#unwritten`.
     this.#unwritten.catch(() => {});
     const { checkpoint, directory, disk, keepBytes = Number.POSITIVE_INFINITY } = this.#options;
     if (checkpoint !== undefined) {
@@ -73,13 +77,13 @@ class LogScan implements LogScanResult {
       this.#heads = new HeadsAhead(disk, directory, checkpoint.index, wanted);
     }
     if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
-      this.#checkContradiction();
+      this.#checkSnapshotConflict();
     }
     await this.#unwritten;
     if (checkpoint === undefined) await this.#reportOthers();
   }
 
-  /** Reads the closed segments. Returns false when the log cannot be read further. */
+  /** Reads the closed segments. Returns false if the log cannot be read any further. */
   async #readRun(run: readonly NamedSegment[], open: readonly OpenSegment[]): Promise<boolean> {
     const last = run.at(-1)?.last ?? this.#snapshotIndex;
     if (last < this.#snapshotIndex) {
@@ -98,8 +102,9 @@ class LogScan implements LogScanResult {
   }
 
   /**
-   * The newest closed segment, and the segments before it without a gap. The others overlap with these, or the snapshot
-   * covers them: plans their repair.
+   * Returns the newest closed segments that follow one another without a gap, in log order. Of the
+   * other segments, those that overlap this sequence are scheduled to be moved aside, and those
+   * that the snapshot covers are scheduled for removal.
    */
   #contiguousRun(all: readonly NamedSegment[]): NamedSegment[] {
     const rest = [...all].sort((a, b) => b.last - a.last || a.first - b.first);
@@ -113,7 +118,7 @@ class LogScan implements LogScanResult {
     return run;
   }
 
-  /** Reads one closed segment. Returns false when the log cannot be read further. */
+  /** Reads one closed segment. Returns false if the log cannot be read any further. */
   async #readClosed(
     segment: NamedSegment,
     run: readonly NamedSegment[],
@@ -156,7 +161,10 @@ class LogScan implements LogScanResult {
     return false;
   }
 
-  /** With a checkpoint: reads what the start needs of a closed segment. Returns false if it has to be read completely. */
+  /**
+   * When starting from a checkpoint, reads only the necessary parts of a closed segment. Returns
+   * false if it needs a full scan.
+   */
   async #readHeads({ first, last }: NamedSegment): Promise<boolean> {
     const entries = await this.#heads?.next();
     if (entries === undefined) return false;
@@ -169,7 +177,10 @@ class LogScan implements LogScanResult {
     return true;
   }
 
-  /** Reads the open segments: they continue the log in the order of their numbers. False when that is not possible. */
+  /**
+   * Reads the open segments, which continue the log in counter order. Returns false if that is not
+   * possible.
+   */
   async #readOpen(open: readonly OpenSegment[]): Promise<boolean> {
     const unwritten = await this.#unwritten;
     for (const [at, { name }] of open.entries()) {
@@ -223,20 +234,29 @@ class LogScan implements LogScanResult {
     return false;
   }
 
-  /** Moves segments aside, newest first: when a crash interrupts this, the remaining ones still have no gap. */
+  /**
+   * Schedules segments to be moved aside, newest first, so that a crash partway through leaves no
+   * gap in the rest.
+   */
   #aside(segments: readonly { readonly name: string }[]): Repair[] {
     return segments
       .map(({ name }) => ({ kind: 'moveAside', path: this.#path(name) }) as const)
       .reverse();
   }
 
-  /** The segment holds all entries that its name tells. Zeros behind them come from a program that copied the file. */
+  /**
+   * Handles a closed segment that holds all the entries that its name promises, followed by zeros.
+   * Some programs leave such padding when they copy the file.
+   */
   #cutZeros(path: string, { usedBytes }: SegmentScan, { first, last }: NamedSegment): void {
-    this.#warn(path, usedBytes, 'there are zeros behind the entries', 'They are cut off');
+    this.#warn(path, usedBytes, 'there are zeros after the last entry', 'They are cut off');
     this.repairs.push({ kind: 'close', path, usedBytes, segment: { first, last } });
   }
 
-  /** `later` is the first segment behind the gap. */
+  /**
+   * Reports as an error that entries `from` to `to` are missing from the log. `later` is the first
+   * segment after the gap.
+   */
   #refuseGap(from: number, to: number, later: { readonly name: string }): false {
     this.findings.push({
       severity: 'error',
@@ -248,7 +268,7 @@ class LogScan implements LogScanResult {
     return false;
   }
 
-  /** Adds the segments that were not read so far to `segments`. */
+  /** Adds the segments that have not been read yet to `segments`. */
   async #reportOthers(): Promise<void> {
     const read = new Set(this.segments.map(({ name }) => name));
     for (const name of this.#options.names) {
@@ -259,17 +279,18 @@ class LogScan implements LogScanResult {
     }
   }
 
-  /** The open segments that hold more than zeros. */
+  /** Returns the open segments that contain anything other than zeros. */
   async #written(open: readonly OpenSegment[]): Promise<OpenSegment[]> {
     const unwritten = await this.#unwritten;
     return open.filter(({ name }) => !unwritten.has(name));
   }
 
   /**
-   * A snapshot from the leader replaces the whole log. After a crash before the old log was removed, the snapshot's last entry
-   * may have another term in that log. Then the log is outdated and is moved aside.
+   * Schedules the log to be moved aside if it conflicts with the snapshot, that is, if it has a
+   * different term at the snapshot's last index. This happens when a snapshot from the leader was
+   * meant to replace the entire log, but the server crashed before it removed the old log.
    */
-  #checkContradiction(): void {
+  #checkSnapshotConflict(): void {
     const { snapshot, directory } = this.#options;
     if (snapshot === undefined || this.termAtSnapshot === undefined) return;
     if (this.termAtSnapshot === snapshot.term) return;
@@ -286,7 +307,9 @@ class LogScan implements LogScanResult {
     this.next = (this.#snapshotIndex + 1) as Index;
   }
 
-  /** Reads a segment and adds it to `segments`. `first` is the index of its first entry, if that is known. */
+  /**
+   * Scans a segment and adds it to `segments`. `first` is the index of its first entry, if known.
+   */
   async #scan(
     name: string,
     kind: SegmentReport['kind'],
@@ -302,7 +325,7 @@ class LogScan implements LogScanResult {
       const { batches, usedBytes, end } = scan;
       const known = first !== undefined && scan.entries > 0;
       const entries = known ? { first, last: (first + scan.entries - 1) as Index } : undefined;
-      // An open segment gets its name when the log is repaired.
+      // An open segment will be renamed when the log is repaired, so refer to it by its final name.
       if (entries !== undefined)
         segment.path = this.#path(closedSegmentName(entries.first, entries.last));
       const report = { name, kind, entries, batches, usedBytes, end: end.kind };
@@ -361,7 +384,10 @@ class LogScan implements LogScanResult {
   }
 }
 
-/** Compares a closed segment with its name. Returns what is wrong, or undefined. */
+/**
+ * Checks a closed segment's contents against its name. Returns the problem, or undefined if there
+ * is none.
+ */
 function closedDamage(
   scan: SegmentScan,
   { first, last }: ClosedSegment,
@@ -373,7 +399,7 @@ function closedDamage(
   return { offset: usedBytes, what: `holds ${entries} entries, its name says ${expected}` };
 }
 
-/** The repair that keeps the readable entries of a damaged segment. */
+/** Returns the repair that preserves the readable entries of a corrupt segment. */
 function salvage(path: string, first: Index, { entries, usedBytes }: SegmentScan): Repair {
   if (entries === 0) return { kind: 'moveAside', path };
   const segment = { first, last: (first + entries - 1) as Index };

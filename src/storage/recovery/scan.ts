@@ -12,39 +12,57 @@ import { scanSegments } from './scan-segments.ts';
 import { type SnapshotScan, type SnapshotsToCheck, scanSnapshots } from './scan-snapshots.ts';
 import type { LogScanResult } from './segment-scan.ts';
 
-/** What a data directory holds, what is wrong with it, and which repairs the next start makes. */
+/** A data directory's contents, its problems, and the repairs that the next startup will make. */
 export interface Scan {
-  /** Undefined when term and vote are damaged. */
+  /** Undefined if the term and vote are corrupt. */
   readonly metadata: Metadata | undefined;
   readonly snapshots: SnapshotScan['snapshots'];
-  /** The snapshot or the checkpoint that the next start loads. */
+  /** The snapshot or checkpoint that the next startup will load. */
   readonly snapshot: SnapshotMeta | undefined;
-  /** The log leads on from the checkpoint. */
+  /**
+   * Whether the server can start from the checkpoint, which requires that the log can be replayed
+   * from the checkpoint's last entry.
+   */
   readonly fromCheckpoint: boolean;
   readonly log: LogScanResult;
-  /** With an error among them, a server refuses to start. */
+  /**
+   * The problems that the scan found. A server refuses to start if any of them has the severity
+   * `error`.
+   */
   readonly findings: readonly Finding[];
-  /** Make them in this order, and only when no finding is an error. */
+  /**
+   * The repairs to make before starting. They must be applied in order, and only if none of the
+   * `findings` is an error.
+   */
   readonly repairs: readonly Repair[];
 }
 
 export interface ScanOptions extends KeptData {
   readonly disk: Disk;
   readonly directory: string;
-  /** How many entries that the snapshot covers the result includes. Undefined: the result includes no entries at all. */
+  /**
+   * How many entries covered by the snapshot to include in the result. If undefined, the result
+   * includes no entries at all.
+   */
   readonly trailingEntries: number | undefined;
-  /** Checks every snapshot. Otherwise the scan starts with the newest one and stops at the first that is undamaged. */
+  /**
+   * Whether to verify every snapshot. Otherwise, the scan starts with the newest and stops at the
+   * first intact one.
+   */
   readonly allSnapshots: boolean;
   /**
-   * The last entry of an undamaged checkpoint. Then the scan is quick: it reads only what a start from the checkpoint needs, and
-   * tells whether that is possible (`fromCheckpoint`).
+   * The last entry of an intact checkpoint. If given, the scan reads only what is needed to start
+   * from that checkpoint, and reports in `fromCheckpoint` whether this is possible.
    */
   readonly checkpoint?: SnapshotMeta | undefined;
-  /** With a checkpoint: the most bytes of the log before it that the result includes. */
+  /** The maximum amount of log before the checkpoint to include in the result. */
   readonly trailingBytes?: number | undefined;
 }
 
-/** Reads and checks a data directory (docs/storage-format.md, "Recovery"). Changes nothing. */
+/**
+ * Reads and verifies a data directory without modifying it. See "Recovery" in
+ * docs/storage-format.md.
+ */
 export async function scan(options: ScanOptions): Promise<Scan> {
   const { disk, directory, trailingEntries, checkpoint } = options;
   const names = [...(await disk.list(directory))].sort();
@@ -73,23 +91,25 @@ export async function scan(options: ScanOptions): Promise<Scan> {
   findings.push(...log.findings);
   repairs.push(...log.repairs);
   if (metadata) checkTerm(directory, metadata, found, log, findings);
-  const fromCheckpoint = checkpoint !== undefined && leadsOn(checkpoint, chosen?.id, log);
+  const fromCheckpoint = checkpoint !== undefined && logContinuesFrom(checkpoint, chosen?.id, log);
   const snapshot = fromCheckpoint ? checkpoint : chosen?.meta;
   const { snapshots } = found;
   return { metadata, snapshots, snapshot, fromCheckpoint, log, findings, repairs };
 }
 
-/** Which snapshots are read to the end. With a checkpoint none is needed. */
+/** Decides which snapshots to verify in full. With a checkpoint, none is needed. */
 function checked({ allSnapshots, checkpoint }: ScanOptions): SnapshotsToCheck {
   if (allSnapshots) return 'all';
   return checkpoint === undefined ? 'until undamaged' : 'none';
 }
 
 /**
- * Whether a start can load the checkpoint and apply the log behind it. When the newest snapshot is newer than the checkpoint, the
- * log must have its last entry, too: otherwise the snapshot came from the leader, and the log is older.
+ * Returns whether the server can load the checkpoint and replay the log from there. If the latest
+ * snapshot is newer than the checkpoint, the log must also contain the snapshot's last entry. If it
+ * does not, that snapshot was received from a leader and supersedes both the log and the
+ * checkpoint.
  */
-function leadsOn(
+function logContinuesFrom(
   checkpoint: EntryName,
   snapshot: EntryName | undefined,
   log: LogScanResult,
@@ -122,8 +142,8 @@ async function metadataOrFinding(
 }
 
 /**
- * Reports the damaged snapshots. The server can do without a damaged snapshot when an older snapshot (or the empty state) and
- * the log after it reach the damaged snapshot's last entry.
+ * Reports the corrupt snapshots. A corrupt snapshot is dispensable if the log can be replayed up to
+ * its last entry, starting from an older snapshot or from the empty state.
  */
 function judgeDamagedSnapshots(
   found: SnapshotScan,
@@ -152,8 +172,8 @@ function olderState(found: SnapshotScan): string {
 }
 
 /**
- * The stored term must be at least the term of every entry, because a server stores a term before the entries of that term.
- * Otherwise the newest metadata is lost.
+ * Checks that the stored term is at least that of every entry. A server always stores a term before
+ * any of its entries, so a lower term means that the latest metadata has been lost.
  */
 function checkTerm(
   directory: string,
@@ -178,7 +198,7 @@ function checkTerm(
   });
 }
 
-/** The index of the first entry in the log after the repairs; undefined when the log is empty. */
+/** Returns the log's first index after the repairs, or undefined if the log is empty. */
 export function firstIndex(log: LogScanResult): Index | undefined {
   return log.closed[0]?.first;
 }

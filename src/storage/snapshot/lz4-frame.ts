@@ -2,27 +2,29 @@ import { compressSync, uncompressSync } from 'lz4-napi';
 import type { XXHash, XXHashAPI } from 'xxhash-wasm';
 
 /**
- * The format of LZ4 frames (version 1.6.x of its specification), as snapshots use it:
+ * The LZ4 frame format (specification version 1.6.x), as used by snapshots:
  *
  *   u32 magic 0x184D2204
- *   u8  FLG   version 01, independent blocks, block checksums, content size, content checksum, 0, dictionary
- *   u8  BD    largest block, in bits 4-6: 4 = 64 KiB, 5 = 256 KiB, 6 = 1 MiB, 7 = 4 MiB
- *   u64 content size, if FLG says so
- *   u32 dictionary id, if FLG says so (not supported)
- *   u8  header checksum: the second byte of xxh32 over FLG and everything up to here
- *   blocks { u32 length, top bit set when not compressed; data; u32 xxh32 of data, if FLG says so }
+ *   u8  FLG   version 01, independent blocks, block checksums, content size,
+ *             content checksum, 0, dictionary
+ *   u8  BD    maximum block size, in bits 4-6: 4 = 64 KiB, 5 = 256 KiB, 6 = 1 MiB, 7 = 4 MiB
+ *   u64 content size, if set in FLG
+ *   u32 dictionary id, if set in FLG (not supported)
+ *   u8  header checksum: the second byte of the xxh32 of everything from FLG to here
+ *   blocks { u32 length, top bit set if uncompressed; data; u32 xxh32 of data, if set in FLG }
  *   u32 0
- *   u32 xxh32 of the content, if FLG says so
+ *   u32 xxh32 of the content, if set in FLG
  *
- * Frames that we write always have the content size, which C dqlite needs to allocate its buffer. Their blocks are independent.
- * For the rest see `FrameStyle`. We read every frame that the format allows, except frames with a dictionary.
+ * The frames that we write always have independent blocks and include the content size, which C
+ * dqlite needs to allocate its buffer. See `FrameStyle` for the remaining choices. We can read any
+ * valid frame that does not use a dictionary.
  */
 export const frameMagic = 0x184d2204;
 
-/** Uncompressed length of the blocks that we write. The last block may be shorter. */
+/** The uncompressed length of the blocks that we write. The last block may be shorter. */
 export const frameBlockBytes = 65_536;
 
-/** Length of the header that we write. */
+/** The length of the header that we write. */
 export const frameHeaderBytes = 15;
 
 const endMark = Buffer.alloc(4);
@@ -31,23 +33,23 @@ const sizedFlags = 0x68;
 const contentChecksumFlag = 0x04;
 const blockChecksumFlag = 0x10;
 const uncompressedBit = 0x80000000;
-/** A linked block may refer to this much of the content before it. */
+/** How far back into the preceding content a linked block may refer. */
 const dictionaryBytes = 64 * 1024;
 
-/** How a frame is written. */
+/** The options for writing a frame. */
 export interface FrameStyle {
-  /** The uncompressed length of the blocks: 65 536, or four times as much. The last one may be shorter. */
+  /** The uncompressed block size: 64 KiB or 256 KiB. The last block may be shorter. */
   readonly blockBytes: 65_536 | 262_144;
-  /** What has a checksum: the whole content, or each compressed block, which takes less time. */
+  /** Whether to checksum the content as a whole, or each compressed block, which is faster. */
   readonly checksums: 'content' | 'blocks';
 }
 
-/** Snapshots: with small blocks writer and reader need little memory. */
+/** Snapshots use small blocks, so that both writer and reader need little memory. */
 const snapshotStyle: FrameStyle = { blockBytes: frameBlockBytes, checksums: 'content' };
 
-/** The fields of a frame's header. */
+/** A decoded frame header. */
 export interface FrameHeader {
-  /** Length of the header itself. */
+  /** The length of the header itself. */
   readonly sizeBytes: number;
   readonly linkedBlocks: boolean;
   readonly blockChecksums: boolean;
@@ -57,8 +59,8 @@ export interface FrameHeader {
 }
 
 /**
- * Encodes one frame in pieces. Call `block` for each block, then `end`, then `header`: the header belongs at the start of
- * the file, but holds the size of the content.
+ * Encodes one frame incrementally. Call `block` for each block, then `end`, then `header`. The
+ * header goes at the start of the file, but is produced last because it contains the content size.
  */
 export class FrameEncoder {
   readonly #xxhash: XXHashAPI;
@@ -72,32 +74,46 @@ export class FrameEncoder {
     this.#content = style.checksums === 'content' ? hash.create32() : undefined;
   }
 
-  /** The number of content bytes that were encoded so far. */
+  /** The number of content bytes encoded so far. */
   get contentSize(): number {
     return this.#contentSize;
   }
 
-  /** The next block: its length word, its bytes, and its checksum if it has one. `content` is copied. */
+  /**
+   * Encodes the next block, returning its 4-byte length field, its bytes and, if enabled, its
+   * checksum. The result never references `content`, so the caller may reuse that buffer.
+   */
   block(content: Buffer): readonly Buffer[] {
+    return this.transientBlock(content).map((part) =>
+      part === content ? Buffer.from(part) : part,
+    );
+  }
+
+  /**
+   * Like `block`, but avoids a copy. If `content` is incompressible, the result references it
+   * directly, so the caller must not modify it until the result has been written.
+   */
+  transientBlock(content: Buffer): readonly Buffer[] {
     this.#content?.update(content);
     this.#contentSize += content.length;
-    // The library puts the length of the content before the block. The frame format has no such field.
+    // Strip the uncompressed length that the library prepends to the block, since the frame format
+    // has no such field.
     const compressed = compressSync(content).subarray(4);
     const isSmaller = compressed.length < content.length;
-    const bytes = isSmaller ? compressed : Buffer.from(content);
+    const bytes = isSmaller ? compressed : content;
     const word = wordOf(isSmaller ? bytes.length : bytes.length | uncompressedBit);
     return this.#content === undefined
       ? [word, bytes, wordOf(this.#xxhash.h32Raw(bytes))]
       : [word, bytes];
   }
 
-  /** The bytes after the last block. */
+  /** Returns the trailer that follows the last block. */
   end(): Buffer {
     if (this.#content === undefined) return endMark;
     return Buffer.concat([endMark, wordOf(this.#content.digest())]);
   }
 
-  /** The bytes before the first block. Call this last. */
+  /** Returns the header that precedes the first block. Call this last. */
   header(): Buffer {
     const { blockBytes, checksums } = this.#style;
     const checksumFlag = checksums === 'content' ? contentChecksumFlag : blockChecksumFlag;
@@ -111,7 +127,10 @@ export class FrameEncoder {
   }
 }
 
-/** The frame header at the start of a file; a text that says what is wrong when there is none that we can read. */
+/**
+ * Decodes the frame header at the start of a file. If it is invalid or unsupported, returns a
+ * string that describes the problem.
+ */
 export function decodeFrameHeader(hash: XXHashAPI, bytes: Buffer): FrameHeader | string {
   if (bytes.length < 7) return 'the frame is cut off in its header';
   const flg = bytes.readUInt8(4);
@@ -135,12 +154,15 @@ export function decodeFrameHeader(hash: XXHashAPI, bytes: Buffer): FrameHeader |
   };
 }
 
-/** Decodes the blocks of one frame. Call `block` for each block in order, then `damage`. */
+/**
+ * Decodes the blocks of one LZ4 frame. Call `block` for each block in order, and then call `damage`
+ * to verify the frame as a whole.
+ */
 export class FrameDecoder {
   readonly #header: FrameHeader;
   readonly #xxhash: XXHashAPI;
   readonly #content: XXHash<number>;
-  /** The last bytes of the content so far, for linked blocks. */
+  /** The most recently decoded content, which linked blocks may refer to. */
   #dictionary: Buffer = noDictionary;
   #contentSize = 0;
 
@@ -155,10 +177,10 @@ export class FrameDecoder {
   }
 
   /**
-   * The content of a block, from its length word and its bytes. `checksum` is undefined when the frame has no block
-   * checksums.
+   * Decodes a block, given its 4-byte length field (`word`) and its bytes. `checksum` is undefined
+   * if the frame has no block checksums.
    *
-   * @throws Error that says what is wrong with the block
+   * @throws Error describing what is wrong with the block
    */
   block(word: number, bytes: Buffer, checksum: number | undefined): Buffer {
     if (checksum !== undefined && this.#xxhash.h32Raw(bytes) >>> 0 !== checksum) {
@@ -172,8 +194,9 @@ export class FrameDecoder {
   }
 
   /**
-   * Checks size and checksum of the whole content, after the last block. Returns a text that says what is wrong, or
-   * undefined. `checksum` is the content checksum of the frame, if it has one.
+   * Verifies the size and checksum of the entire content after the last block. Returns a
+   * description of the problem, or undefined if there is none. `checksum` is the frame's content
+   * checksum, if it has one.
    */
   damage(checksum: number | undefined): string | undefined {
     const { contentSize } = this.#header;
@@ -199,8 +222,9 @@ export class FrameDecoder {
 }
 
 /**
- * The content of a block that does not need the ones before it, from its length word and its bytes.
- * @throws Error when the bytes are no such block
+ * Decodes a block that does not refer to earlier blocks, given its 4-byte length field (`word`) and
+ * its bytes.
+ * @throws Error if the bytes are not a valid independent block
  */
 export function decodeBlock(word: number, bytes: Buffer): Buffer {
   return isUncompressed(word) ? bytes : uncompressed(bytes, frameBlockBytes, noDictionary);
@@ -213,7 +237,7 @@ function uncompressed(bytes: Buffer, maxBytes: number, dictionary: Buffer): Buff
   return dictionary.length === 0 ? uncompressSync(sized) : uncompressSync(sized, dictionary);
 }
 
-/** The number of bytes of a block, from its length word. */
+/** Extracts a block's byte count from its 4-byte length field, whose top bit is a flag. */
 export function blockLength(word: number): number {
   return word & ~uncompressedBit;
 }

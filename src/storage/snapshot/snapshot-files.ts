@@ -11,24 +11,32 @@ import { SnapshotPages } from './snapshot-pages.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 import { writeSnapshotData } from './snapshot-writer.ts';
 
-/** How many snapshots are kept. When the newest is damaged, recovery uses the older one and the log after it. */
+/**
+ * The number of snapshots retained. If the newest is corrupt, recovery uses the older one and the
+ * log that follows it.
+ */
 const kept = 2;
 
-/** For less space no snapshot is written: 64 MiB. */
+/**
+ * An extra snapshot is only written to reclaim disk space if it would free at least this many
+ * bytes.
+ */
 const worthwhileBytes = 64 * 1024 * 1024;
 
-/** Oldest first: by term, then index, then time. */
+/** Orders snapshots from oldest to newest: by term, then index, then timestamp. */
 export function compareSnapshots(a: SnapshotId, b: SnapshotId): number {
   return a.term - b.term || a.index - b.index || a.timestamp - b.timestamp;
 }
 
-/** The snapshots of a directory. One `publish` at a time. */
+/** Manages the snapshots in a directory. Calls to `publish` must not overlap. */
 export class SnapshotFiles {
   readonly #disk: Disk;
   readonly #directory: string;
-  /** Oldest first. */
+  /** The snapshots in the directory, oldest first. */
   #ids: SnapshotId[];
-  /** The names of damaged snapshots. Their files go when a new snapshot is in place. */
+  /**
+   * The names of corrupt snapshots. Their files are removed once a new snapshot has been published.
+   */
   readonly #damaged = new Set<string>();
   #temporaries = 0;
 
@@ -39,8 +47,10 @@ export class SnapshotFiles {
   }
 
   /**
-   * Compresses content into a temporary file.
-   * @param arriving the content goes first to this file, which stays when `chunks` fail
+   * Compresses a snapshot's contents into a temporary file.
+   * @param arriving if given, the data is written to this path and only renamed once it is
+   * complete. If `chunks` fails partway, that file is kept, so that the next transfer can reuse its
+   * pages
    */
   async write(chunks: AsyncIterable<Uint8Array>, arriving?: string): Promise<StoredSnapshot> {
     this.#temporaries += 1;
@@ -52,8 +62,9 @@ export class SnapshotFiles {
   }
 
   /**
-   * Puts a written snapshot in place: gives first the description and then the data its final name, each durably. Then
-   * removes all but the two newest undamaged snapshots. May be called again after a DiskFullError.
+   * Publishes a written snapshot by durably renaming first its metadata and then its data.
+   * Afterwards, it removes all but the two newest intact snapshots. May be retried after a
+   * DiskFullError.
    */
   async publish(meta: SnapshotMeta, stored: StoredSnapshot, timestamp: number): Promise<void> {
     const id = this.#unique({ term: meta.term, index: meta.index, timestamp });
@@ -74,37 +85,47 @@ export class SnapshotFiles {
     await this.#removeOld();
   }
 
-  /** The oldest undamaged snapshot. */
+  /** The oldest intact snapshot. */
   get oldest(): SnapshotId | undefined {
     return this.#undamaged()[0];
   }
 
-  /** The newest undamaged snapshot. */
+  /** The newest intact snapshot. */
   get newest(): SnapshotId | undefined {
     return this.#undamaged().at(-1);
   }
 
-  /** Most of the data that the newest snapshot has was deleted: now there are `sizeBytes`. */
+  /**
+   * Returns whether the newest snapshot's file is much larger than the databases are now, which
+   * means that most of its data has since been deleted. `sizeBytes` is the current size of the
+   * databases.
+   */
   async isMuchLargerThan(sizeBytes: number): Promise<boolean> {
     return (await this.#sizeOf(this.newest)) > 2 * sizeBytes + worthwhileBytes;
   }
 
-  /** The older of the two snapshots takes most of the space: much data was deleted before the newer one. */
+  /**
+   * Returns whether the older of the two retained snapshots, which is only kept as a fallback, is
+   * much larger than the newer one. That happens if a lot of data was deleted between the two.
+   */
   async isReserveLarge(): Promise<boolean> {
     return (
       (await this.#sizeOf(this.oldest)) > 2 * (await this.#sizeOf(this.newest)) + worthwhileBytes
     );
   }
 
-  /** The size of a file, which is compressed. 0: there is none. */
+  /** Returns a snapshot's compressed file size, or 0 if there is no such file. */
   async #sizeOf(id: SnapshotId | undefined): Promise<number> {
     const file = id && (await this.#disk.openForReading(this.#pathOf(id)).catch(() => undefined));
     await file?.close();
     return file?.sizeBytes ?? 0;
   }
 
-  /** This snapshot is damaged: nobody gets it any more. Returns false if it was removed meanwhile. */
-  distrust(id: SnapshotId): boolean {
+  /**
+   * Marks a snapshot as corrupt, so that it is never used again. Returns false if it has already
+   * been removed.
+   */
+  markCorrupt(id: SnapshotId): boolean {
     this.#damaged.add(snapshotName(id));
     return this.#ids.some((one) => compareSnapshots(one, id) === 0);
   }
@@ -113,7 +134,7 @@ export class SnapshotFiles {
     return this.#ids.filter((id) => !this.#damaged.has(snapshotName(id)));
   }
 
-  /** Opens the newest snapshot of this term and index. */
+  /** Opens the newest snapshot with this term and index. */
   async open(meta: SnapshotMeta): Promise<SnapshotData> {
     const id = this.#find(meta);
     if (id === undefined) {
@@ -124,13 +145,19 @@ export class SnapshotFiles {
     return new OpenSnapshot(reader, await reader.contentSize());
   }
 
-  /** The pages of the newest snapshot. Undefined: there is none, or they cannot be read one by one. */
+  /**
+   * Opens the newest snapshot for random page access. Returns undefined if there is none, or if its
+   * format does not allow that.
+   */
   async pages(): Promise<SnapshotPages | undefined> {
     const { newest } = this;
     return newest && SnapshotPages.open(this.#disk, this.#pathOf(newest));
   }
 
-  /** Removes the data before the description: recovery removes a description without data, but not data alone. */
+  /**
+   * Removes old snapshots. The data file is removed before the metadata file. If a crash comes in
+   * between, recovery deletes a leftover metadata file, whereas it would keep a leftover data file.
+   */
   async #removeOld(): Promise<void> {
     const newest = this.#undamaged().slice(-kept);
     const old = this.#ids.filter((id) => !newest.includes(id)).map((id) => this.#pathOf(id));
@@ -155,15 +182,21 @@ export class SnapshotFiles {
   }
 }
 
-/** The content of a snapshot in a file. The file is temporary until `moveTo` puts it in place. */
+/** A snapshot's contents in a file, which is temporary until `moveTo` gives it its final name. */
 export class StoredSnapshot implements SnapshotData {
   readonly sizeBytes: number;
-  /** The same databases as a checkpoint, if they may not fit into the memory. */
+  /**
+   * A checkpoint built from this snapshot, from which pages can be read on demand. It is only set
+   * if the databases may not fit in memory.
+   */
   checkpoint: ReceivedCheckpoint | undefined;
   readonly #disk: Disk;
   #path: string;
   #temporary = true;
-  /** Keeps `open` and `rename` of the file apart: an `open` during a `rename` could find neither name. */
+  /**
+   * Serializes opening and renaming the file, because an `open` during a `rename` could find
+   * neither name.
+   */
   readonly #access = new SerialQueue();
 
   constructor(disk: Disk, path: string, sizeBytes: number) {
@@ -181,7 +214,7 @@ export class StoredSnapshot implements SnapshotData {
     }
   }
 
-  /** Gives the file its final name; from then on `release` leaves it alone. */
+  /** Gives the file its final name, after which `release` no longer removes it. */
   moveTo(path: string): Promise<void> {
     return this.#access.run(async () => {
       await this.#disk.rename(this.#path, path);
@@ -190,17 +223,17 @@ export class StoredSnapshot implements SnapshotData {
     });
   }
 
-  /** Removes the file unless it was put in place. */
+  /** Removes the file unless it has been published. */
   release(): void {
     if (!this.#temporary) return;
     this.#temporary = false;
     void this.checkpoint?.discard();
-    // What cannot be removed now is removed at the next start.
+    // If the removal fails, the next startup will take care of it.
     this.#disk.remove(this.#path).catch(() => {});
   }
 }
 
-/** A snapshot that stays readable while newer ones replace it: the file is held open. */
+/** A snapshot whose file is held open, so that it stays readable while newer ones replace it. */
 class OpenSnapshot implements SnapshotData {
   readonly sizeBytes: number;
   readonly #reader: SnapshotReader;
@@ -232,7 +265,10 @@ class OpenSnapshot implements SnapshotData {
     this.#closeUnused();
   }
 
-  /** Closes the file after the last read. A read of a closed descriptor could read another file that got its number. */
+  /**
+   * Closes the file once no read is in progress. A read on a closed descriptor could hit another
+   * file that has reused its number.
+   */
   #closeUnused(): void {
     if (this.#readers === 0) this.#reader.close().catch(() => {});
   }

@@ -17,12 +17,12 @@ import { SnapshotPace } from './snapshot-pace.ts';
 import { leavingSpace } from './snapshot-space.ts';
 
 /**
- * With checkpoints a snapshot is written only when the log behind the last one has reached this share of its size. Until then the
- * log must stay on the disk.
+ * When checkpoints are in use, a full snapshot is written only once the log has grown by this
+ * fraction of the snapshot's size since the last one. Until then, that part of the log must stay on
+ * disk.
  */
 const logShareOfSnapshot = 1 / 2;
 
-/** The dependencies of a `SnapshotKeeper`. */
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
   readonly queue: WriteQueue;
@@ -32,23 +32,32 @@ export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
 }
 
 /**
- * Decides whether a state becomes a checkpoint, a snapshot or both, and removes the log that the snapshots replace.
+ * Decides whether to save the state of the databases as a checkpoint, a full snapshot or both, and
+ * removes the log segments that snapshots make obsolete.
  *
- * A snapshot has all databases, and writing it takes long when they are large. A checkpoint writes only what has changed, and a start reads it
- * faster. Snapshots and log hold everything without it.
+ * A snapshot contains all databases in full, so it is slow to write when they are large. A
+ * checkpoint is incremental and faster to load at startup. It is only an optimization, though:
+ * everything in it can be rebuilt from the snapshots and the log.
  */
 export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDependencies;
   readonly #arriving: ArrivingFiles;
   readonly #pace: SnapshotPace;
-  /** Snapshots are put in place one after the other. */
+  /** Ensures that only one snapshot at a time is published, that is, renamed to its final name. */
   readonly #publishing = new SerialQueue();
   #files: SnapshotFiles;
-  /** The checkpoint is being written as a snapshot. */
+  /** The background write of a checkpoint as a full snapshot, if one is in progress. */
   #whole: Promise<void> | undefined;
-  /** Files are damaged: the next state must become a snapshot, whatever the checkpoint has. */
+  /**
+   * Set when a snapshot or log file is corrupt. The next time Raft asks for a snapshot, a full one
+   * is then written to replace that file, even if an incremental checkpoint would otherwise be
+   * enough.
+   */
   #replacesDamage = false;
-  /** See `OwnSnapshot`. */
+  /**
+   * The oldest log entry that a follower still needs. The log is retained from there on unless the
+   * disk fills up.
+   */
   #neededFrom: Index | undefined;
   #started = false;
   #stopped = false;
@@ -60,7 +69,10 @@ export class SnapshotKeeper {
     this.#files = new SnapshotFiles(deps.disk, deps.directory, []);
   }
 
-  /** Takes over what a start has found. Databases that may not fit into the memory get a checkpoint, from which they are restored. */
+  /**
+   * Initializes from the results of recovery. If the databases may not fit in memory, a checkpoint
+   * is written so that they can be restored from it.
+   */
   async start({ fromCheckpoint, names, snapshot: meta, snapshots }: Recovered): Promise<void> {
     const { checkpoint, directory, disk } = this.#deps;
     this.#arriving.found(names);
@@ -77,21 +89,24 @@ export class SnapshotKeeper {
     }
   }
 
-  /** The log gets these entries. */
-  logGets(entries: readonly Entry[]): void {
-    this.#pace.logGets(entries);
-    this.#deps.checkpointPace.logGets(entries);
+  /** Accounts for entries that are being appended to the log. */
+  recordAppend(entries: readonly Entry[]): void {
+    this.#pace.recordAppend(entries);
+    this.#deps.checkpointPace.recordAppend(entries);
   }
 
-  /** See `RaftStore.writeSnapshot`. */
+  /**
+   * Saves the state as an incremental checkpoint, a full snapshot or both. Resolves to the number
+   * of bytes written (see `RaftStore.writeSnapshot`).
+   */
   async write(snapshot: OwnSnapshot): Promise<number> {
     const { checkpoint, checkpointPace, queue } = this.#deps;
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
     const state = checkpoint.stateOf(data);
-    const isWhole = state === undefined || (await this.#isWholeDue(snapshot));
+    const isWhole = state === undefined || (await this.#isFullSnapshotDue(snapshot));
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
-      queue.watch(checkpoint.follow(meta, state)),
+      queue.watch(checkpoint.writeIncremental(meta, state)),
     );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);
@@ -101,14 +116,21 @@ export class SnapshotKeeper {
     return changedBytes;
   }
 
-  /** See `RaftStore.openSnapshot`. */
+  /**
+   * Opens the given snapshot for reading, from the checkpoint if that has the same contents. The
+   * caller must release it.
+   */
   async open(meta: SnapshotMeta): Promise<SnapshotData> {
     return this.#deps.checkpoint.read(meta) ?? this.#files.open(meta);
   }
 
-  /** See `RaftStore.receiveSnapshot`. */
+  /**
+   * Stores an incoming snapshot from the leader in a temporary file. See
+   * `RaftStore.receiveSnapshot`.
+   */
   async receive(meta: SnapshotMeta, content: ArrivingContent): Promise<Snapshot> {
-    // A leader may send a snapshot at any time. The recovery would remove its temporary file.
+    // Reject the snapshot until recovery has finished. A leader may send one at any time, and
+    // recovery would delete its temporary file.
     if (!this.#started) throw new Error('the store is not loaded');
     const { checkpoint, directory, disk } = this.#deps;
     const store = (chunks: AsyncIterable<Uint8Array>, path?: string): Promise<StoredSnapshot> =>
@@ -122,8 +144,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Puts a snapshot from the leader in place and removes the whole log. Raft asks for it only when the log does not have the
-   * last entry of the snapshot. Call it from a write of the queue.
+   * Installs a snapshot from the leader and discards the entire log. Raft only requests this if the
+   * log does not contain the snapshot's last entry. Must be called from a job on the write queue.
    */
   async install({ meta, data }: Snapshot): Promise<void> {
     const { checkpoint, log, space } = this.#deps;
@@ -132,15 +154,19 @@ export class SnapshotKeeper {
     const stored =
       data instanceof StoredSnapshot
         ? data
-        : await space.patiently(() => this.#files.write(data.chunks()));
-    await space.patiently(() => this.#publish(meta, stored));
+        : await space.retryWhileFull(() => this.#files.write(data.chunks()));
+    await space.retryWhileFull(() => this.#publish(meta, stored));
     await log().restart((meta.index + 1) as Index);
     const received = stored.checkpoint;
     stored.checkpoint = undefined;
     if (received !== undefined) await checkpoint.take(received);
   }
 
-  /** Removes what this server can do without, because the log needs the space more. */
+  /**
+   * Frees disk space for the log when the disk is full. Removes the checkpoint unless it is in use,
+   * any partially received snapshot, and the log segments that were only being kept for a lagging
+   * follower.
+   */
   freeSpace(): void {
     const { checkpoint, queue } = this.#deps;
     queue.watch(checkpoint.dropUnneeded()).catch(() => {});
@@ -151,19 +177,23 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Repairs what `scrubDirectory` has found. After `replacing`, call `write` soon.
-   * @param page the right content of a damaged page. Undefined: no server has it
+   * Repairs corruption found by `scrubDirectory`. A result of `replacing` means that the corrupt
+   * data will be superseded by the next snapshot or checkpoint, so the caller should call `write`
+   * soon.
+   * @param page the correct contents of a corrupt page, or undefined if no server has them
    */
   async repair(damage: Damage, page?: Uint8Array): Promise<Repaired> {
     const { checkpoint, log } = this.#deps;
     switch (damage.kind) {
       case 'page':
-        // The page has changed everywhere since the checkpoint. The next one has its new content.
+        // If no server has a copy of the corrupt page, that version of it must have been
+        // overwritten since the checkpoint was written. No repair is needed then, because the next
+        // checkpoint will store the page's new contents.
         return page === undefined ? 'replacing' : checkpoint.repairPage(damage.page, page);
       case 'checkpoint':
         return checkpoint.repairTables();
       case 'snapshot':
-        if (!this.#files.distrust(damage.id)) return 'unneeded';
+        if (!this.#files.markCorrupt(damage.id)) return 'unneeded';
         break;
       case 'segment': {
         const { last } = damage.segment;
@@ -178,13 +208,16 @@ export class SnapshotKeeper {
     return 'replacing';
   }
 
-  /** Snapshots that are being written fail at their next chunk. */
+  /** Makes snapshots in progress fail at their next chunk. */
   stop(): void {
     this.#stopped = true;
     this.#deps.checkpointPace.close();
   }
 
-  /** Waits for snapshots that are being put in place. Call `stop` before. */
+  /**
+   * Waits for the snapshots that are being written or renamed into place, then closes the
+   * checkpoint. Call `stop` first.
+   */
   async close(): Promise<void> {
     await this.#whole;
     await this.#publishing.run(() => this.#deps.checkpoint.close());
@@ -194,18 +227,21 @@ export class SnapshotKeeper {
     return sizeBytes >= (this.#deps.nonResidentFromBytes ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Whether the databases must be written as a snapshot, although they have a checkpoint. */
-  async #isWholeDue({ meta, data }: Snapshot): Promise<boolean> {
+  /** Returns whether a full snapshot is due in addition to the checkpoint. */
+  async #isFullSnapshotDue({ meta, data }: Snapshot): Promise<boolean> {
     const { newest } = this.#files;
     if (this.#whole !== undefined) return false;
     if (newest === undefined || this.#replacesDamage) return true;
     if (newest.index >= meta.index) return false;
     if (await this.#files.isMuchLargerThan(data.sizeBytes)) return true;
-    const logBytes = await this.#deps.log().bytesBehind(newest.index);
+    const logBytes = await this.#deps.log().bytesAfter(newest.index);
     return logBytes >= data.sizeBytes * logShareOfSnapshot;
   }
 
-  /** Writes the newest checkpoint as a snapshot, while others write the log and newer checkpoints. */
+  /**
+   * Writes the latest checkpoint out as a snapshot, concurrently with log writes and newer
+   * checkpoints.
+   */
   #beginWhole(meta: SnapshotMeta): void {
     const data = this.#deps.checkpoint.read(meta);
     if (data === undefined) return;
@@ -222,7 +258,9 @@ export class SnapshotKeeper {
   async #writeWhole({ meta, data }: Snapshot): Promise<void> {
     await this.#put(meta, data);
     if (!(await this.#files.isReserveLarge())) return;
-    // A copy of the new snapshot is as good a reserve. If it cannot be written, the older snapshot stays.
+    // The older snapshot, which is kept as a fallback, is much larger than the new one. Reclaim its
+    // space by writing a second copy of the new snapshot, which then takes over as the fallback. If
+    // the copy cannot be written, the older snapshot is kept.
     const whole = await this.#files.open(meta);
     await this.#put(meta, whole)
       .catch(() => {})
@@ -231,11 +269,15 @@ export class SnapshotKeeper {
 
   async #put(meta: SnapshotMeta, data: SnapshotData): Promise<void> {
     const { log, queue } = this.#deps;
-    const stored = await this.#store(this.#pace.inSteps(data.chunks()));
-    // The name of an open segment does not tell its first entry. So no open segment may hold an entry of the snapshot.
+    const chunks = data.transientChunks?.() ?? data.chunks();
+    const stored = await this.#store(this.#pace.inSteps(chunks));
+    // Close the open log segment before publishing the snapshot. An open segment's name does not
+    // give its first index, so recovery has to infer it, and can only do that if no open segment
+    // contains an entry that the snapshot covers.
     await queue.between(async () => log().finishCurrent());
     try {
-      // `close` waits only for snapshots that are being put in place already.
+      // Check for shutdown once more before renaming the snapshot into place. `close` only waits
+      // for renames that have already begun, so none may begin after `stop`.
       if (this.#stopped) throw new Error('the store is closed');
       await queue.watch(this.#publish(meta, stored));
       this.#replacesDamage = false;
@@ -245,7 +287,7 @@ export class SnapshotKeeper {
     }
   }
 
-  /** Puts a snapshot in place, then removes the segments that are no longer needed. */
+  /** Publishes a snapshot, then removes the segments that are no longer needed. */
   #publish(meta: SnapshotMeta, stored: StoredSnapshot): Promise<void> {
     const { clock, log } = this.#deps;
     return this.#publishing.run(async () => {
@@ -256,10 +298,14 @@ export class SnapshotKeeper {
     });
   }
 
-  /** @param newest the last entry of the newest snapshot */
+  /**
+   * Removes the log segments that neither recovery nor lagging followers need any longer.
+   * @param newest the last index of the newest snapshot
+   */
   async #removeOldLog(newest = this.#files.newest?.index ?? 0): Promise<void> {
     const { log, trailingEntries, trailingBytes = Number.POSITIVE_INFINITY } = this.#deps;
-    // Keep the log from the older snapshot on: recovery needs both when the new snapshot is damaged.
+    // Two snapshots are retained. Keep the log from the older one onward, because if the newer one
+    // turns out to be corrupt, recovery loads the older one and replays that log.
     const older = this.#files.oldest?.index ?? newest;
     const disposable = Math.min(older, this.#neededFrom ?? older) as Index;
     const old = Math.min(newest - trailingEntries, disposable) as Index;
@@ -267,8 +313,9 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Writes content to a temporary file. An error of `chunks` itself does not count as a failure of the disk.
-   * @param arriving where the file stays after such an error
+   * Writes a snapshot's contents to a temporary file. A disk error puts the store into its failed
+   * state, but an error thrown by `chunks` does not.
+   * @param arriving if given, the path at which the partial file is kept if `chunks` throws
    */
   #store(chunks: AsyncIterable<Uint8Array>, arriving?: string): Promise<StoredSnapshot> {
     const isStopped = (): boolean => this.#stopped;

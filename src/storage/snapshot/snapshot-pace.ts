@@ -3,31 +3,44 @@ import { nextTurn } from '../../base/next-turn.ts';
 import type { Entry } from '../../raft/types.ts';
 import { entryBytes } from '../log/segment.ts';
 
-/** Compressed between two turns of the event loop: some tenths of a millisecond. */
+/**
+ * The number of snapshot bytes compressed per event loop turn, which takes a few tenths of a
+ * millisecond.
+ */
 const stepBytes = 128 * 1024;
 
-/** Clients count as writing for this time after a write of the log. */
+/**
+ * A snapshot only pauses to make way for log writes if there has been a log write within this many
+ * milliseconds.
+ */
 const busyForMs = 20;
 
-/** The rest takes so many times as long as the work before it. */
+/**
+ * While the log is being written to, a snapshot pauses after each step for this many times as long
+ * as the step took.
+ */
 const restFactor = 3;
 
-/** The shortest rest that a timer knows. */
+/** The shortest pause that a timer can provide. */
 const shortestRestMs = 1;
 
-/** The work before a rest includes waits for the disk, which may be long. */
+/**
+ * The longest pause between two steps of a snapshot. Pauses are proportional to the time that a
+ * step took, which can be very long if it had to wait for the disk, so they need a cap.
+ */
 export const longestRestMs = 20;
 
 /**
- * A snapshot rests only while the log has grown by less than this share of what the snapshot has written. The log cannot become shorter
- * before the snapshot ends, so many writes must not delay it.
+ * A snapshot stops pausing for log writes if the log grows too fast, namely by more than this
+ * fraction of the bytes that the snapshot has written so far. The log cannot be compacted until the
+ * snapshot finishes, so heavy write load must not delay it.
  */
 const mostLogShare = 1 / 4;
 
-/** Lets the writes of the log go before a large snapshot. Both use the same thread and the same disk. */
+/** Throttles a large snapshot in favor of log writes, which share its thread and disk. */
 export class SnapshotPace {
   readonly #clock: Clock;
-  /** How many snapshots are being written. Without one, nothing is counted. */
+  /** The number of snapshots being written. Log writes are only counted while there is one. */
   #snapshots = 0;
   #logBytes = 0;
   #busyUntil = 0;
@@ -36,14 +49,14 @@ export class SnapshotPace {
     this.#clock = clock;
   }
 
-  /** Counts entries that the store appends to the log now. */
-  logGets(entries: readonly Entry[]): void {
+  /** Accounts for entries that the store is appending to the log. */
+  recordAppend(entries: readonly Entry[]): void {
     if (this.#snapshots === 0 || entries.length === 0) return;
     for (const entry of entries) this.#logBytes += entryBytes(entry);
     this.#busyUntil = this.#clock.now() + busyForMs;
   }
 
-  /** The same content in small steps, with time for other work between them. */
+  /** Yields the same contents in small steps, leaving time for other work in between. */
   async *inSteps(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     const clock = this.#clock;
     const logBytesBefore = this.#logBytes;

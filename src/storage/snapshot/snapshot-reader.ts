@@ -11,16 +11,22 @@ import {
   frameMagic,
 } from './lz4-frame.ts';
 
-/** What to do about a damaged snapshot; recovery falls back to an older one by itself where it can. */
+/**
+ * The advice for a corrupt snapshot. Recovery falls back to an older one automatically where it
+ * can.
+ */
 const nextStep =
   'Restore the file from a copy; or remove this server from the cluster, empty the directory and let it join again';
 
-/** Reads the data file of a snapshot. It is an LZ4 frame, or the plain content when a C server has compression switched off. */
+/**
+ * Reads a snapshot's data file. This is an LZ4 frame, or the raw contents if it was written by a C
+ * server with compression disabled.
+ */
 export class SnapshotReader {
   readonly path: string;
   readonly #file: ReadableFile;
   readonly #hash: XXHashAPI;
-  /** Undefined for a file that is not compressed. */
+  /** Undefined if the file is not compressed. */
   readonly #header: FrameHeader | undefined;
 
   private constructor(
@@ -35,7 +41,10 @@ export class SnapshotReader {
     this.#header = header;
   }
 
-  /** @throws StorageError when the file starts like a frame but its header cannot be read. */
+  /**
+   * Opens a snapshot's data file and detects whether it is compressed.
+   * @throws StorageError if the file is neither a valid LZ4 frame nor an uncompressed snapshot
+   */
   static async open(disk: Disk, path: string): Promise<SnapshotReader> {
     const hash = await loadHashing();
     const file = await disk.openForReading(path);
@@ -60,13 +69,15 @@ export class SnapshotReader {
     return this.#header !== undefined;
   }
 
-  /** Length of the content; reads all of it when the frame does not say. */
+  /**
+   * Returns the uncompressed length. If the frame does not record it, this reads the entire file.
+   */
   async contentSize(): Promise<number> {
     if (this.#header === undefined) return this.#file.sizeBytes;
     return this.#header.contentSize ?? this.verify();
   }
 
-  /** Reads and checks everything; returns the length of the content. */
+  /** Reads and verifies the entire file, and returns the uncompressed length. */
   async verify(): Promise<number> {
     let size = 0;
     for await (const chunk of this.chunks()) size += chunk.length;
@@ -74,9 +85,9 @@ export class SnapshotReader {
   }
 
   /**
-   * The content from its start. May be called again.
+   * Streams the contents from the beginning. May be called repeatedly.
    *
-   * @throws StorageError at the first damage.
+   * @throws StorageError at the first corruption
    */
   chunks(): AsyncGenerator<Buffer> {
     return this.#header === undefined ? this.#bareChunks() : this.#frameChunks(this.#header);
@@ -101,7 +112,8 @@ export class SnapshotReader {
     while (word !== 0) {
       const length = blockLength(word);
       if (length > header.maxBlockBytes) throw this.#damaged(offset, 'a block is too long');
-      // With the length word of the next block: one read a block.
+      // Also read the 4-byte length field of the next block, so that each block takes only one
+      // read.
       const bytes = await this.#read(offset + 4, length + checksumBytes + 4);
       const checksum = header.blockChecksums ? bytes.readUInt32LE(length) : undefined;
       yield this.#decode(decoder, offset, word, bytes.subarray(0, length), checksum);
@@ -134,7 +146,7 @@ export class SnapshotReader {
     const what = decoder.damage(checksum);
     if (what !== undefined) throw this.#damaged(offset, what);
     if (this.#file.sizeBytes !== offset + checksumBytes) {
-      throw this.#damaged(offset + checksumBytes, 'there are bytes behind the frame');
+      throw this.#damaged(offset + checksumBytes, 'there are extra bytes after the frame');
     }
   }
 

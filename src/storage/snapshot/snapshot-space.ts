@@ -1,14 +1,15 @@
 import type { Disk } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 
-/** A snapshot from another server must leave this share of the free space to the log. */
+/** The fraction of the free space that an incoming snapshot must leave for the log. */
 const SHARE_LEFT = 0.1;
-/** The free space is checked after this many bytes of the snapshot, and more often when there is little space. */
-const LOOK_AFTER_BYTES = 16 * 1024 * 1024;
+/** Free space is rechecked after this many snapshot bytes, or sooner if space is tight. */
+const RECHECK_AFTER_BYTES = 16 * 1024 * 1024;
 
 /**
- * Passes on the chunks of a snapshot from another server while there is enough free space, so that an endless snapshot cannot
- * fill the disk. Asks the disk for the free space: the compressed file may be much smaller than the chunks.
+ * Passes through the chunks of an incoming snapshot as long as there is enough free space, so that
+ * an endless snapshot cannot fill the disk. It queries the disk instead of counting bytes, because
+ * the compressed file may be much smaller than the chunks.
  *
  * @throws DiskFullError
  */
@@ -24,7 +25,11 @@ export async function* leavingSpace(
   }
 }
 
-/** The same for other content. Call the result with the size of each piece before it is written. */
+/**
+ * Returns a function that keeps a large write from filling the disk, as `leavingSpace` does for a
+ * snapshot. Call it with the size of each piece before writing that piece. It throws a
+ * DiskFullError if too little space would be left for the log.
+ */
 export async function spaceGuard(
   disk: Pick<Disk, 'freeBytes'>,
   directory: string,
@@ -32,14 +37,14 @@ export async function spaceGuard(
   const free = async (): Promise<number> =>
     (await disk.freeBytes?.(directory)) ?? Number.POSITIVE_INFINITY;
   const leftBytes = SHARE_LEFT * (await free());
-  const lookAfterBytes = Math.min(LOOK_AFTER_BYTES, leftBytes);
+  const lookAfterBytes = Math.min(RECHECK_AFTER_BYTES, leftBytes);
   let newBytes = 0;
   return async (bytes) => {
     newBytes += bytes;
     if (newBytes < lookAfterBytes) return;
     newBytes = 0;
     if ((await free()) < leftBytes) {
-      throw new DiskFullError(directory, new Error('a snapshot leaves no space for the log'));
+      throw new DiskFullError(directory, new Error('a snapshot would leave no space for the log'));
     }
   };
 }

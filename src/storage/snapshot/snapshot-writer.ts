@@ -3,9 +3,9 @@ import { createAndKeep, createDurably, type Disk } from '../disk/disk.ts';
 import { FrameEncoder, frameBlockBytes, frameHeaderBytes } from './lz4-frame.ts';
 
 /**
- * Compresses the content of a snapshot into a new file and syncs the file. Returns the length of the content. Needs little
- * memory, however long the content is.
- * @param keeps when `chunks` fail, the file stays with what has come before. Otherwise it is removed again
+ * Compresses a snapshot's contents into a new file, syncs it, and returns the uncompressed length.
+ * Memory use is small regardless of the snapshot's size.
+ * @param keeps whether to keep the partial file if `chunks` fails, instead of removing it
  */
 export async function writeSnapshotData(
   disk: Disk,
@@ -16,25 +16,29 @@ export async function writeSnapshotData(
   const encoder = new FrameEncoder(await loadHashing());
   const create = keeps ? createAndKeep : createDurably;
   return create(disk, path, async (file) => {
-    let output: Buffer[] = [];
+    // The output buffer is reused, because fresh buffers would pile up faster than they are garbage
+    // collected. It is flushed once it holds `flushBytes`, so it needs room beyond that for one
+    // more block and its 4-byte length field.
+    const output = Buffer.allocUnsafe(flushBytes + 4 + frameBlockBytes);
     let outputBytes = 0;
     let offset = frameHeaderBytes;
 
     async function emit(...pieces: readonly Buffer[]): Promise<void> {
-      output.push(...pieces);
-      for (const piece of pieces) outputBytes += piece.length;
+      for (const piece of pieces) {
+        output.set(piece, outputBytes);
+        outputBytes += piece.length;
+      }
       if (outputBytes >= flushBytes) await flush();
     }
 
     async function flush(): Promise<void> {
-      await file.write(Buffer.concat(output, outputBytes), offset);
+      await file.write(output.subarray(0, outputBytes), offset);
       offset += outputBytes;
-      output = [];
       outputBytes = 0;
     }
 
     try {
-      for await (const block of blocksOf(chunks)) await emit(...encoder.block(block));
+      for await (const block of blocksOf(chunks)) await emit(...encoder.transientBlock(block));
     } catch (error) {
       if (keeps) await flush().catch(() => {});
       throw error;
@@ -46,10 +50,13 @@ export async function writeSnapshotData(
   });
 }
 
-/** Written at once: a few blocks. */
+/** The size of each write, which spans a few blocks. */
 const flushBytes = 256 * 1024;
 
-/** Cuts chunks of any size into blocks. A block is valid until the next is asked for. */
+/**
+ * Regroups chunks of any size into blocks. Each block is only valid until the next one is
+ * requested.
+ */
 async function* blocksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   const block = Buffer.alloc(frameBlockBytes);
   let filled = 0;

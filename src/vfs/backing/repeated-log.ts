@@ -1,36 +1,51 @@
 /**
- * The part of the log that a start has to apply again, because no checkpoint has it. It grows when the process is killed again and again before a
- * checkpoint ends. So writers wait after a start while this part is too long: each start does a limited amount of work, whatever has happened before.
+ * Tracks how many bytes of the log had to be replayed at startup because no checkpoint covered
+ * them. That backlog grows if the process is repeatedly killed before a checkpoint completes. If it
+ * becomes too large, writers must wait for a checkpoint after startup, which bounds the work of the
+ * next restart.
  *
- * Later nobody waits for this reason: then the server has all the time for its checkpoints.
+ * Entries written after startup do not count, because a running server has plenty of time for
+ * checkpoints.
  */
-export class RepeatedLog {
+export class ReplayedLog {
   readonly #mostBytes: number;
   #bytes = 0;
   #storedBytes = 0;
   #isOver = false;
 
-  /** @param mostBytes writers wait while there is more */
+  /**
+   * @param mostBytes the limit on log bytes that were replayed at startup and are not covered by a
+   * checkpoint yet. Above it, writers must wait for a checkpoint
+   */
   constructor(mostBytes: number) {
     this.#mostBytes = mostBytes;
   }
 
-  /** The start has applied an entry of this size. Pages that it leaves in the log do not count. */
+  /**
+   * Adds the size of a log entry that was replayed at startup. It is not called for the entries of
+   * large transactions, whose pages stay in the on-disk log instead of being loaded.
+   */
   add(bytes: number): void {
     if (!this.#isOver) this.#bytes += bytes;
   }
 
-  /** Everything so far, for `stored`. */
+  /**
+   * The total size of the log entries replayed so far. Read it when a checkpoint starts, and pass
+   * it to `stored` when that checkpoint completes.
+   */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** A checkpoint has what `bytes` was when it began. */
+  /**
+   * Records that a checkpoint has completed, so that a restart would no longer replay the first
+   * `bytes` bytes. Pass the value that the `bytes` getter had when the checkpoint started.
+   */
   stored(bytes: number): void {
     this.#storedBytes = Math.max(this.#storedBytes, bytes);
   }
 
-  /** The server has started. */
+  /** Marks the end of startup. */
   end(): void {
     this.#isOver = true;
   }

@@ -8,49 +8,82 @@ import { WriteTransaction } from '../versions/write-transaction.ts';
 import type { PagedDatabase, SpeculativeTransaction, WriteRefusal } from './paged-database.ts';
 import { lockLevel, resultCode } from './sqlite-codes.ts';
 
-/** `shouldStop` is asked once in so many reads, less one: a bit mask. */
+/**
+ * `shouldStop` is polled on every 256th page read, namely when the read counter ANDed with this
+ * mask is 0.
+ */
 const readsPerCheck = 0xff;
 
-/** A transaction that writes without the write lock, on a version of its own. It cannot commit before `continueOnHead`. */
+/**
+ * A concurrent transaction (BEGIN CONCURRENT), which writes to a private version of the database
+ * without holding the write lock. Before it can commit, `continueOnHead` must move it onto the
+ * newest version of the database.
+ */
 export interface Concurrent {
-  /** The version that the transaction sees: the one that is committed when it is needed first. */
+  /**
+   * Returns the transaction's snapshot. The snapshot is taken on first use, from the version that
+   * is committed at that time.
+   */
   version(): Version;
-  /** How many pages the transaction has written. Undefined: it has not begun to write. */
+  /**
+   * The number of pages that the transaction has written, or undefined if it has not started
+   * writing.
+   */
   readonly changedPages: number | undefined;
 }
 
 /**
- * The main database file of one SQL connection, as SQLite sees it: a file with a rollback journal. The pages come from the
- * version of the database that the present transaction has pinned. The pages that SQLite writes are collected in a
- * `WriteTransaction`.
+ * The main database file of one SQL connection, which SQLite sees as a file with a rollback
+ * journal. Reads are served from the version that the current transaction has pinned, and written
+ * pages are collected in a `WriteTransaction`.
  *
- * Methods that return a number return one of SQLite's result codes.
+ * Methods that return a number return an SQLite result code.
  */
 export class MainFile {
   readonly database: PagedDatabase;
-  /** Whether the next transaction sees the head instead of the committed version. */
+  /**
+   * Whether the next transaction sees the newest version (the head), which may be uncommitted,
+   * instead of the committed one.
+   */
   startsOnHead = false;
-  /** The newest version that a transaction has pinned since the caller last set this to 0. */
+  /**
+   * The number of the newest database version that any transaction on this connection has read
+   * since the caller last reset this field to 0.
+   */
   newestRead = 0;
-  /** Transactions that SQLite has finished. The caller removes them and proposes them to Raft. */
+  /**
+   * The transactions that SQLite has committed. The caller dequeues them and proposes them to Raft.
+   */
   readonly captured: SpeculativeTransaction[] = [];
-  /** A transaction was committed. The caller sets it to false before a statement runs. */
+  /** Set when a transaction commits. The caller clears it before each statement. */
   hasCommitted = false;
-  /** A read was interrupted. The caller sets it to false before a statement runs. */
+  /** Set when a read is interrupted. The caller clears it before each statement. */
   hasInterrupted = false;
-  /** The file takes no write lock: no statement can change the database, whatever it is. */
+  /**
+   * If true, requests for the write lock are denied, so that no statement of any kind can modify
+   * the database.
+   */
   readOnly = false;
-  /** A page that is not in memory interrupts the statement. Otherwise the thread waits for the disk. */
-  leavesForPages = false;
-  /** The slot of the page that has interrupted the last statement. 0: there was none. The caller sets it back. */
-  absentSlot = 0;
-  /** Asked now and then while a statement reads. True interrupts the statement. */
+  /**
+   * If true, a page that is not in memory interrupts the statement. Otherwise the thread blocks on
+   * the disk read.
+   */
+  interruptsOnPageFault = false;
+  /**
+   * The slot of the page whose fault interrupted the last statement, or 0 if there was none. The
+   * caller resets it.
+   */
+  faultedSlot = 0;
+  /** Polled periodically while a statement reads. Returning true interrupts the statement. */
   shouldStop: (() => boolean) | undefined;
   #touched: TouchedPages | undefined;
-  /** SQLite's cache must be emptied before the next transaction. */
+  /** True if SQLite's page cache must be invalidated before the next transaction. */
   #dropsCache = false;
   #isConcurrent = false;
-  /** The version of the concurrent transaction. It stays pinned when SQLite gives up its own lock. */
+  /**
+   * The snapshot of the concurrent transaction. It stays pinned even when SQLite releases its own
+   * lock.
+   */
   #snapshot: Version | undefined;
   #reads = 0;
   #readsFromFile = 0;
@@ -58,41 +91,47 @@ export class MainFile {
   #level: number = lockLevel.none;
   #version: Version | undefined;
   #transaction: WriteTransaction | undefined;
-  /** The write transaction was lost with the leadership. Every call fails until SQLite releases its lock. */
+  /**
+   * True if the write transaction was discarded because leadership was lost. Every call then fails
+   * until SQLite releases its lock.
+   */
   #failed = false;
 
   constructor(database: PagedDatabase) {
     this.database = database;
   }
 
-  /** No transaction is open. */
+  /** True if no transaction is open. */
   get idle(): boolean {
     return this.#level === lockLevel.none;
   }
 
-  /** The version that the open transaction sees. Undefined: none is open. */
+  /** The snapshot of the open transaction, or undefined if there is none. */
   get version(): Version | undefined {
     return this.#version;
   }
 
-  /** This file holds the write lock of the database. */
+  /** True if this file holds the database's write lock. */
   get writing(): boolean {
     return this.#transaction !== undefined && !this.#isConcurrent;
   }
 
-  /** The open write transaction. */
+  /** The open write transaction, if any. */
   get transaction(): WriteTransaction | undefined {
     return this.#transaction;
   }
 
-  /** See `Connection.notePages`. */
+  /**
+   * The set in which the pages that this connection reads and writes are recorded, or undefined if
+   * they are not being tracked. See `Connection.trackPages`.
+   */
   get touched(): TouchedPages | undefined {
     return this.#touched;
   }
 
-  notePages(touched: TouchedPages | undefined): void {
+  trackPages(touched: TouchedPages | undefined): void {
     this.#touched = touched;
-    // This file would not hear of a page that SQLite finds in its cache.
+    // Invalidate SQLite's page cache, because reads served from that cache would not be tracked.
     if (touched !== undefined) this.#dropsCache = true;
   }
 
@@ -100,27 +139,32 @@ export class MainFile {
     return this.#isConcurrent;
   }
 
-  /** Undefined: no concurrent transaction is open. */
+  /** The open concurrent transaction, if any. */
   get concurrent(): Concurrent | undefined {
     if (!this.#isConcurrent) return undefined;
     return { version: () => this.#ownVersion(), changedPages: this.#transaction?.changedPages };
   }
 
-  /** The next transaction is concurrent, and notes the pages that it touches. */
+  /** Makes the next transaction concurrent, and starts tracking the pages that it touches. */
   beginConcurrent(): void {
     assertSession(this.idle, 'no transaction is open');
     this.#isConcurrent = true;
-    this.notePages(new TouchedPages());
+    this.trackPages(new TouchedPages());
   }
 
   /**
-   * The concurrent transaction becomes an ordinary one on the head. The caller has the write lock, and knows that the head has
-   * all touched pages unchanged: so SQLite's cache and journal are the same as if the transaction had begun there.
+   * Converts the concurrent transaction to an ordinary one on the newest version (the head). The
+   * caller must hold the write lock, and must have verified that none of the pages that the
+   * transaction touched has changed. SQLite's cache and journal are then exactly as if the
+   * transaction had started on the head.
    */
   continueOnHead(): void {
     const { database } = this;
     assert(database.writer === undefined, 'the caller has the write lock');
-    // SQLite counts on from the change counter of the old version, and would take its cache for that of another one.
+    // If the head is a different version, invalidate SQLite's page cache before the next
+    // transaction. SQLite validates that cache by comparing change counters. The counter that it
+    // writes for this transaction is derived from the old version's, so it may equal that of some
+    // other version, for which SQLite would then wrongly reuse the cached pages.
     if (this.#version !== database.head) this.#dropsCache = true;
     this.#unpin();
     this.#pin(database.head);
@@ -129,7 +173,7 @@ export class MainFile {
     this.endConcurrent();
   }
 
-  /** Call it when SQLite has ended the transaction. */
+  /** Call this when SQLite has ended the transaction. */
   endConcurrent(): void {
     if (!this.#isConcurrent) return;
     if (this.#snapshot !== undefined) this.database.unpin(this.#snapshot);
@@ -149,12 +193,15 @@ export class MainFile {
   read(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#dropsCache && offset === changeCounterAt) {
-      // SQLite begins each transaction with this read, and keeps its cache only when the bytes are those that it knows.
+      // Return a bogus change counter to invalidate SQLite's page cache. SQLite reads the counter
+      // at the start of every transaction, and keeps its cache only if the value is the one that it
+      // last saw.
       this.#dropsCache = false;
       memory.fill(0, pointer, pointer + length);
       return resultCode.ok;
     }
-    // Some steps of a statement read all pages of a table: count(*), DROP TABLE. A page that is not in memory takes long.
+    // Check for interrupts here, because a single VM step can read every page of a table, as
+    // count(*) and DROP TABLE do. Always check after a disk read, which is slow.
     const { readsFromFile } = this.database.store.memory;
     const hasWaited = readsFromFile !== this.#readsFromFile;
     this.#readsFromFile = readsFromFile;
@@ -168,19 +215,20 @@ export class MainFile {
     } catch (error) {
       if (error instanceof LostPageError) return resultCode.ioErrorRead;
       if (!(error instanceof PageFault)) throw error;
-      this.absentSlot = error.slot;
+      this.faultedSlot = error.slot;
       this.hasInterrupted = true;
       return resultCode.interrupt;
     }
   }
 
   #readPage(memory: Uint8Array, pointer: number, length: number, offset: number): number {
-    // SQLite reads the header without a lock when it opens the file.
+    // Fall back to the committed version if no transaction has pinned one. This happens when SQLite
+    // opens the file, because it reads the header without taking a lock.
     const version = this.#version ?? this.database.committed;
     const number = Math.floor(offset / pageBytes) + 1;
     this.#touched?.add(number);
     const own = this.#transaction?.page(number);
-    const content = own ?? this.database.page(number, version, !this.leavesForPages);
+    const content = own ?? this.database.page(number, version, !this.interruptsOnPageFault);
     if (content === undefined) {
       memory.fill(0, pointer, pointer + length);
       return resultCode.shortRead;
@@ -195,7 +243,11 @@ export class MainFile {
     return resultCode.ok;
   }
 
-  /** Attached databases may have larger pages. So have the copies through which they move to another connection. */
+  /**
+   * Reads a page that is larger than the usual 4096 bytes, one 4096-byte piece at a time. Attached
+   * databases may use such pages, and so may the copy that is made to transfer an attached database
+   * to another connection.
+   */
   #readLargePage(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     let code: number = resultCode.ok;
     for (let at = 0; at < length; at += pageBytes) {
@@ -205,7 +257,9 @@ export class MainFile {
   }
 
   write(memory: Uint8Array, pointer: number, length: number, offset: number): number {
-    // This fails even for a rollback. SQLite then drops its whole cache.
+    // After a loss of leadership, fail every write, even those that SQLite makes to roll back. A
+    // failed rollback makes SQLite drop its whole page cache, which holds pages from versions that
+    // no longer exist.
     if (this.#lost()) return resultCode.leadershipLost;
     const transaction = this.#transaction;
     if (transaction === undefined || length !== pageBytes || offset % pageBytes !== 0) {
@@ -218,7 +272,10 @@ export class MainFile {
     return resultCode.full;
   }
 
-  /** The limit that a transaction has exceeded since the last call. */
+  /**
+   * Returns the reason why a write was rejected since the last call, such as an exceeded size
+   * limit, or undefined if none was. The stored reason is then cleared.
+   */
   takeRefusal(): WriteRefusal | undefined {
     const refusal = this.#refusal;
     this.#refusal = undefined;
@@ -259,7 +316,10 @@ export class MainFile {
     return resultCode.ok;
   }
 
-  /** SQLite calls this at the end of a commit, when its pager has written all pages and deleted the journal. */
+  /**
+   * Called by SQLite at the end of a commit, once the pager has written all pages and deleted the
+   * journal.
+   */
   commitPhaseTwo(): number {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction === undefined) return resultCode.ok;
@@ -269,8 +329,9 @@ export class MainFile {
   }
 
   /**
-   * Rolls back the open transaction and releases all locks. Transactions in `captured` stay: they are part of the database
-   * already. May be called at any moment, also when SQLite has failed in the middle of a call.
+   * Rolls back any open transaction and releases all locks. The transactions in `captured` are
+   * kept, because they are already part of the database. Safe to call at any time, even if SQLite
+   * has failed in the middle of a call.
    */
   abandon(): void {
     if (this.#transaction !== undefined) this.#transaction.complete = false;
@@ -278,7 +339,9 @@ export class MainFile {
     this.endConcurrent();
   }
 
-  /** The version that this file reads, or its write transaction, was dropped when the leadership was lost. */
+  /**
+   * Returns true if this file's snapshot or write transaction was dropped when leadership was lost.
+   */
   #lost(): boolean {
     if (this.#failed || this.#transaction?.doomed === true) return true;
     return this.#version?.dropped === true || this.database.closed;
@@ -296,8 +359,9 @@ export class MainFile {
       return resultCode.ok;
     }
     if (database.writer !== undefined) return resultCode.busy;
-    // Compare the objects, not their versions: after speculative transactions were dropped, the same version has a new
-    // change counter.
+    // A write transaction must start from the newest version (the head). Compare the objects rather
+    // than their version numbers. When uncommitted transactions are dropped, the head is replaced
+    // by an object with the same number as the committed version but a new change counter.
     if (version !== database.head) return resultCode.busySnapshot;
     this.#transaction = new WriteTransaction(database, version);
     database.writer = this.#transaction;
@@ -312,13 +376,16 @@ export class MainFile {
     if (transaction.doomed) this.#failed = true;
     const wrotePages = transaction.changedPages > 0;
     const captured = transaction.end();
-    // SQLite keeps the pages of a commit in its cache, also when they were not published.
+    // SQLite believes that the transaction has committed. If its pages nevertheless did not become
+    // a new version, invalidate SQLite's page cache, which would otherwise keep serving them.
     if (captured === undefined && wrotePages && transaction.complete) this.#dropsCache = true;
     if (captured === undefined) return;
     this.captured.push(captured);
     this.hasCommitted = true;
-    // The pager's cache now holds the pages of the head, so the file must read the head, too. PRAGMA delete_database writes
-    // no pages: then open cursors continue on the old version.
+    // SQLite's page cache now holds the pages of the version that this transaction created, so
+    // further reads through this file must use that version too. The exception is PRAGMA
+    // delete_database, which creates a version without writing pages. Open cursors then continue on
+    // the old version.
     if (wrotePages) {
       this.#unpin();
       this.#pin(this.database.head);

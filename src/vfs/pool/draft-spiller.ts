@@ -3,38 +3,41 @@ import type { Spill } from '../backing/transaction-source.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import { framesOfTransaction } from './page-memory.ts';
 
-/** Written at once: 1 MiB. */
+/** The number of pages per write (1 MiB). */
 const pagesPerWrite = 256;
 
-/** A version that is made, or what comes before it. */
+/** The pages received so far for a new database version or an upload. */
 export interface ArrivingPages {
   readonly slots: readonly number[];
 }
 
 /**
- * Takes the pages of a large transaction out of the memory while they arrive from another server or from a client. Nobody else reads them before
- * the last one is here.
+ * Spills the pages of a large transaction to disk as they arrive from another server or a client.
+ * Nothing else reads these pages until the last one has arrived.
  */
 export class DraftSpiller {
   readonly #draft: ArrivingPages;
   readonly #memory: BufferPool;
   #spill: Spill | undefined;
-  /** The number of pages of the draft that are on the disk. */
+  /** The number of received pages that are on disk. They are always the earliest ones. */
   #written: number;
   #isWriting = false;
   #hasEnded = false;
-  /** Called when enough pages have left the memory, or none will. */
+  /** Callbacks to run once enough pages have been spilled, or spilling has stopped. */
   #waiting: (() => void)[] = [];
 
-  /** @param left so many pages of the draft, the first ones, are on the disk already */
+  /**
+   * @param draft the pages received so far
+   * @param left how many of those pages, counting from the first, are already on disk
+   */
   constructor(draft: ArrivingPages, memory: BufferPool, left = 0) {
     this.#draft = draft;
     this.#memory = memory;
     this.#written = left;
   }
 
-  /** Call it when more pages have come. */
-  goOn(): void {
+  /** Call this when more pages have arrived. */
+  spillIfNeeded(): void {
     if (this.#isWriting || !this.#isDue()) return;
     this.#spill ??= this.#memory.openSpill();
     if (this.#spill === undefined) this.#hasEnded = true;
@@ -49,7 +52,10 @@ export class DraftSpiller {
     this.#written += slots.length;
   }
 
-  /** Resolves when others can come. Undefined: they can come now. */
+  /**
+   * Returns a promise that resolves when there is room for more pages, or undefined if there is
+   * room now.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#isBehind() ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
   }
@@ -63,7 +69,9 @@ export class DraftSpiller {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** The draft is published, or will never be. */
+  /**
+   * Stops spilling, because the pages have become a new database version or have been abandoned.
+   */
   end(): void {
     this.#hasEnded = true;
     if (!this.#isWriting) this.#spill?.close();
@@ -82,7 +90,8 @@ export class DraftSpiller {
       const slots = this.#draft.slots.slice(first, first + pagesPerWrite);
       await this.#memory.copyTo(bytes, slots);
       const isWritten = await spill.file.writeLater(bytes, first * pageBytes).catch(() => false);
-      // When the disk is full, the pages stay in memory: this server cannot refuse them.
+      // If the write failed, typically because the disk is full, stop spilling and keep the pages
+      // in memory. This server is not in a position to reject them.
       if (!isWritten) this.#hasEnded = true;
       if (this.#hasEnded) break;
       this.#moved(spill, slots, bytes);

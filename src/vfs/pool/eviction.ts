@@ -1,23 +1,27 @@
 import { noSource, type SlotTable } from '../backing/slot-table.ts';
 import { type Frames, frameAt, framesPerSlab } from './frames.ts';
 
-/** So many frames are looked at in one call: about a tenth of a millisecond. */
-const mostLooked = 32_768;
+/** The maximum number of frames scanned per call, which takes about a tenth of a millisecond. */
+const maxScannedFrames = 32_768;
 
 /**
- * Takes pages out of the memory that are also on the disk. A page that somebody has used since the last look stays: the
- * frames are looked at in a circle ("clock" or "second chance").
+ * Evicts pages that also exist on disk, using the clock (second chance) algorithm. The frames are
+ * scanned cyclically, and a page that has been used since the last pass is skipped.
  */
 export class Eviction {
   /**
-   * For each thread that reads pages one word with the frame that it reads now. It writes the word before it checks that the slot still
-   * has this frame. So either it sees that the page has gone, or `#isRead` sees the word.
+   * One hazard pointer for each SQL thread: a shared integer that holds the number of the frame
+   * that the thread is currently reading.
+   *
+   * A thread sets its pointer first, and then checks that the page is still in that frame. Eviction
+   * unmaps the page first, and then checks the pointers. So either the thread notices that the page
+   * has been evicted, or eviction notices the pointer and keeps the frame from being reused.
    */
   readonly readers = new Set<Int32Array>();
   readonly #frames: Frames;
   readonly #slots: SlotTable;
   #hand = 0;
-  /** Frames without a page that a thread was still reading. */
+  /** Evicted frames that could not be freed yet because a thread was still reading them. */
   #read: number[] = [];
 
   constructor(frames: Frames, slots: SlotTable) {
@@ -25,7 +29,10 @@ export class Eviction {
     this.#slots = slots;
   }
 
-  /** Frees up to `count` frames: fewer when most pages were used, or are not on the disk yet. */
+  /**
+   * Frees up to `count` frames. It frees fewer if most pages were recently used or are not on disk
+   * yet.
+   */
   evict(count: number): void {
     const read = this.#read;
     this.#read = [];
@@ -33,7 +40,7 @@ export class Eviction {
     const { slabs } = this.#frames;
     const end = slabs.length * framesPerSlab;
     let left = count;
-    for (let looked = 0; looked < mostLooked && left > 0; looked++) {
+    for (let looked = 0; looked < maxScannedFrames && left > 0; looked++) {
       this.#hand = (this.#hand + 1) % end;
       const index = Math.floor(this.#hand / framesPerSlab);
       const place = this.#hand % framesPerSlab;
@@ -45,7 +52,7 @@ export class Eviction {
     }
   }
 
-  /** The page of this slot leaves the memory, if it is there, and also on the disk. */
+  /** Evicts a slot's page if it is both in memory and on disk. */
   evictOne(slot: number): void {
     const frame = this.#slots.frameOf(slot);
     if (frame !== 0) this.#evictSlot(slot, frame);

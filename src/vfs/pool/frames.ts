@@ -3,41 +3,59 @@ import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 
 /*
- * A frame is memory for one page. All threads share the frames. They lie in slabs of 1 MiB; a frame has a number from 1 on. Only the
- * main thread takes and gives frames.
+ * A frame is the memory for one page. Frames are numbered from 1, grouped into slabs of 1 MiB, and
+ * shared by all threads. Only the main thread allocates and frees them.
  */
 
 const slabBits = 8;
 export const framesPerSlab = 2 ** slabBits;
 
-/** Free frames below which no memory is given back: 16 MiB. */
+/**
+ * An empty slab (a 1 MiB block of page frames) is only released if more than this many other
+ * frames, 16 MiB in total, are free.
+ */
 const keptFreeFrames = 16 * framesPerSlab;
 
-/** Slabs without a page that are kept for new ones: 128 MiB. */
+/** The maximum number of empty slabs kept for reuse. At 1 MiB per slab, this is 128 MiB. */
 const mostSpares = 128;
 
-/** The pages of a slab come first in its memory, then their slots, then their marks. */
+/**
+ * The layout of a slab's memory: first the contents of all its pages, then the slot number of each
+ * page, and then one "recently used" flag per page.
+ */
 const slotsAt = framesPerSlab * pageBytes;
 const usedAt = slotsAt + framesPerSlab * Int32Array.BYTES_PER_ELEMENT;
 const memoryBytes = usedAt + framesPerSlab;
 
-/** A slab as other threads need it. Undefined: the slab was given back. */
+/**
+ * Tells another thread that the slab (a block of page frames) at `index` has been allocated or
+ * released. `slab` is its memory, or undefined if it was released.
+ */
 export interface SlabChange {
   readonly index: number;
   readonly slab: SharedArrayBuffer | undefined;
 }
 
-/** A slab as one thread sees it. */
+/**
+ * One thread's view of a slab, which is a 1 MiB block of shared memory that is divided into page
+ * frames.
+ */
 export class Slab {
   readonly memory: SharedArrayBuffer;
-  /** For each frame the slot whose page it holds. 0: the frame is free. */
+  /** The slot whose page each frame holds, or 0 if the frame is free. */
   readonly slots: Int32Array;
-  /** 1: somebody has used the page since `Eviction` has looked at it. */
+  /**
+   * The reference bit of each frame, which is 1 if the page has been used since `Eviction` last
+   * scanned it.
+   */
   readonly used: Uint8Array;
-  /** For `Frames`: the places without a page. The first `freeCount` count. */
+  /**
+   * A stack of the positions of this slab's free frames, managed by `Frames`. Only the first
+   * `freeCount` elements are valid.
+   */
   readonly freePlaces = new Uint8Array(framesPerSlab);
   freeCount = 0;
-  /** Views of the memory. They are made when they are needed. */
+  /** Views of the frames, created lazily. */
   readonly #pages: (Uint8Array | undefined)[] = new Array(framesPerSlab);
 
   constructor(memory = new SharedArrayBuffer(memoryBytes)) {
@@ -46,7 +64,7 @@ export class Slab {
     this.used = new Uint8Array(memory, usedAt, framesPerSlab);
   }
 
-  /** The 4096 bytes of a frame. */
+  /** Returns the 4096 bytes of a frame, and marks it as used. */
   page(place: number): Uint8Array {
     this.used[place] = 1;
     return this.#pages[place] ?? this.#view(place);
@@ -67,30 +85,39 @@ export function placeOf(frame: number): number {
   return (frame - 1) & (framesPerSlab - 1);
 }
 
-/** The frame at this place of a slab. */
+/** Returns the number of the frame at a given position in a slab. */
 export function frameAt(slab: number, place: number): number {
   return slab * framesPerSlab + place + 1;
 }
 
-/** Called with the memory of each slab that is given back. V8 frees it when no thread has a slab in it any more. */
+/**
+ * Called with the memory of each released slab. V8 frees that memory once no thread refers to it
+ * anymore.
+ */
 export type OnGivenBack = (memory: SharedArrayBuffer) => void;
 
-/** All frames, on the main thread. A slab without a page is given back when many other frames are free. */
+/**
+ * Allocates page frames, each of which holds one page. Memory is obtained in 1 MiB blocks called
+ * slabs. An empty slab is released when many other frames are free.
+ */
 export class Frames {
   readonly #onGivenBack: OnGivenBack | undefined;
   readonly slabs: (Slab | undefined)[] = [];
   /**
-   * Memory of slabs that were given back, for new ones. V8 would free it only when each thread that has seen it has collected its garbage,
-   * which may take minutes.
+   * The memory of released slabs, kept for reuse. If it were dropped, V8 would free it only after
+   * every thread that has seen it has collected garbage, which can take minutes.
    */
   readonly #spares: SharedArrayBuffer[] = [];
-  /** Whether memory is kept for new slabs. */
+  /** Whether released slabs are kept for reuse. */
   keepsSpares = false;
-  /** The number of the last change of each slab. */
+  /**
+   * For each slab index, the value of the change counter when a slab was last allocated or released
+   * there. See `changesSince`.
+   */
   readonly #changedAt: number[] = [];
   #changes = 0;
   readonly #freeIndexes: number[] = [];
-  /** The slabs with free frames. Frames come from the last one. */
+  /** The slabs that have free frames. Frames are allocated from the last one. */
   readonly #withFree: number[] = [];
   #freeCount = 0;
   #slabCount = 0;
@@ -99,7 +126,7 @@ export class Frames {
     this.#onGivenBack = onGivenBack;
   }
 
-  /** Frames that were taken, and free ones. */
+  /** The total number of frames, both used and free. */
   get count(): number {
     return this.#slabCount * framesPerSlab;
   }
@@ -108,12 +135,18 @@ export class Frames {
     return this.#freeCount;
   }
 
-  /** Changes of slabs so far. */
+  /**
+   * A counter of how many times a slab has been allocated or released. Pass it to `changesSince`
+   * later to get the changes made in between.
+   */
   get changeCount(): number {
     return this.#changes;
   }
 
-  /** The slabs that have changed since there were this many changes, for another thread. */
+  /**
+   * Returns the slabs that have changed since `changeCount`, for bringing another thread up to
+   * date.
+   */
   changesSince(changeCount: number): SlabChange[] {
     const changes: SlabChange[] = [];
     if (changeCount === this.#changes) return changes;
@@ -123,9 +156,9 @@ export class Frames {
     return changes;
   }
 
-  /** A frame with any content, for the page of this slot. */
+  /** Allocates an uninitialized frame for a slot's page. */
   take(slot: number): number {
-    const index = this.#withFree.at(-1) ?? this.#carve();
+    const index = this.#withFree.at(-1) ?? this.#allocateSlab();
     const slab = this.slabs[index];
     assert(slab !== undefined && slab.freeCount > 0, 'the slab has a free frame');
     const place = slab.freePlaces[--slab.freeCount] ?? 0;
@@ -135,13 +168,13 @@ export class Frames {
     return frameAt(index, place);
   }
 
-  /** The frame holds the page of this slot. */
+  /** Records that a frame holds a slot's page. */
   claim(frame: number, slot: number): void {
     const slab = this.slabs[slabOf(frame)];
     if (slab !== undefined) slab.slots[placeOf(frame)] = slot;
   }
 
-  /** No thread reads the frame any more. */
+  /** Frees a frame. No thread may still be reading it. */
   give(frame: number): void {
     const index = slabOf(frame);
     const slab = this.slabs[index];
@@ -155,7 +188,7 @@ export class Frames {
     if (isEmpty && this.#freeCount > keptFreeFrames + framesPerSlab) this.#drop(index);
   }
 
-  /** Where the pages of these frames are, in this order. */
+  /** Returns the memory locations of these frames, in order, as contiguous runs. */
   runsOf(frames: readonly number[]): PageRun[] {
     const runs: { memory: SharedArrayBuffer; start: number; count: number }[] = [];
     let before = 0;
@@ -176,23 +209,25 @@ export class Frames {
     return slab.page(placeOf(frame));
   }
 
-  /** Takes memory for `count` slabs at most, for another thread. */
+  /** Removes up to `count` spare slabs, to be given to another thread. */
   takeSpares(count: number): SharedArrayBuffer[] {
     return this.#spares.splice(0, count);
   }
 
-  /** Gives the memory back that is kept for new slabs. */
+  /** Releases all spare slabs. */
   dropSpares(): void {
     this.keepsSpares = false;
     for (const memory of this.#spares.splice(0)) this.#onGivenBack?.(memory);
   }
 
-  /** Takes memory for new slabs. */
+  /**
+   * Adds unused memory blocks, which are used for new slabs before any more memory is allocated.
+   */
   addSpares(spares: readonly SharedArrayBuffer[]): void {
     this.#spares.push(...spares);
   }
 
-  /** Gives all slabs away, in their order, and begins anew. */
+  /** Returns the memory of all slabs, in order, and resets the allocator. */
   handOver(): (SharedArrayBuffer | undefined)[] {
     const slabs = this.slabs.splice(0).map((slab) => slab?.memory);
     this.#changedAt.length = 0;
@@ -203,16 +238,16 @@ export class Frames {
     return slabs;
   }
 
-  /** Takes a slab over that another thread has filled. Returns its index. */
+  /** Takes ownership of a slab that another thread has filled, and returns its index. */
   adopt(memory: SharedArrayBuffer): number {
     const slab = new Slab(memory);
-    // The other thread had slots of its own.
+    // Clear the slot numbers, which were only meaningful on the other thread.
     slab.slots.fill(0);
     return this.#add(slab);
   }
 
-  /** Makes a slab. Returns its index. */
-  #carve(): number {
+  /** Allocates a slab and returns its index. */
+  #allocateSlab(): number {
     const spare = this.#spares.pop();
     const index = spare === undefined ? this.#add(new Slab()) : this.adopt(spare);
     const slab = this.slabs[index];

@@ -3,13 +3,16 @@ import { SlotTable } from '../backing/slot-table.ts';
 import type { Frames } from './frames.ts';
 
 /**
- * Memory for pages, as a writer uses it. Each page has a slot, which has a number from 1 on. The main thread has a `BufferPool`, and each SQL
- * thread a `TransactionBuffer`.
+ * Page memory as seen by a writer. Each page is identified by a slot, numbered from 1. The main
+ * thread uses a `BufferPool`, and each SQL thread a `TransactionBuffer`.
  */
 export abstract class PageMemory {
-  /** The memory is full with so many pages. */
+  /**
+   * The memory counts as full once it holds this many pages. New pages then displace old ones, if
+   * any can be moved to disk.
+   */
   mostFrames = Number.POSITIVE_INFINITY;
-  /** How often this thread has waited for a page from the disk. */
+  /** How many times this thread has blocked on reading a page from disk. */
   readsFromFile = 0;
   readonly frames: Frames;
   readonly slots = new SlotTable();
@@ -18,32 +21,39 @@ export abstract class PageMemory {
     this.frames = frames;
   }
 
-  /** A slot with any content. */
+  /** Allocates a slot with uninitialized contents. */
   take(): number {
     const slot = this.slots.take();
     this.newFrame(slot);
     return slot;
   }
 
-  /** Takes a slot back. No version may name it any more. */
+  /** Frees a slot. No version may still refer to it. */
   give(slot: number): void {
     this.freeFrame(slot);
     this.forgetPlace(slot);
     this.slots.give(slot);
   }
 
-  /** The 4096 bytes of a slot, for somebody who writes all of them before anything else happens. */
-  renewed(slot: number): Uint8Array {
+  /**
+   * Returns the 4096 bytes of a slot's page so that they can be overwritten. The buffer may not
+   * contain the page's old contents, so the caller must fill all of it before doing anything else.
+   */
+  pageForOverwrite(slot: number): Uint8Array {
     this.forgetPlace(slot);
     return this.frames.page(this.slots.frameOf(slot) || this.newFrame(slot));
   }
 
-  /** Brings these pages into memory, where they stay. Only for the thread that has written them. */
+  /**
+   * Loads these pages into memory and keeps them there. Only the thread that wrote them may call
+   * this.
+   */
   gather(slots: Iterable<number>): void {
     for (const slot of slots) {
       if (this.slots.frameOf(slot) !== 0) continue;
       const content = this.page(slot);
-      // Not `newFrame`: it could take another one of these pages out of the memory.
+      // Allocate the frame directly rather than through `newFrame`, which makes room by evicting
+      // pages and so could evict one that this loop has just loaded.
       const frame = this.frames.take(slot);
       this.frames.page(frame).set(content);
       this.slots.setFrame(slot, frame);
@@ -51,27 +61,37 @@ export abstract class PageMemory {
     }
   }
 
-  /** Where the pages of these slots are. They must be only in memory: then they stay there. */
+  /**
+   * Returns the memory locations of these slots' pages. The pages must have no copy on disk, which
+   * guarantees that they are not evicted.
+   */
   runsOf(slots: readonly number[]): PageRun[] {
     return this.frames.runsOf(slots.map((slot) => this.slots.frameOf(slot)));
   }
 
-  /** The 4096 bytes of a slot. When you ask for another page, they may change. @throws LostPageError */
+  /**
+   * Returns the 4096 bytes of a slot. They are only valid until another page is requested.
+   * @throws LostPageError
+   */
   abstract page(slot: number): Uint8Array;
 
-  /** Whether another page can be written. */
+  /** Returns whether there is room to write another page. */
   abstract hasCapacityForPage(): boolean;
 
-  /** The same as `runsOf` for pages that may be on the disk. @param buffer memory into which they can be read */
+  /**
+   * Returns the memory locations of these slots' pages, so that another thread can read them.
+   * Unlike `runsOf`, it also accepts pages that are on disk.
+   * @param buffer provides memory to read such pages into
+   */
   abstract share(
     slots: readonly number[],
     buffer: () => SharedArrayBuffer,
   ): PageRun[] | Promise<PageRun[]>;
 
-  /** The disk does not have the page of this slot any more. */
+  /** Records that a slot's page is no longer on disk. */
   protected abstract forgetPlace(slot: number): void;
 
-  /** Frees some frames, if that is possible. */
+  /** Frees some frames if possible. */
   protected abstract freeSome(): void;
 
   protected isFull(): boolean {
@@ -79,7 +99,11 @@ export abstract class PageMemory {
     return freeCount === 0 && count >= this.mostFrames;
   }
 
-  /** Gives a slot a frame. @param content other threads may read the frame at once. Undefined: nobody else knows the slot */
+  /**
+   * Allocates a memory frame for a slot's page.
+   * @param content the page's contents. Other threads may read the frame as soon as it is assigned,
+   * so it must be filled first. This may only be omitted if no other thread knows the slot
+   */
   protected newFrame(slot: number, content?: Uint8Array): number {
     if (this.isFull()) this.freeSome();
     const frame = this.frames.take(slot);
@@ -88,7 +112,7 @@ export abstract class PageMemory {
     return frame;
   }
 
-  /** No other thread may read the page at present. */
+  /** Frees a slot's frame. No other thread may be reading the page. */
   protected freeFrame(slot: number): void {
     const frame = this.slots.frameOf(slot);
     if (frame === 0) return;
@@ -97,7 +121,10 @@ export abstract class PageMemory {
   }
 }
 
-/** So many pages of one large transaction are in a memory of `mostFrames`, if there are spill files: a sixteenth, but at least 4 MiB. */
+/**
+ * Returns how many pages of one large transaction may stay in memory when the rest can spill to
+ * disk. This is a sixteenth of the pool size `mostFrames`, but at least 1024 pages (4 MiB).
+ */
 export function framesOfTransaction(mostFrames: number): number {
   return Math.max(1024, Math.floor(mostFrames / 16));
 }

@@ -8,7 +8,10 @@ import type { BufferPool } from '../pool/buffer-pool.ts';
 import { DraftSpiller } from '../pool/draft-spiller.ts';
 import type { VersionDraft } from './version-draft.ts';
 
-/** Pages of a part, which stay in the log. */
+/**
+ * The pages of one log entry of a large transaction, which stay in the log instead of being loaded
+ * into memory.
+ */
 export interface LeftPages {
   readonly numbers: readonly number[];
   readonly pages: PagesInLog;
@@ -16,11 +19,17 @@ export interface LeftPages {
 
 interface OpenLog {
   readonly file: LogFile;
-  /** Undefined: too many sources are open, so the pages come into memory. */
+  /**
+   * The registration through which the buffer pool reads pages from `file` on demand. Undefined if
+   * too many such files are open already, in which case the pages are loaded into memory instead.
+   */
   readonly source: TransactionSource<LogFile> | undefined;
 }
 
-/** A transaction that comes in parts from the log. Nobody sees it before the last one. */
+/**
+ * A large transaction that spans several log entries and is still being received. It is invisible
+ * until its last entry has been applied.
+ */
 export class ArrivingTransaction {
   readonly draft: VersionDraft;
   readonly #memory: BufferPool;
@@ -32,22 +41,32 @@ export class ArrivingTransaction {
     this.#memory = memory;
   }
 
-  /** Takes a copy of these pages. */
+  /**
+   * Copies these pages into the database version that is being assembled, spilling them to disk if
+   * necessary.
+   */
   copy(pages: readonly CapturedPage[]): void {
-    // Pages that stay in the log need no memory.
+    // Tell the spiller to skip the pages added so far if they were left in the Raft log by
+    // `addFromLog`. They use no memory, so they need no spilling.
     const left = this.#log?.source === undefined ? 0 : this.draft.slots.length;
     this.#spiller ??= new DraftSpiller(this.draft, this.#memory, left);
     for (const page of pages) this.draft.copy(page);
-    this.#spiller.goOn();
+    this.#spiller.spillIfNeeded();
   }
 
-  /** See `Database.untilCapacity`. */
+  /**
+   * Provides backpressure while pages are being spilled to disk. Returns a promise to await before
+   * adding more pages, or undefined if there is no need to wait.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#spiller?.untilCapacity();
   }
 
-  /** Takes pages that stay in the log until a checkpoint has them. */
-  leave({ numbers, pages }: LeftPages): void {
+  /**
+   * Adds pages by reference, without loading them. They are read from the log until a checkpoint
+   * includes them.
+   */
+  addFromLog({ numbers, pages }: LeftPages): void {
     this.#log ??= this.#openLog();
     const { file, source } = this.#log;
     const first = file.add(pages, numbers.length);
@@ -81,7 +100,7 @@ export class ArrivingTransaction {
     };
   }
 
-  /** No page will come any more. */
+  /** Declares that no more pages will arrive. */
   end(): void {
     this.#spiller?.end();
     (this.#log?.source ?? this.#log?.file)?.close();

@@ -23,21 +23,27 @@ import { PinnedVersions, Version } from './version.ts';
 import { VersionDraft } from './version-draft.ts';
 
 /**
- * The pages of one database in versions. Raft has committed one version; speculative transactions have made newer ones, of which
- * the newest is the head. Each SQLite transaction pins a version, and sees it until it ends.
+ * The multi-version page store of one database. One version is committed by Raft. Speculative
+ * transactions, which have been executed but not yet committed, form a chain of newer versions that
+ * ends at the head. Each SQLite transaction pins a version and sees it until the transaction ends.
  */
 export class Database implements PagedDatabase {
   readonly store: PageStore;
-  /** The name of OPEN, one character for each byte. */
+  /** The database name that the client gave in its OPEN request, decoded as Latin-1. */
   readonly name: string;
   /**
-   * Grows when a schema that connections may know is gone without a larger schema cookie: a dropped transaction, a replaced
-   * or deleted database. Connections then forget the schema.
+   * Incremented to make connections reload their schema when SQLite's schema cookie would not
+   * reveal the change. That happens when an uncommitted transaction is dropped, or when the
+   * database is replaced or deleted.
    */
   schemaEpoch = 0;
   /** The transaction that holds SQLite's write lock. */
   writer: OpenWrite | undefined;
-  /** What pinned versions keep: a slot, or a node as a negative number. */
+  /**
+   * Tracks the pinned versions, and the pages and page map nodes that only they still need. Both
+   * kinds of object share one number space: a page is stored as its slot number, and a node as its
+   * negated node number.
+   */
   readonly #pinned = new PinnedVersions<number>();
   readonly #counter: Counter;
   #chain: Speculative[] = [];
@@ -46,10 +52,14 @@ export class Database implements PagedDatabase {
   #nextVersion = 1;
   #pages = 0;
   #closed = false;
-  /** What `applyPart` has taken. */
+  /** The large transaction that `applyPart` is currently receiving. */
   #arriving: ArrivingTransaction | undefined;
 
-  /** A new, empty database. `counter` is for the test that shows what happens when numbers are used twice. */
+  /**
+   * Creates an empty database.
+   * @param counter generates the versions' change counters. Only tests pass their own, to show what
+   * goes wrong when the values repeat
+   */
   constructor(store: PageStore, name: string, counter: Counter = new ChangeCounter()) {
     this.store = store;
     this.name = name;
@@ -73,17 +83,17 @@ export class Database implements PagedDatabase {
     return this.#head.number;
   }
 
-  /** Size of the committed version, in pages. A new database has one page. */
+  /** The size of the committed version, in pages. A new database has one page. */
   get committedPageCount(): number {
     return this.#committed.pageCount;
   }
 
-  /** Transactions that Raft has not committed yet. */
+  /** The number of transactions that Raft has not committed yet. */
   get speculativeCount(): number {
     return this.#chain.length;
   }
 
-  /** A connection holds SQLite's write lock. */
+  /** True if a connection holds SQLite's write lock. */
   get writing(): boolean {
     return this.writer !== undefined;
   }
@@ -92,75 +102,89 @@ export class Database implements PagedDatabase {
     return this.store.capacity;
   }
 
-  /** Versions that are pinned. */
+  /** The number of pinned versions. */
   get pinCount(): number {
     return this.#pinned.size;
   }
 
-  /** Pages of all versions together, each stored page counted once. */
+  /** Returns the number of pages across all versions, counting each shared page once. */
   countPages(): number {
     return this.#pages;
   }
 
-  /** What plain reads see. */
+  /**
+   * The latest version that Raft has committed. Reads outside an explicit transaction see this
+   * version.
+   */
   get committed(): Version {
     return this.#committed;
   }
 
-  /** What the next writer builds on. */
+  /** The newest version, which Raft may not have committed yet. The next writer builds on it. */
   get head(): Version {
     return this.#head;
   }
 
   /**
-   * What a new transaction sees. On full disks the head may not be committed for a long time, and
-   * nobody can write on top of it. A transaction that read it would only have to wait.
+   * The version that a new transaction sees. This is normally the newest version (the head), even
+   * if it is not committed yet. While disks are full, it is the committed version instead. No
+   * writes are possible then, and the head may stay uncommitted for a long time, so a transaction
+   * that read it would be left waiting for that commit.
    */
   get startVersion(): Version {
     return this.store.refusesWrites ? this.#committed : this.#head;
   }
 
-  /** A number that changes with the schema of the head. See also `schemaEpoch`. */
+  /** The schema cookie of the newest version. See also `schemaEpoch`. */
   get schemaCookie(): number {
     const pageOne = this.page(1, this.#head);
     return pageOne === undefined ? 0 : schemaCookieOf(pageOne);
   }
 
-  /** Keeps every page of `version` until the matching `unpin`. */
+  /** Keeps every page of `version` alive until the matching `unpin`. */
   pin(version: Version): void {
     this.#pinned.pin(version);
   }
 
   unpin(version: Version): void {
     assert(version.pinCount > 0, 'a version is unpinned as often as it was pinned');
-    // Older pinned versions may need the same things; newer ones do not.
-    this.#buryAll(this.#pinned.unpin(version), version.number + 1);
+    // Free the pages that this version was keeping alive, unless an older pinned version still
+    // needs them. No newer version can need them, because each such page is held by the newest
+    // pinned version that contains it.
+    this.#retireAll(this.#pinned.unpin(version), version.number + 1);
   }
 
-  /** Content of a page in `version`. Undefined: the page was never written. */
+  /** Returns the contents of a page in `version`, or undefined if it was never written. */
   page(number: number, version: Version, mayWait = true): Uint8Array | undefined {
     const slot = this.slotOf(number, version);
     return slot === 0 ? undefined : this.store.memory.page(slot, mayWait);
   }
 
-  /** The slot of a page in `version`. 0: the page was never written. */
+  /** Returns the slot of a page in `version`, or 0 if it was never written. */
   slotOf(number: number, version: Version): number {
     return number > version.pageCount ? 0 : slotOf(this.store.nodes.blocks, version, number);
   }
 
-  /** The pages of a writer, by number, become the new head. All slots belong to the database from now on. */
+  /**
+   * Makes a transaction's pages the newest version of the database. `slots` maps each changed page
+   * number to the buffer pool slot that holds its contents. The database takes ownership of those
+   * slots.
+   */
   publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction {
     const draft = this.draft();
     for (const [page, slot] of slots) draft.put(page, slot);
     return this.publishDraft(draft, pageCount);
   }
 
-  /** Begins a version that follows the head. No other version may be published before it. */
+  /**
+   * Starts building the next version on top of the newest one. No other version may be published
+   * until this draft has been published or abandoned.
+   */
   draft(): VersionDraft {
     return new VersionDraft(this.store, this.#head, this.#nextVersion++);
   }
 
-  /** The draft becomes the new head. */
+  /** Publishes a draft as the newest version. */
   publishDraft(draft: VersionDraft, pageCount: number): SpeculativeTransaction {
     assert(!this.#closed, 'a closed database takes no transactions');
     assert(draft.follows(this.#head), 'a version follows the head');
@@ -174,35 +198,47 @@ export class Database implements PagedDatabase {
     return transaction;
   }
 
-  /** A version as another thread can read it. Keep it pinned until that thread has done with it. */
+  /**
+   * Returns a version in a form that another thread can read. Keep it pinned until that thread is
+   * done with it.
+   */
   shared(version: Version): SharedVersion {
     const { number, root, levels, pageCount, counter } = version;
     const { schemaEpoch, capacity } = this;
     return { number, root, levels, pageCount, counter, schemaEpoch, capacity };
   }
 
-  /** A writer deletes everything: the head becomes an empty database. */
+  /**
+   * Publishes an empty database as the newest version, on behalf of a transaction that deletes the
+   * database.
+   */
   publishDeletion(): SpeculativeTransaction {
     this.schemaEpoch++;
     return this.publish(new Map([[1, this.#copied(deletedDatabasePage())]]), 1);
   }
 
-  /** Raft has committed the oldest speculative transaction: plain reads see it from now on. */
+  /**
+   * Marks the oldest speculative (executed but uncommitted) transaction as committed by Raft. Its
+   * version becomes `committed`, which reads outside an explicit transaction see.
+   */
   commitOldest(): SpeculativeTransaction {
     const oldest = this.#chain.shift();
     assert(oldest !== undefined, 'a transaction is committed after it was captured');
     const { version, tree, transaction } = oldest;
     this.#committed = version;
     this.store.changedPages += transaction.changedPages;
-    this.#buryAll(tree.deadSlots, version.number);
-    for (const node of tree.deadNodes) this.#bury(-node, version.number);
+    this.#retireAll(tree.deadSlots, version.number);
+    for (const node of tree.deadNodes) this.#retire(-node, version.number);
     return transaction;
   }
 
   /**
-   * Leadership was lost: forgets every speculative transaction, and dooms the open writer.
-   * @param keptPages so many pages of the oldest transaction are in the committed log. The rest may still come from the next
-   * leader, so these pages stay as if they had come from another server: see `applyPart`.
+   * Discards every speculative (executed but uncommitted) transaction after leadership is lost, and
+   * makes the open write transaction fail.
+   * @param keptPages if the oldest transaction spans several log entries and some of them are
+   * already committed, the number of pages in those entries. The remaining entries may still arrive
+   * from the next leader, so these pages are kept as if they had come from another server (see
+   * `applyPart`)
    */
   dropSpeculative(keptPages = 0): void {
     const chain = this.#chain;
@@ -211,12 +247,14 @@ export class Database implements PagedDatabase {
     for (const { version } of chain) version.dropped = true;
     for (const { transaction, tree } of chain) {
       for (const slot of transaction.slots)
-        if (!kept.has(slot)) this.#bury(slot, this.#nextVersion);
-      for (const node of tree.bornNodes) this.#bury(-node, this.#nextVersion);
+        if (!kept.has(slot)) this.#retire(slot, this.#nextVersion);
+      for (const node of tree.bornNodes) this.#retire(-node, this.#nextVersion);
     }
     if (this.writer !== undefined) {
       this.writer.doomed = true;
-      // Its pager may already have written the next counter to its own page 1.
+      // Skip one change counter value. The aborted writer's SQLite connection may already have
+      // cached pages under that value, and would wrongly reuse them if a real version got the same
+      // one.
       this.#counter.next();
     }
     this.schemaEpoch++;
@@ -226,7 +264,11 @@ export class Database implements PagedDatabase {
     for (const [slot, page] of kept) this.#arriving.draft.put(page, slot);
   }
 
-  /** Slots with the first pages of the oldest transaction, and their numbers. The slots belong to nobody then. */
+  /**
+   * Detaches the first `count` changed pages from the oldest uncommitted transaction, so that they
+   * survive when it is dropped. Returns a map from their slots to their page numbers. The caller
+   * takes ownership of the slots.
+   */
   #takeOut(
     [oldest, ...others]: readonly Speculative[],
     count: number,
@@ -234,7 +276,8 @@ export class Database implements PagedDatabase {
     const taken = new Map<number, number>();
     if (oldest === undefined || count === 0) return taken;
     const { numbers, slots } = oldest.transaction;
-    // A thread may still read the dropped version. Then it keeps the slots.
+    // If any of the versions being dropped is still pinned by a reader, it must keep its own pages,
+    // so return copies of them instead.
     const isRead = [oldest, ...others].some(({ version }) => version.pinCount > 0);
     for (let at = 0; at < Math.min(count, slots.length); at++) {
       const slot = slots[at] ?? 0;
@@ -245,14 +288,21 @@ export class Database implements PagedDatabase {
     return taken;
   }
 
-  /** Takes a part of a transaction that another server's leader has committed. Nobody sees it before `applyParts`. */
+  /**
+   * Accepts one part (log entry) of a large transaction committed by another leader. The pages are
+   * invisible until `applyParts` is called.
+   */
   applyPart(pages: readonly CapturedPage[] | LeftPages): void {
     this.#arriving ??= this.#beginArrival();
-    if ('numbers' in pages) this.#arriving.leave(pages);
+    if ('numbers' in pages) this.#arriving.addFromLog(pages);
     else this.#arriving.copy(pages);
   }
 
-  /** Resolves when more parts should come: before, they would need too much memory. Undefined: they can come now. */
+  /**
+   * Provides backpressure while a large transaction is being received. Returns a promise that
+   * resolves once enough of its pages have been spilled to disk to accept more, or undefined if
+   * there is no need to wait.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#arriving?.untilCapacity();
   }
@@ -261,7 +311,7 @@ export class Database implements PagedDatabase {
     return new ArrivingTransaction(this.draft(), this.store.memory);
   }
 
-  /** All parts have arrived: applies them. */
+  /** Applies the transaction once all its parts have arrived. */
   applyParts(): void {
     const arriving = this.#arriving;
     assert(arriving !== undefined && this.#chain.length === 0, 'parts come from another leader');
@@ -272,7 +322,7 @@ export class Database implements PagedDatabase {
     this.commitOldest();
   }
 
-  /** The other parts will never come. */
+  /** Discards a partly received transaction whose remaining parts will never arrive. */
   dropParts(): void {
     this.#arriving?.end();
     this.#arriving?.draft.discard();
@@ -280,8 +330,9 @@ export class Database implements PagedDatabase {
   }
 
   /**
-   * Applies pages that another server's leader committed. Nothing speculative may be left. The new size is the one that page 1
-   * claims, if it is among the pages; else the size stays or grows. Page 1 alone with size 0 deletes the database.
+   * Applies pages committed by another leader. There must be no speculative transactions. If page 1
+   * is among the pages, its header determines the new size. Otherwise the database can only stay
+   * the same size or grow. A lone page 1 with a size of 0 deletes the database.
    * @param pageCount the new size, if it is known
    */
   applyRemote(pages: readonly CapturedPage[], pageCount = this.#pageCountAfter(pages)): void {
@@ -304,8 +355,8 @@ export class Database implements PagedDatabase {
   }
 
   /**
-   * Replaces everything by an image: pages 1 to n in order, 4096 bytes each. Speculative transactions are dropped. Pinned
-   * versions stay.
+   * Replaces the contents with an image, which consists of pages 1 to n in order, 4096 bytes each.
+   * Speculative transactions are dropped, but pinned versions remain readable.
    */
   restore(image: Iterable<Uint8Array>): void {
     this.dropParts();
@@ -317,7 +368,10 @@ export class Database implements PagedDatabase {
     this.commitOldest();
   }
 
-  /** Gives the memory back. Transactions that are still open fail with 10506 from now on. */
+  /**
+   * Frees the database's memory. From now on, any transactions that are still open fail with error
+   * 10506 (leadership lost).
+   */
   close(): void {
     if (this.#closed) return;
     this.dropParts();
@@ -333,15 +387,18 @@ export class Database implements PagedDatabase {
       (node) => dead.push(-node),
       (slot) => dead.push(slot),
     );
-    for (const thing of dead) this.#bury(thing, this.#nextVersion);
+    for (const thing of dead) this.#retire(thing, this.#nextVersion);
   }
 
-  /** Nothing can be read from the database any more. */
+  /** True once the database can no longer be read. */
   get closed(): boolean {
     return this.#closed;
   }
 
-  /** Same content, but SQLite's pagers must not take their caches for it: some have seen what was dropped. */
+  /**
+   * Gives the committed version a new change counter, although its contents are unchanged. This
+   * invalidates the caches of any SQLite pagers that hold pages from dropped transactions.
+   */
   #restamp(): void {
     const { number, pageCount } = this.#committed;
     this.#committed = new Version(number, this.#committed, pageCount, this.#counter.next());
@@ -353,12 +410,16 @@ export class Database implements PagedDatabase {
     this.#head = version;
   }
 
-  #buryAll(things: readonly number[], death: number): void {
-    this.store.freeing.add(things, (thing) => this.#bury(thing, death));
+  #retireAll(things: readonly number[], death: number): void {
+    this.store.freeing.add(things, (thing) => this.#retire(thing, death));
   }
 
-  /** A slot, or a node as a negative number, is no part of versions from `death` on. Frees it unless a pinned version has it. */
-  #bury(thing: number, death: number): void {
+  /**
+   * Frees an object that no version from number `death` onward contains, or defers that if an older
+   * pinned version still needs it. A positive `thing` is the slot of a page, and a negative one is
+   * the negated number of a page map node.
+   */
+  #retire(thing: number, death: number): void {
     const { memory, nodes } = this.store;
     const birth = thing > 0 ? memory.slots.birthOf(thing) : (nodes.births[-thing] ?? 0);
     if (this.#pinned.keep(thing, { birth, death })) return;
@@ -392,7 +453,10 @@ export class Database implements PagedDatabase {
   }
 }
 
-/** A speculative transaction, and what it has made. */
+/**
+ * A transaction that has been executed but not yet committed by Raft, with the version that it
+ * created and its changes to the page map.
+ */
 interface Speculative {
   readonly version: Version;
   readonly tree: TreeChange;

@@ -10,24 +10,33 @@ import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-sto
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
-/** The pages that a transaction has changed. At its end they become the head, or are discarded. */
+/**
+ * Collects the pages that a transaction changes. When the transaction ends, they are either
+ * published as the newest version of the database or discarded.
+ */
 export class WriteTransaction {
-  /** The version on which the transaction builds. It is the head when the transaction commits. */
+  /**
+   * The version that the transaction builds on. It must still be the newest version when the
+   * transaction commits.
+   */
   base: Version;
-  /** The leadership was lost during the transaction. It can only end, and its pages are discarded. */
+  /**
+   * True if leadership was lost during the transaction. It can then only roll back, and its pages
+   * are discarded.
+   */
   doomed = false;
-  /** SQLite's pager has finished the commit. */
+  /** True once SQLite's pager has finished committing. */
   complete = false;
-  /** The transaction has executed `PRAGMA delete_database`. */
+  /** True if the transaction has executed `PRAGMA delete_database`. */
   deletion = false;
-  /** The size of the database in this transaction, in pages. */
+  /** The size of the database within this transaction, in pages. */
   pageCount: number;
-  /** Why the last page was refused. */
+  /** Why the last page write was rejected. */
   refusal: WriteRefusal | undefined;
   readonly #capacity: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
-  /** Slots by the number of the page. */
+  /** Maps page numbers to slots. */
   #slots = new Map<number, number>();
 
   constructor(database: PagedDatabase, base: Version) {
@@ -43,13 +52,19 @@ export class WriteTransaction {
     return this.#slots.size;
   }
 
-  /** The content that this transaction has written to a page; undefined when it has not. */
+  /**
+   * Returns what this transaction has written to a page, or undefined if it has not written that
+   * page.
+   */
   page(number: number): Uint8Array | undefined {
     const slot = this.#slots.get(number);
     return slot === undefined ? undefined : this.#memory.page(slot);
   }
 
-  /** Copies a page from `source` at `pointer`. Returns false when that would exceed a limit: see `refusal`. */
+  /**
+   * Copies a page from `source` at `pointer`. Returns false, and sets `refusal`, if that would
+   * exceed a limit.
+   */
   write(number: number, source: Uint8Array, pointer: number): boolean {
     let slot = this.#slots.get(number);
     if (slot === undefined) {
@@ -61,7 +76,7 @@ export class WriteTransaction {
       slot = this.#memory.take();
       this.#slots.set(number, slot);
     }
-    const page = this.#memory.renewed(slot);
+    const page = this.#memory.pageForOverwrite(slot);
     page.set(source.subarray(pointer, pointer + pageBytes));
     if (number === 1) stampWalFormat(page);
     if (number > this.pageCount) this.pageCount = number;
@@ -77,8 +92,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Ends the transaction. After a commit that changed something, its pages become the head, and the result is the speculative
-   * transaction. Otherwise the result is undefined, and the pages are freed.
+   * Ends the transaction. If it committed changes, publishes its pages as the newest version and
+   * returns the speculative transaction. Otherwise frees the pages and returns undefined.
    */
   end(): SpeculativeTransaction | undefined {
     const publishes = this.complete && !this.doomed && !this.#deletesNothing();
@@ -89,8 +104,10 @@ export class WriteTransaction {
   }
 
   /**
-   * The transaction only deletes a database that is deleted already. When it began, SQLite repaired
-   * the page count in the header, and publishing that page would bring the database back.
+   * Returns true if the transaction does nothing but delete a database that is already deleted, in
+   * which case nothing must be published. A deleted database is marked by a page count of 0 in its
+   * header. SQLite corrects that count when a write transaction starts, so publishing its page 1
+   * would resurrect the database.
    */
   #deletesNothing(): boolean {
     if (!this.deletion || this.base.pageCount > 1 || this.#slots.size > 1) return false;

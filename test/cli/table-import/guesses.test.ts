@@ -278,7 +278,7 @@ t.test('an error in JSON names the key and the value', async (t) => {
     /line 2: datatype mismatch \("id" is "x"\)/,
   );
   t.match(await rowsOf('{"a":1,"n":1e400}'), /"n" has the value 1e400/);
-  t.match(await rowsOf('{"a":1,"n":NaN}'), /no valid JSON.* at "n":NaN/);
+  t.match(await rowsOf('{"a":1,"n":NaN}'), /invalid JSON.* at "n":NaN/);
 });
 
 t.test('foreign keys are checked at the end, and the error names the line at fault', async (t) => {
@@ -418,6 +418,7 @@ t.test('a header with unnamed columns is not skipped as a title', async (t) => {
     'Product,,\nApple,red,n/a\nPear,green,5\nPlum,blue,7\n',
     'Payee,Memo\nShell,fuel,pending\nAldi,food,12.50\nLidl,food,8.20\n',
     'a,b\n1,Ann,\n,2,Bob\n',
+    'name,city\nAnn,Oslo,unknown\nBob,Rome,31\nEve,Bern,45\n',
   ]) {
     t.match(await rowsOf(text), /--skip 0 or --skip 1/, text);
   }

@@ -6,7 +6,11 @@ import type { Report } from '../../../src/protocol/report.ts';
 const list = ['a:1', 'b:1', 'c:1'];
 const rules = { atLeast: 3, voters: 3, standbys: 3 };
 
-/** A server without data, unless `more` says otherwise. The lowest id has `a:1`. */
+/**
+ * Builds the status report that a server sends while a cluster is forming. The server has no data
+ * unless `more` overrides that. Ids follow the order of `list`, so the address `a:1` has the
+ * lowest.
+ */
 function server(address: string, more: Partial<Report> = {}): Report {
   const id = BigInt(list.indexOf(address) + 1) as ServerId;
   return { version: '', id, address, state: 'empty', list, ...more };
@@ -19,7 +23,7 @@ const leader = { id: 3n as ServerId, address: 'c:1' };
 const cases: readonly {
   readonly name: string;
   readonly self?: Report;
-  /** What the other two servers answer. */
+  /** The responses of the other two servers. */
   readonly others: readonly [Report | undefined, Report | undefined];
   readonly step: object;
 }[] = [
@@ -50,7 +54,7 @@ const cases: readonly {
     name: 'the others wait for the proposal',
     self: server('b:1'),
     others: [server('a:1'), server('c:1')],
-    step: { kind: 'wait', because: /a:1 is about to found/ },
+    step: { kind: 'wait', because: /a:1 is about to bootstrap/ },
   },
   {
     name: 'one server is away: it may have data, so nobody founds',
@@ -93,7 +97,7 @@ const cases: readonly {
   {
     name: 'different lists are a mistake',
     others: [server('b:1'), server('c:1', { list: ['c:1'] })],
-    step: { kind: 'wait', because: /c:1 has another --cluster, c:1/ },
+    step: { kind: 'wait', because: /c:1 has a different --cluster, c:1/ },
   },
 ];
 

@@ -40,7 +40,7 @@ t.test('a member has a problem when its log makes no progress for three election
   t.match(problem({ heardAt: longAgo, followedAt: longAgo }), /does not answer/);
   t.match(problem({ ...behind, lacksSpace: true }), /disk is full/);
   t.match(problem({ ...behind, state: 'snapshot' }), /snapshot/);
-  t.match(problem(behind), /writes nothing/);
+  t.match(problem(behind), /not appending/);
 
   const spare = peer(3, { state: 'idle', role: 'spare' });
   const numbers = { lastIndex: 90, lag: 10, answeredMs: 0, followedMs: 9000 };

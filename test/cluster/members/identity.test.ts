@@ -17,7 +17,7 @@ import { freePort, startServer } from '../../support/server-process.ts';
 const disk = new NodeDisk();
 const works = async (_address: string): Promise<void> => {};
 
-/** The id and address that a server in this directory gets with these settings. */
+/** Returns the id and address that a server would get with this directory and these settings. */
 async function identify(path: string, flags: FlagTexts, claim = works) {
   const directory = await DataDirectory.open(path);
   try {
@@ -54,7 +54,7 @@ t.test(
     await t.rejects(identify(path, { address: '127.0.0.2:1' }), {
       message: `To change the address: dqlited recover ${path} --member 1=127.0.0.2:1`,
     });
-    await t.rejects(identify(path, { id: '2' }), { message: /leave out --id/ });
+    await t.rejects(identify(path, { id: '2' }), { message: /omit --id/ });
   },
 );
 
@@ -91,7 +91,7 @@ t.test(
     );
     const before = await readdir(used);
     await t.rejects(identify(used, flags), {
-      message: `has databases of a server that was alone, and now it shall join others. To take them into the cluster, run this and start this server first: dqlited recover ${used} --member 1=10.0.0.1:1.`,
+      message: `holds the databases of a standalone server, which is now configured to join a cluster. To bring them into the cluster, run this and start this server first: dqlited recover ${used} --member 1=10.0.0.1:1.`,
     });
     t.strictSame(await readdir(used), before);
   },
@@ -158,7 +158,7 @@ t.test('after failed starts a server can start with another address', async (t) 
   t.equal(await daemon.stop(), 0);
 });
 
-/** A port on which another program listens until the test ends. */
+/** Returns a port that stays occupied until the test ends. */
 async function takenPort(t: Test): Promise<number> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

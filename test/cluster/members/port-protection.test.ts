@@ -7,7 +7,10 @@ import { freePort } from '../../support/server-process.ts';
 const files = { tlsCert: 'tls.crt', tlsKey: 'tls.key', tlsCa: 'ca.crt' };
 const solutions = { message: /`dqlited cert init`.*--insecure/ };
 
-/** Decides about a server. Returns also whether it warned, and whether it remembers that it has served with TLS. */
+/**
+ * Runs `protectPort` for a server. Also returns whether it warned, and whether it recorded that the
+ * server has used TLS.
+ */
 async function decide(
   flags: Record<string, string>,
   { listen = '10.0.0.1:9001', isNew = false, hadTls = false },
@@ -63,6 +66,6 @@ t.test(
     await insecure.stop();
     const daemon = await startDaemon({ directory, port, flags: open });
     t.teardown(() => daemon.kill());
-    t.match(daemon.log(), /everybody who reaches 0\.0\.0\.0:\d+ may read and change everything/);
+    t.match(daemon.log(), /anyone who can reach 0\.0\.0\.0:\d+ may read and change everything/);
   },
 );

@@ -10,7 +10,7 @@ import { peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
 import type { Sender, Transition } from '../../../src/raft/events.ts';
 import { placeWith, TestClock, turns } from './peer-world.ts';
 
-/** The answers of the servers, by address. A server without an entry does not answer. */
+/** Each server's response, keyed by address. A server without an entry does not respond. */
 interface Answers {
   readonly [address: string]: { members: readonly Sender[]; leader?: Sender };
 }
@@ -28,7 +28,10 @@ const [a, b, c, d, e] = [1, 2, 3, 4, 5].map((id) => server(id)) as [
 ];
 const limits = peerLimits(3000);
 
-/** The admission of server 1, with all its decisions. The other servers give the answers in `answers`. */
+/**
+ * Server 1's `PeerAdmission` and a record of its decisions. The other servers respond according to
+ * `answers`.
+ */
 class World {
   readonly clock = new TestClock();
   readonly admission: PeerAdmission;
@@ -89,7 +92,8 @@ t.test('members are admitted at once, without questions to other servers', async
   const world = new World(t).knows([a, b, c]);
   await world.arrive(b);
   t.same(world.admitted, [b]);
-  // A leader that removes itself still sends messages until the removal is committed.
+  // Server 2 must still be admitted after its removal, because a leader that removes itself keeps
+  // sending messages until the removal is committed.
   world.knows([a, c]);
   await world.arrive(b);
   t.same(world.admitted, [b, b]);
@@ -113,7 +117,7 @@ t.test(
   'a server that this server does not know is admitted when any member names it',
   async (t) => {
     const world = new World(t).knows([a, b, c]);
-    // Server 2 is the leader. It has failed and does not answer.
+    // Server 2 is the leader, but it has failed and does not respond.
     world.answers = { [c.address]: { members: [a, b, c, d] } };
     await world.arrive(d);
     t.same(world.admitted, [d], 'without any delay');
@@ -154,10 +158,12 @@ t.test('nothing is read from a server before it is admitted', async (t) => {
 
 t.test('when all members were replaced, the newcomer itself is asked after a while', async (t) => {
   const world = new World(t).knows([a, b, c]);
-  // The old member 3 still runs. It was made a spare, and its log has got no entries since.
+  // The cluster has replaced all the members that this server knows. One of them, `c`, is still
+  // running and reports the old membership, because it has received no entries since it was demoted
+  // to a spare.
   world.answers = { [c.address]: { members: [a, b, c] }, [d.address]: { members: [a, d, e] } };
   await world.arrive(d);
-  await world.pass(limits.patienceMs - 1000);
+  await world.pass(limits.noLeaderTimeoutMs - 1000);
   t.same(world.admitted, []);
   t.notOk(world.asked.includes(d.address));
   await world.pass(5000);
@@ -195,7 +201,7 @@ t.test(
       [spelled]: { members: [a, b, c] },
       // This member has just been added, and has no log yet.
       [added]: { members: [] },
-      // This server belongs to another cluster, and was given the address of this cluster by mistake.
+      // This server belongs to another cluster, and was given this cluster's address by mistake.
       [other]: { members: [server(2, other), a] },
     };
     for (const sender of [server(2, spelled), server(3, added), server(2, other)]) {
@@ -224,7 +230,7 @@ t.test('unknown servers can hardly make this server connect to other addresses',
 });
 
 t.test('the number of servers that wait for admission is limited', async (t) => {
-  const world = new World(t, { limits: { ...limits, strangers: 3 } }).knows([a, b]);
+  const world = new World(t, { limits: { ...limits, pendingNewcomers: 3 } }).knows([a, b]);
   const streams: PassThrough[] = [];
   for (const id of [10, 11, 12, 12, 13]) streams.push(await world.arrive(server(id)));
   t.same(
@@ -241,7 +247,7 @@ t.test('a server is only the member that its certificate names', async (t) => {
   t.same(world.admitted, [b]);
   t.same(world.refused, [c.id]);
 
-  // It says that member 3 has moved to its own address, and answers so.
+  // An impostor claims that member 3 has moved to the impostor's address, and responds accordingly.
   const moved = new World(t).knows([a, b, c], 'follower');
   moved.answers = { '10.0.0.2:9001': { members: [a, b, c], leader: a } };
   await moved.arrive({ id: c.id, address: '10.0.0.2:9001', hosts: ['10.0.0.2'] });

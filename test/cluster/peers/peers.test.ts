@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId, Term } from '../../../src/base/ids.ts';
@@ -104,13 +105,14 @@ t.test(
     const ours = peer.bytes();
     t.ok(ours.subarray(0, 8).equals(all.subarray(0, 8)), 'the handshake');
     const theirBytes = all.length - rest.length;
-    // Between them is the length. C servers ignore what follows the address.
+    // Start comparing at byte 12, after CONNECT's length field. The lengths differ because our
+    // message has extra data after the address, which C servers ignore.
     t.ok(ours.subarray(12, theirBytes).equals(all.subarray(12, theirBytes)), 'CONNECT');
     t.ok(withoutGarbage(ours.subarray(ownBytes)).equals(withoutGarbage(rest)), 'messages');
   },
 );
 
-/** A frame with any header and payload. */
+/** Builds a frame with an arbitrary header and payload. */
 function frame(
   type: number,
   header: Buffer,
@@ -203,6 +205,15 @@ t.test('a new connection of a server replaces the one before', async (t) => {
   t.same(world.disconnected, [2n]);
 });
 
+t.test('a snapshot may be larger than the memory of the machine', async (t) => {
+  const world = worldFor(t);
+  const stream = new PassThrough();
+  adopt(world, stream, { id: 2n as ServerId, address: 'b:1' });
+  stream.write(encoded({ ...snapshotHeader, dataSize: 2 * totalmem() }));
+  await until(() => stream.destroyed || world.arriving.length > 0);
+  t.equal(stream.destroyed, false);
+});
+
 t.test('a snapshot that is too large is refused before its data arrive', async (t) => {
   const world = worldFor(t, { snapshotBytes: 1000 });
   const stream = new PassThrough();
@@ -214,7 +225,7 @@ t.test('a snapshot that is too large is refused before its data arrive', async (
 });
 
 t.test(
-  'when incomplete messages take too much memory, the leader keeps its connection',
+  'when incomplete messages are using too much memory, the leader keeps its connection',
   async (t) => {
     const size = 2 * 1024 * 1024;
     const world = worldFor(t, { unfinishedBytes: 2.5 * size });
@@ -267,7 +278,7 @@ t.test('when the disk is slow, an arriving snapshot is not collected in memory',
       },
     },
   );
-  const stream = new PassThrough();
+  const stream = new PassThrough({ highWaterMark: 1000 });
   adopt(world, stream, { id: 2n as ServerId, address: 'b:1' });
   stream.write(encoded({ ...snapshotHeader, dataSize: 100_000 }));
   let refused = 0;

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import pino from 'pino';
 import t from 'tap';
 import type { Instant } from '../../../src/base/ids.ts';
-import { AnswerGroup } from '../../../src/frontends/dqlite/answer-group.ts';
+import { ResponseBatcher } from '../../../src/frontends/dqlite/answer-group.ts';
 import { ClientConnection } from '../../../src/frontends/dqlite/client-connection.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
 import { anybody } from '../../../src/gateway/ports/access.ts';
@@ -11,12 +11,15 @@ import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';
 import { Harness } from '../../gateway/harness.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
-/** Two connections with one group. The time passes only when the test sets it. */
+/**
+ * Creates two client connections that share one `ResponseBatcher`. The clock advances only when the
+ * test sets `state.nowMs`.
+ */
 async function twoConnections() {
   const state = { nowMs: 0, sent: 0 };
   const clock = new VirtualClock();
   clock.now = () => state.nowMs as Instant;
-  const answerGroup = new AnswerGroup(clock);
+  const answerGroup = new ResponseBatcher(clock);
   const { gateway } = new Harness();
   const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -30,6 +33,7 @@ async function twoConnections() {
       logger: pino({ level: 'silent' }),
       adoptPeer: () => {},
       refusalOf: () => undefined,
+      speaksHttp: () => undefined,
       speaksOther: () => undefined,
       identify: () => anybody,
       busyPoll: { asked: () => {}, answered: () => state.sent++ },

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import pino from 'pino';
 import t from 'tap';
-import { AnswerGroup } from '../../../src/frontends/dqlite/answer-group.ts';
+import { ResponseBatcher } from '../../../src/frontends/dqlite/answer-group.ts';
 import { BusyPoll } from '../../../src/frontends/dqlite/busy-poll.ts';
 import { ClientConnection } from '../../../src/frontends/dqlite/client-connection.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
@@ -31,11 +31,11 @@ class Loop {
         },
       },
       limitMs,
-      othersWork: () => this.othersWork,
+      hasBackgroundWork: () => this.othersWork,
     });
   }
 
-  /** Advances the time. Returns how many turns `BusyPoll` has asked for. */
+  /** Advances the clock, and returns the number of turns that `BusyPoll` requested. */
   pass(forMs: number): number {
     const before = this.turns;
     const until = this.#clock.now() + forMs;
@@ -43,7 +43,7 @@ class Loop {
     return this.turns - before;
   }
 
-  /** A client sends a request, and gets its answer at once. */
+  /** Simulates a request that is answered immediately. */
   request(): void {
     this.poll.asked();
     this.poll.answered();
@@ -120,12 +120,13 @@ t.test('a connection reports each request and each answer', async (t) => {
     identify: () => anybody,
     adoptPeer: () => t.fail('the client is not a server'),
     refusalOf: () => undefined,
+    speaksHttp: () => undefined,
     speaksOther: () => {
       throw new Error("the client speaks dqlite's protocol");
     },
     startReading: readStatically,
     busyPoll: { asked: () => reported.push('asked'), answered: () => reported.push('answered') },
-    answerGroup: new AnswerGroup(new VirtualClock()),
+    answerGroup: new ResponseBatcher(new VirtualClock()),
     logger: pino({ level: 'silent' }),
   });
   t.teardown(() => {

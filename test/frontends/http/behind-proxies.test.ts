@@ -109,7 +109,8 @@ t.test(
     const senderAt = (remoteAddress: string, encrypted: boolean, hops = '') => {
       const socket = { remoteAddress, remotePort: 1, encrypted } as unknown as Socket;
       const request = {
-        socket,
+        // After a reset, a socket cannot look up its remote address.
+        socket: { encrypted },
         headers: { 'x-forwarded-for': hops },
       } as unknown as IncomingMessage;
       return login.senderOf(request, originOf(socket));

@@ -4,11 +4,11 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 import { parseJson } from '../../../src/frontends/http/body/json.ts';
 import {
-  JsonMistake,
+  JsonParseError,
   JsonParser,
   NumberLiteral,
 } from '../../../src/frontends/http/body/json-parser.ts';
-import { placeOf } from '../../../src/frontends/http/body/place.ts';
+import { locationOf } from '../../../src/frontends/http/body/place.ts';
 import { Script } from '../../../src/frontends/http/body/script.ts';
 import { blobValue } from '../../../src/frontends/http/body/values.ts';
 import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
@@ -20,7 +20,7 @@ const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 10_000, nightly
 const memory = { take: () => {} };
 const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
 
-/** A value as `JSON.parse` would give it. */
+/** Converts a value to what `JSON.parse` would have returned. */
 function rounded(value) {
   if (value instanceof NumberLiteral) return Number(value.text);
   if (typeof value !== 'object' || value === null) return value;
@@ -50,7 +50,7 @@ t.test('the parser of JSON accepts and refuses what JSON.parse does', async (t) 
     if (!(expected instanceof Error)) accepted++;
     const isRight =
       expected instanceof Error
-        ? own instanceof JsonMistake && quick?.status === 400
+        ? own instanceof JsonParseError && quick?.status === 400
         : isDeepStrictEqual(rounded(own), expected) && isDeepStrictEqual(quick, own);
     if (!isRight) wrong.push(String(bytes));
   }
@@ -70,7 +70,7 @@ t.test('long strings, scripts and blobs are read right wherever their pieces end
     const script = await inSlices(Script.split(Buffer.from(padding + sql), 1000, memory));
     const found = Array.from({ length: script.count }, (_, i) => script.sqlOf(i));
     t.ok(isDeepStrictEqual(found, statementsOf(padding + sql)));
-    const place = await inSlices(placeOf(script.bytes, script.startOf(script.count - 1)));
+    const place = await inSlices(locationOf(script.bytes, script.startOf(script.count - 1)));
     t.strictSame(place, { position: shift + sql.lastIndexOf('SELECT'), line: 2000, column: 1 });
     const blob = Buffer.from(text.repeat(3) + padding);
     const lines = blob.toString('base64').replace(/.{76}/g, '$&\r\n');

@@ -28,14 +28,14 @@ boss: { role: admin, password: "${hashPassword('let me do', quick)}" }
 `,
 );
 
-/** Who sends a request: a user with a password, a token, or a certificate. */
+/** A request's credentials: a user and password, a token, or a certificate. */
 interface Sender {
   readonly login?: string;
   readonly token?: string;
   readonly certificate?: TestCertificate;
 }
 
-/** The status and the text of an answer. */
+/** Sends a request, and returns the response's status and body. */
 function ask(port: number, { login, token, certificate }: Sender, path: string, body?: unknown) {
   const { cert, key } = certificate?.texts ?? {};
   const options: RequestOptions = {
@@ -46,7 +46,10 @@ function ask(port: number, { login, token, certificate }: Sender, path: string, 
     agent: false,
     ...(certificate && { cert, key }),
     method: body === undefined ? 'GET' : 'POST',
-    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    headers: {
+      connection: 'keep-alive',
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    },
     ...(login && { auth: login }),
   };
   return new Promise<string>((resolve, reject) => {
@@ -70,6 +73,10 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
   const directory = await temporaryDirectory(t);
   const follower = await startDaemon({ directory, id: 2, flags: [...flags, ...join] });
   t.teardown(() => follower.kill());
+  for (const { port } of [leader, follower]) {
+    const dump = await ask(port, { login: 'grafana:let me see' }, '/shop/dump');
+    t.match(dump, /^404 .*there is no database/, 'a reader is told that a database is missing');
+  }
   for (const { port } of [leader, follower]) {
     const as = (sender: Sender, sql: string) => run(port, sender, sql);
     const payroll = { login: 'boss:let me do' };
@@ -161,7 +168,8 @@ t.test('without an access file, HTTP over TLS needs a certificate', async (t) =>
 });
 
 t.test('users work on while somebody tries many passwords', async (t) => {
-  // Every guess must reach the check of its password. On a slow machine the usual limit would close some connections before.
+  // Raise the handshake limit above the 200 concurrent guesses, so that every guess reaches the
+  // password check. On a slow machine, the default limit would close some connections first.
   const handshakes = ['--max-handshakes', '1000'];
   const { port } = await daemonFor(t, [...server.flags, '--access', file, ...handshakes]);
   const login = 'boss:let me do';

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { Agent } from 'node:https';
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectSecurely, type SecureVersion } from 'node:tls';
@@ -31,7 +32,30 @@ t.test('with TLS, the port of --http needs a credential in plain HTTP, too', asy
   }
 });
 
-/** Sends a request together with the end of its input, and of its handshake. Returns the answer. */
+t.test('a connection keeps its client certificate as it moves between the paths', async (t) => {
+  const http = `127.0.0.1:${await freePort()}`;
+  const server = await daemonFor(t, [...flags, '--http', http]);
+  for (const address of [server.address, http]) {
+    for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
+      const agent = new Agent({ ...texts, maxVersion, keepAlive: true, maxSockets: 1 });
+      t.teardown(() => agent.destroy());
+      const sockets = new Set();
+      agent.on('free', (socket) => sockets.add(socket));
+      const url = `https://${address}/app`;
+      for (const length of [1, 3_000_000, 2, 100_000, 3]) {
+        const text = 'a'.repeat(length);
+        const { body } = await ask(url, { agent, body: { sql: 'SELECT ? v', args: [text] } });
+        t.ok(JSON.parse(body)[0]?.v === text, `${length} bytes`);
+      }
+      t.match(await ask(`https://${address}/api/status`, { agent }), { status: 200 });
+      t.match(await ask(url, { agent, body: 'SELECT 1' }), { status: 200 });
+      t.equal(sockets.size, 1);
+    }
+  }
+  t.strictSame(errorLines(server), []);
+});
+
+/** Sends the end of the handshake, a request and a half-close all at once. Returns the response. */
 async function halfClosing(port: number, version: SecureVersion | 'plain', bytes: Buffer | string) {
   const tcp = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   let client: Duplex = tcp;

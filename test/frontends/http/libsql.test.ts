@@ -198,7 +198,7 @@ t.test('a URL without a name means the database `default`, and the log says so',
   const nameless = new LibsqlStream(base);
   await nameless.execute('CREATE TABLE t (a)');
   t.match(await stream('default').execute('SELECT * FROM t'), { rows: [] });
-  t.match(daemon.log(), 'names no database: its URL must end with a slash');
+  t.match(daemon.log(), 'did not name a database: its URL must end with a slash');
 });
 
 t.test('malformed requests are refused', async (t) => {

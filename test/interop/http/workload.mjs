@@ -1,7 +1,10 @@
-// Uses a database with one of the clients in package.json, or with Prisma, as their documents say. First prints what it has seen, then inserts
-// numbered rows until its input ends, and prints the outcome of each: {"value":7} or {"value":7,"error":"…"}.
+// Exercises a database through Prisma or one of the clients in package.json, following that
+// client's documentation. The script first prints the results of its feature checks. It then
+// inserts numbered rows until stdin closes, printing each outcome as {"value":7} or
+// {"value":7,"error":"…"}.
 //
-// node workload.mjs FOLDER CLIENT URL     FOLDER is where the packages are installed
+// Usage: `node workload.mjs FOLDER CLIENT URL`, where FOLDER is the directory with the installed
+// packages.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -10,7 +13,10 @@ import { setImmediate } from 'node:timers/promises';
 const [, , folder, name, url] = process.argv;
 const load = createRequire(join(folder, 'package.json'));
 
-/** What a client does: `setUp` shows its features, `insert` writes one row of the table `load_NAME`. */
+/**
+ * Each client's workload: `setUp` exercises its features, and `insert` writes one row to the table
+ * `load_NAME`.
+ */
 const clients = {
   async client() {
     const database = load('@libsql/client').createClient({ url });
@@ -83,7 +89,7 @@ const clients = {
     };
   },
 
-  /** Waits for each answer without going on, like better-sqlite3. */
+  /** A client that blocks on each response, like better-sqlite3. */
   async synchronous() {
     const Database = load('libsql');
     const database = new Database(url);
@@ -91,7 +97,8 @@ const clients = {
       async setUp() {
         database.exec('CREATE TABLE synchronous (id INTEGER PRIMARY KEY, text)');
         database.exec('CREATE TABLE load_synchronous (value)');
-        // A statement that was prepared before the transaction would make this client end it.
+        // Prepare the statement inside the transaction. With this client, running one that was
+        // prepared earlier would end the transaction.
         database.transaction((texts) => {
           const insert = database.prepare('INSERT INTO synchronous (text) VALUES (?)');
           for (const text of texts) insert.run(text);
@@ -105,7 +112,7 @@ const clients = {
   },
 
   async knex() {
-    // Knex knows better-sqlite3, and `libsql` has the same interface.
+    // Knex supports better-sqlite3, and `libsql` has the same interface.
     const Dialect = load('knex/lib/dialects/better-sqlite3');
     class LibsqlDialect extends Dialect {
       _driver() {
@@ -133,8 +140,8 @@ const clients = {
   async prisma() {
     const { PrismaLibSql } = load('@prisma/adapter-libsql');
     const { PrismaClient } = load('./generated');
-    // The adapter comes from the manual, as users copy it.
-    const manual = readFileSync(new URL('../../../docs/http.md', import.meta.url), 'utf8');
+    // Take the adapter from the manual, exactly as users would copy it.
+    const manual = readFileSync(new URL('../../../docs/prisma.md', import.meta.url), 'utf8');
     const [source] = /^const rawCodes[^`]*/m.exec(manual);
     const Adapter = new Function('PrismaLibSql', `${source}; return RemoteAdapter`)(PrismaLibSql);
     const database = new PrismaClient({ adapter: new Adapter({ url }) });
@@ -178,7 +185,7 @@ for (let value = 0; goesOn; value++) {
   } catch (error) {
     print({ value, error: String(error) });
   }
-  // Else a synchronous client would never see the end of the input.
+  // Yield, or a synchronous client would never see the end of the input.
   await setImmediate();
 }
 process.exit();

@@ -2,29 +2,29 @@ import { request } from 'node:http';
 import type { Random } from '../../../src/base/random.ts';
 import type { Servers } from '../servers.ts';
 
-/** What a front end works with. */
+/** The environment in which a front end runs. */
 export interface Place {
   readonly servers: Servers;
   readonly database: string;
   /** The `dqlited` under test. */
   readonly program: string;
-  /** Chooses among the servers, and among the forms that a request can have. */
+  /** The random source that picks the server and the form of each request. */
   readonly random: Random;
-  /** Adds a remark to the printed program. */
+  /** Adds a note to the transcript. */
   readonly note: (text: string) => void;
 }
 
-/** An answer over HTTP. Status 0: there was none. */
+/** An HTTP response. A status of 0 means that no response arrived. */
 export interface HttpAnswer {
   readonly status: number;
   readonly body: string;
-  /** False: the connection ended before the body did. */
+  /** False if the connection closed before the body was complete. */
   readonly isWhole: boolean;
 }
 
 /**
  * Posts to any server that accepts a connection, as a load balancer would.
- * @param isEnough ends the connection while the body arrives
+ * @param isEnough returns true to close the connection while the body is still arriving
  */
 export async function post(
   { servers, database, random, note }: Place,
@@ -42,12 +42,15 @@ export async function post(
   }
 }
 
-/** Undefined: the server has refused the connection. */
+/** Posts to one server. Resolves to undefined if the connection is refused. */
 function postTo(url: string, body: string | object, isEnough: (text: string) => boolean) {
   const isText = typeof body === 'string';
-  const headers = { 'content-type': isText ? 'text/plain' : 'application/json' };
+  const type = isText ? 'text/plain' : 'application/json';
+  // With `Connection: close`, the request would never take the fast path.
+  const headers = { connection: 'keep-alive', 'content-type': type };
   return new Promise<HttpAnswer | undefined>((resolve) => {
-    // A kept connection may be one that the server has just closed, and its request would be in doubt without a fault.
+    // Use a new connection: the server may have just closed an idle one, which would leave the
+    // request in doubt although no fault was injected.
     const sent = request(url, { method: 'POST', headers, agent: false }, (response) => {
       let text = '';
       response.setEncoding('utf8').on('data', (piece) => {

@@ -27,6 +27,7 @@ const healthy = {
   nowMs: 1e12,
   lacksSpace: false,
   space: undefined,
+  damagedPlaces: 0,
   archive: undefined,
   certificateEnds: {},
   hasSetAside: false,
@@ -58,6 +59,28 @@ t.test('a server finds its own conditions', async (t) => {
   t.same(namesWith(inDays(13)), ['certificate_expiring']);
 });
 
+t.test('a leader that an expired certificate hides is still the leader', async (t) => {
+  const servers = [1n, 2n, 3n].map((id) => ({ id, address: `s${id}:1`, role: 'voter' }));
+  const reportOf = (at: number) => ({
+    ...servers[at],
+    state: 'member',
+    leader: servers[2],
+    member: { state: 'follower', unreachable: [] },
+  });
+  const known = { cluster: 'a', servers, logs: [], empty: new Set(), waitsBecause: undefined };
+  const alone = new Map([[1n, reportOf(0)]]);
+  for (const more of [
+    { reports: new Map([...alone, [2n, reportOf(1)]]), expired: new Set([3n]) },
+    { reports: alone, expired: new Set([2n, 3n]) },
+    { reports: alone, isLockedOut: true },
+  ]) {
+    const { conditions = [], leader, survives } = overviewOf({ ...known, ...more } as never);
+    t.same([leader?.id, survives], [3n, 0]);
+    t.notOk(conditions.some(({ name }) => name === 'no_leader'));
+  }
+  t.equal(overviewOf({ ...known, reports: alone } as never).leader, undefined, 'a dead one is not');
+});
+
 t.test('nobody is told to start servers that an expired certificate hides', async (t) => {
   const servers = [1n, 2n, 3n].map((id) => ({ id, address: `s${id}:1`, role: 'voter' }));
   const overviewWith = (conditions: unknown, more: object) => {
@@ -78,4 +101,12 @@ t.test('nobody is told to start servers that an expired certificate hides', asyn
     t.match(overview.advice[0], /dqlited cert renew/);
     t.match(overview.conditions?.at(-1), { name: 'no_leader', next: /dqlited cert renew/ });
   }
+
+  const ofCa = ownConditions({ ...healthy, certificateEnds: { ca: 0 } });
+  const { conditions = [] } = overviewWith(ofCa, { expired: new Set([2n, 3n]) });
+  t.same(
+    conditions.filter(({ name }) => name.endsWith('_expired')).map(({ name }) => name),
+    ['ca_expired', 'ca_expired', 'ca_expired'],
+    'an expired CA also explains why the other members cannot be reached',
+  );
 });

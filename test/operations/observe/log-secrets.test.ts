@@ -72,7 +72,8 @@ t.test(
   async (t) => {
     const [access, preload] = [join(folder, 'access.yaml'), join(folder, 'warn.mjs')];
     await writeFile(access, `server: server\nboss: { role: admin, password: "${hash}" }\n`);
-    // Node.js attaches the emitter to this warning, and the request to the emitter.
+    // Trigger a MaxListenersExceededWarning on a response. Node.js attaches the emitter to the
+    // warning, so logging it in full would expose the request's credentials.
     await writeFile(
       preload,
       `import { subscribe } from 'node:diagnostics_channel';
@@ -83,8 +84,9 @@ t.test(
     const flags = [...server.flags, '--access', access, '--log-level', 'trace'];
     const daemon = await startDaemon({ directory: join(folder, 'data'), flags, preload });
     t.teardown(() => daemon.kill());
-    const curl = async (login, path, sql) => {
+    const curl = async (login, path, sql, ...more) => {
       const args = [
+        ...more,
         '-s',
         '--cacert',
         server.files.ca,
@@ -102,9 +104,13 @@ t.test(
     t.match(await curl('let me do:', '/app', 'SELECT 1'), 'LOGIN_NEEDED');
     const swapped = { user: 'let me do', password: 'boss', tls: { ca: server.texts.ca } };
     await t.rejects(connect({ servers: [daemon.address], database: 'app', ...swapped }));
-    t.notMatch(daemon.log(), 'warning of Node.js', 'a long answer causes no warning');
-    await curl('boss:let me do', '/app?warn', 'SELECT 1');
-    await until(() => daemon.log().includes('MaxListenersExceededWarning'), daemon.log);
+    t.notMatch(daemon.log(), 'Node.js warning', 'a long answer causes no warning');
+    // `Connection: close` keeps the request off the fast path, which creates no response object.
+    await curl('boss:let me do', '/app?warn', 'SELECT 1', '-H', 'Connection: close');
+    await until(
+      () => daemon.log().includes('MaxListenersExceededWarning'),
+      () => daemon.log(),
+    );
     t.doesNotThrow(() => refuseSecrets(daemon.log()));
   },
 );

@@ -7,7 +7,7 @@ import { nextRestart } from '../../../src/operations/observe/next-restart.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 
-/** A healthy voter. */
+/** Builds a healthy voter. */
 function member(id: number, more: Partial<MemberOverview> = {}): MemberOverview {
   return {
     id: BigInt(id),
@@ -33,7 +33,7 @@ const cServer = { version: undefined, state: undefined };
 const cases: readonly {
   readonly name: string;
   readonly members: readonly MemberOverview[];
-  /** Default: server 1 leads, and one voter may fail. */
+  /** By default, server 1 is the leader and one voter may fail. */
   readonly overview?: Partial<ClusterOverview>;
   readonly safe: boolean;
   readonly next: number | undefined;
@@ -58,7 +58,7 @@ const cases: readonly {
     members: [member(1), member(2, newer), member(3, newer)],
     safe: true,
     next: 1,
-    reason: /the leader, which hands over/,
+    reason: /the leader, which transfers leadership/,
   },
   {
     name: 'a release is newer than its candidate',
@@ -91,21 +91,22 @@ const cases: readonly {
     ],
     safe: true,
     next: 3,
-    reason: /^restart \S+ next \(voter\); it runs the first release of dqlited, or C dqlite$/,
+    reason: /^restart \S+ next \(voter\); it runs an early build of dqlited 0.1.0, or C dqlite$/,
   },
   {
     name: 'the operator learns of a voter whose log nobody knows',
     members: [1, 2, 3].map((id) => member(id, { ...cServer, lag: undefined })),
     safe: true,
     next: 2,
-    reason: /; 10\.0\.0\.3:9001 answers, but nobody tells whether it has the whole log$/,
+    reason: /; 10\.0\.0\.3:9001 is reachable, but it is unknown whether it has the whole log$/,
   },
   {
     name: 'a server that does not answer comes first, also when a majority would be left',
     members: [member(1), member(2), member(3), member(4), member(5, { answers: false })],
     safe: false,
     next: 2,
-    reason: /^10\.0\.0\.5:9001 does not answer: start it first$/,
+    reason:
+      /^10\.0\.0\.5:9001 does not answer: start it first, or check the network if it is running$/,
   },
   {
     name: 'without a leader nothing is restarted',
@@ -113,14 +114,14 @@ const cases: readonly {
     overview: { leader: undefined, survives: undefined },
     safe: false,
     next: 1,
-    reason: /^no server leads/,
+    reason: /^there is no leader/,
   },
   {
     name: 'a server that was just restarted must have the log first',
     members: [member(1), member(2, { ...newer, lag: 5000 }), member(3)],
     safe: false,
     next: 3,
-    reason: /^10\.0\.0\.2:9001 still has to get 5000 entries/,
+    reason: /^10\.0\.0\.2:9001 is still 5000 log entries behind/,
   },
   {
     name: 'a member whose log does not follow must be mended first',
@@ -149,7 +150,7 @@ const cases: readonly {
     overview: { survives: 0 },
     safe: false,
     next: 1,
-    reason: /^without 10\.0\.0\.1:9001 no majority/,
+    reason: /^without 10\.0\.0\.1:9001 there is no quorum/,
   },
   {
     name: 'a standby can always be restarted',

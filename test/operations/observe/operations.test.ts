@@ -27,11 +27,11 @@ t.test('the commands that look into a running server, and change it', async (t) 
   );
   const id = /^(\d+) +127\.0\.0\.1.* app /m.exec(sessions.out)?.[1] ?? '';
   t.match((await run('top')).out, /leads, survives 0 more failures[\s\S]*SELECT max\(x\)/);
-  t.match(await run('kill', id), { code: 0, err: /the statement is ended/ });
+  t.match(await run('kill', id), { code: 0, err: /the statement was interrupted/ });
   await failure;
   const ended = { name: 'a command on this machine', connection: Number(id), ended: 'statement' };
   t.match(auditOf(daemon.log(), 'client interrupted'), [ended]);
-  t.match(await run('kill', id), { code: 1, err: /runs no statement/ });
+  t.match(await run('kill', id), { code: 1, err: /has no running statement/ });
   t.match(await run('kill', '999'), { code: 1, err: /no such connection/ });
   t.match(await run('kill', 'all'), { code: 2 });
   t.equal(auditOf(daemon.log(), 'client interrupted').length, 1, 'nothing else was ended');
@@ -53,7 +53,9 @@ t.test('the commands that look into a running server, and change it', async (t) 
   await logged('one');
   await run('settings', 'log-level', 'error');
   await runSlow('two');
-  // The server reports a slow statement after its answer, and before the next request of the connection.
+  // Run another query before restoring the log level. The server logs a slow statement only after
+  // it has sent the response, so it takes another response to prove that the server has finished
+  // with the statement marked "two".
   await database.query('SELECT 1').all();
   await run('settings', 'log-level', 'info');
   await runSlow('three');

@@ -12,7 +12,7 @@ const server = (id: number, role: Role = 'voter') => ({
   role,
 });
 
-/** The report of a member that follows server 1. */
+/** Builds the report of a member whose leader is server 1. */
 function report(id: number, more: Partial<Report> = {}): [bigint, Report] {
   const state = id === 1 ? 'leader' : 'follower';
   const leader = { id: 1n as ServerId, address: address(1) };
@@ -29,7 +29,7 @@ const cases: readonly {
   readonly name: string;
   readonly reports: readonly [bigint, Report][];
   readonly logs?: readonly MemberLog[];
-  /** Members at whose address a server without data answers. */
+  /** The ids of members at whose address a server without any data now responds. */
   readonly empty?: readonly bigint[];
   readonly survives: number | undefined;
   readonly advice: readonly RegExp[];
@@ -50,7 +50,7 @@ const cases: readonly {
     name: 'one server and two witnesses do not',
     reports: [report(1), report(2, { isWitness: true }), report(3, { isWitness: true })],
     survives: 0,
-    advice: [/^the loss of the only server that is no witness/],
+    advice: [/^only one server is not a witness/],
   },
   {
     name: 'nothing is written while a witness leads',
@@ -62,14 +62,16 @@ const cases: readonly {
     name: 'a voter that does not answer is to be started or replaced',
     reports: [report(1), report(2)],
     survives: 0,
-    advice: [/^10\.0\.0\.3:9001 does not answer: start it, or start a new server/],
+    advice: [
+      /^10\.0\.0\.3:9001 does not answer: if it is running, check the network; otherwise start it/,
+    ],
   },
   {
     name: 'without a majority, servers must be started first',
     reports: [report(2, { leader: undefined })],
     survives: undefined,
     advice: [
-      /^nothing can be written: start 1 of 10\.0\.0\.1:9001, 10\.0\.0\.3:9001, with the data/,
+      /^nothing can be written: start 1 of 10\.0\.0\.1:9001, 10\.0\.0\.3:9001, keeping the existing data/,
     ],
   },
   {
@@ -77,7 +79,7 @@ const cases: readonly {
     reports: [report(2, { leader: undefined })],
     empty: [1n],
     survives: undefined,
-    advice: [/^nothing can be written: start 10\.0\.0\.3:9001, with the data/],
+    advice: [/^nothing can be written: start 10\.0\.0\.3:9001, keeping the existing data/],
   },
   {
     name: 'when too many data are lost, the rest is recovered',
@@ -91,13 +93,16 @@ const cases: readonly {
     reports: [report(1), report(2)],
     empty: [3n],
     survives: 0,
-    advice: [/^10\.0\.0\.3:9001 has lost its data: it takes its place again by itself/],
+    advice: [/^10\.0\.0\.3:9001 has lost its data: it rejoins automatically/],
   },
   {
     name: 'a leader that does not answer is no leader',
     reports: [report(2), report(3)],
     survives: undefined,
-    advice: [/^no server leads: an election/, /^10\.0\.0\.1:9001 does not answer/],
+    advice: [
+      /^this server knows of no leader: .* check the network to 10\.0\.0\.1:9001$/,
+      /^10\.0\.0\.1:9001 does not answer/,
+    ],
   },
   {
     name: 'a voter whose log does not follow does not count',

@@ -43,7 +43,7 @@ t.test(
     server.step({ type: 'disconnected', peer: id(2) }, instant(2));
     t.equal(
       reason(),
-      'server 2, the leader of term 1, has closed its connection: an election follows',
+      'server 2, the leader of term 1, has closed its connection: an election is about to start',
     );
     server.step({ type: 'receive', from: { id: id(2), address: 's2' }, message }, instant(3));
     t.equal(reason(), undefined);

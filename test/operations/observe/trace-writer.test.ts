@@ -28,9 +28,9 @@ t.test('the time of day has microseconds', (t) => {
 });
 
 t.test('a long line is cut between two characters, so that a pipe takes it in one piece', (t) => {
-  t.equal(pieceOf('short').toString(), 'short\n');
+  t.equal(pieceOf('short'), 'short\n');
   for (const start of ['', 'a', 'ab']) {
-    const piece = pieceOf(start + '€'.repeat(2000));
+    const piece = Buffer.from(pieceOf(start + '€'.repeat(2000)));
     t.ok(piece.length <= 4096 && piece.length > 4090, `${piece.length}`);
     t.match(piece.toString(), /€…\n$/);
     t.notMatch(piece.toString(), /\ufffd/);

@@ -30,7 +30,7 @@ function file(text: string): string {
   return path;
 }
 
-/** The lines of the error that `loadConfig` throws. */
+/** Returns the lines of the error that `loadConfig` throws. */
 function problems(flags: FlagTexts, environment: Record<string, string> = {}): string[] {
   try {
     loadConfig(flags, environment);
@@ -88,7 +88,7 @@ t.test('one error lists all mistakes, each with the place where it was written',
   t.match(lines.join('\n'), /--id must be an integer from 1 to 18446744073709551615.*not "0"/);
   t.match(lines.join('\n'), /DQLITED_LOG_LEVEL must be one of error, warn, info.*not "loud"/);
   t.match(lines.join('\n'), /listen in .*dqlited\.yaml must be HOST:PORT/);
-  t.match(lines.join('\n'), /line 2, holds "unknown-key", which is no setting/);
+  t.match(lines.join('\n'), /line 2, holds "unknown-key", which is not a setting/);
   t.match(lines.join('\n'), /snapshot-trailing in .* must be an integer from 4/);
   t.end();
 });

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { largestResultBytes } from '../../../src/live/live-query.ts';
 import { loadConfig } from '../../../src/operations/settings/config.ts';
 import { createPageStore, memoryForData } from '../../../src/server/create-page-store.ts';
 import { sessionLimits } from '../../../src/server/daemon-options.ts';
@@ -23,6 +24,13 @@ t.test(
     t.same(sessionLimits(large), sessionLimits(loadConfig({}, {})));
   },
 );
+
+t.test('a live result of --max-message-size fits by default', async (t) => {
+  const { maxLiveMemory } = loadConfig({ maxMessageSize: '400MiB' }, {});
+  t.ok(largestResultBytes(maxLiveMemory) >= 400 * MIB);
+  const explicit = loadConfig({ maxMessageSize: '400MiB', maxLiveMemory: '8MiB' }, {});
+  t.equal(explicit.maxLiveMemory, 8 * MIB);
+});
 
 t.test('the limit of a cgroup shrinks the cache, but no limit on clients', async (t) => {
   const plain = loadConfig({}, {});

@@ -12,7 +12,10 @@ t.test('V8 still has the options for its heap', async (t) => {
 
 const sources = join(import.meta.dirname, '../../../src/runtime/process');
 
-/** Functions that begin with % are V8's own. No request is alive during the collections. */
+/**
+ * A script that checks that idle garbage collection keeps optimized code, even though no `Request`
+ * object is live during the collections. The functions that start with % are V8 intrinsics.
+ */
 const idleServer = `
   import { setTimeout as pause } from 'node:timers/promises';
   import { setHeapOptions } from '${sources}/heap-options.ts';
@@ -36,11 +39,38 @@ const idleServer = `
 t.test(
   'an idle thread frees its garbage, keeps its optimized code, and says nothing',
   async (t) => {
-    // V8's own collection for idle programs would come after eight seconds on a slow machine.
-    const flags = ['--allow-natives-syntax', '--no-memory-reducer', '--import=tsx'];
+    // Disable V8's own idle collection, which would run after eight seconds on a slow machine.
+    // Also mark on the main thread only: if a background marker is starved of CPU, V8 can decide
+    // which hidden classes to retain before it has reached their constructors.
+    const v8Flags = ['--allow-natives-syntax', '--no-memory-reducer', '--single-threaded-gc'];
+    const flags = [...v8Flags, '--import=tsx'];
     const args = [...flags, '--input-type=module', '--eval', idleServer];
     const { stderr, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' });
     t.equal(stderr, '');
     t.same(JSON.parse(stdout), { optimized: true, freed: true });
   },
 );
+
+const serverWithThread = `
+  import { once } from 'node:events';
+  import { getHeapSpaceStatistics } from 'node:v8';
+  import { Worker } from 'node:worker_threads';
+  import * as heap from '${sources}/small-heap.ts';
+  const youngBytes = () =>
+    getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
+  heap.keepYoungHeapSmall();
+  heap.keepYoungHeapSmallWithThreads();
+  await once(new Worker('', { eval: true, execArgv: [] }), 'exit');
+  const before = youngBytes();
+  const kept = [];
+  for (let i = 0; i < 3e6; i++) kept[i % 50_000] = { i };
+  console.log(youngBytes() / before);
+`;
+
+t.test('the young generation stays small after a thread has started', async (t) => {
+  const args = ['--import=tsx', '--input-type=module', '--eval', serverWithThread];
+  const growth = Number(execFileSync(process.execPath, args, { encoding: 'utf8' }));
+  // Allow the young generation to double in size, because V8 may not have committed its second
+  // semispace when the script measured the initial size.
+  t.ok(growth <= 2, `it grew by a factor of ${growth}`);
+});

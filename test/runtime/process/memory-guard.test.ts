@@ -1,6 +1,7 @@
 import t from 'tap';
 import { MemoryQueue, memoryWaitMs } from '../../../src/gateway/waiting/memory-queue.ts';
 import { guardIntervalMs, MemoryGuard } from '../../../src/runtime/process/memory-guard.ts';
+import { markForGrowth } from '../../../src/runtime/process/shared-headroom.ts';
 import { TestClock } from '../../cluster/peers/peer-world.ts';
 
 t.test('near the limit requests slow down, then stop and fail, and then go on', async (t) => {
@@ -42,4 +43,9 @@ t.test('near the limit requests slow down, then stop and fail, and then go on', 
   for (const name of ['c', 'd']) wait(name);
   t.same(await runAt(60), ['c', 'd']);
   t.notOk(queue.isHolding);
+});
+
+t.test('only small steps of a small heap may pass the throttle mark', async (t) => {
+  const markFor = (stepMib: number, heapMib: number) => markForGrowth(stepMib << 20, heapMib << 20);
+  t.same([markFor(1, 20), markFor(15, 32), markFor(1, 100)], [0.88, 0.8, 0.8]);
 });

@@ -51,12 +51,15 @@ t.test('a mistake is reported with its line and the next step, and without passw
     ['- ops', /^f, line 1: nobody could connect/],
     [
       'ops: admin\nshop: writer',
-      /^f, line 2: "shop" must be server, admin, or rights to databases/,
+      /^f, line 2: "shop" must be server, admin, or database permissions/,
     ],
     ['ops:\n', /^f, line 1: "ops" must be server/],
-    ['ops: admin\n\nshop: { shop: secret }', /^f, line 3: the right of "shop" to "shop" must be /],
+    [
+      'ops: admin\n\nshop: { shop: secret }',
+      /^f, line 3: the permission of "shop" for "shop" must be /,
+    ],
     ['shop: { shop: read, password: secret }', /`dqlited access password` prints the text/],
-    ['shop: { role: admin, shop: read }', /"shop" has a role, .* leave out its databases/],
+    ['shop: { role: admin, shop: read }', /"shop" has a role, .* remove its list of databases/],
     ['shop: { *: read }', /^f, line 1: write "\*" in quotes$/],
     ['ops: admin\nops: server', /^f, line 2: this is not YAML: Map keys must be unique/],
     ['ops: admin\n  x: {', /^f, line 1: this is not YAML/],
@@ -119,7 +122,7 @@ t.test(
   },
 );
 
-/** The error of a request, or what it has returned. */
+/** Returns a request's error, or "done" if it succeeds. */
 async function outcome(request: Promise<unknown>): Promise<string> {
   return request.then(
     () => 'done',
@@ -154,7 +157,7 @@ t.test('a changed access file applies to open connections, under load', async (t
   t.ok(count > 0n);
 
   await writeFile(file, 'nobody: {');
-  await until(() => /the old rights stay/.test(daemon.log()), daemon.log);
+  await until(() => /keeping the previous permissions/.test(daemon.log()), daemon.log);
   t.equal(await outcome(connection.exec('DELETE FROM t')), refusal);
   await writeFile(file, 'ops: admin');
   await until(() => /"removed":\["nobody"\]/.test(daemon.log()), daemon.log);

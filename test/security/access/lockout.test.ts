@@ -9,7 +9,10 @@ import { auditOf } from '../../support/audit.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { until } from '../../support/until.ts';
 
-/** A lockout after more than two wrong passwords, its clock in milliseconds, and what it has reported. */
+/**
+ * Returns a lockout that triggers after more than two wrong passwords, along with its clock and its
+ * reports.
+ */
 function strict() {
   const time = { ms: 0 };
   const reported: string[] = [];
@@ -49,7 +52,7 @@ t.test('a client that sends its old password every second is not locked out', (t
 
 t.test('the addresses of clients that have logged in, and of members, stay open', async (t) => {
   const { guess, lockout } = strict();
-  lockout.letIn('2001:db8:1:2::7:4000');
+  lockout.recordLogin('2001:db8:1:2::7:4000');
   guess('2001:db8:1:2::8:4000', 10);
   t.notOk(lockout.isLocked('2001:db8:1:2::8'));
   lockout.exemptMembers(['@socket', 'nowhere.invalid:9001', 'localhost:9002']);
@@ -65,7 +68,7 @@ t.test('a flood of wrong passwords shuts out its own address only', async (t) =>
   const quick = { cost: 5, blockSize: 8, parallelism: 1 };
   await writeFile(file, `grafana: { shop: read, password: "${hashPassword('right', quick)}" }\n`);
   const daemon = await daemonFor(t, ['--access', file]);
-  /** The status of the answer, or the code of the error. */
+  /** Resolves to the response's status, or to the error code. */
   const ask = (localAddress: string, password: string) =>
     new Promise<number | string | undefined>((resolve) => {
       const { port } = daemon;

@@ -47,7 +47,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
     reader: only('ro', 'app', 'default'),
     writer: only('rw', 'app', 'default'),
   };
-  /** The body that runs a statement. Undefined: the route takes none. */
+  /** Returns a request body that runs a statement, or undefined if the route takes none. */
   const bodyFor = (method: string, path: string, text: string) => {
     const stmt = statement(text);
     if (path.endsWith('/pipeline')) return { requests: [execute(text), { type: 'close' }] };
@@ -134,7 +134,8 @@ t.test(
       [{ a: 'rw', p: { roa: { ns: ['app'] }, rwa: { ns: ['other'] } } }, '200 403 200'],
       [{ p: { ro: { ns: ['app'] }, ddl: { ns: ['app'] } } }, '200 200 403'],
       [{ p: {} }, '403 403 403'],
-      // This is how libSQL's server serializes a token.
+      // libSQL's server serializes a token's claims like this, with null for each claim that is not
+      // set.
       [{ id: null, a: 'ro', p: null, exp: null }, '200 403 200'],
       [{ p: { ro: null, rw: { ns: ['app'], tags: null }, ddl: null }, nbf: null }, '200 200 403'],
       [{ iat: 'yesterday', iss: 7, sub: 7, aud: null, exp: inSeconds(3600) + 0.5 }, '200 200 200'],
@@ -279,7 +280,7 @@ t.test('the commands make keys and tokens, and a running server changes its keys
   const open = await HranaSocket.withStream(`ws://${leader.address}/app`, full);
   writeFileSync(keyFile, 'no key');
   await until(
-    () => /the old ones stay/.test(leader.log()),
+    () => /keeping the previous ones/.test(leader.log()),
     () => leader.log(),
   );
   t.equal(await statusOf(full), 200);

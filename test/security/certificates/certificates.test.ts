@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../../support/daemon.ts';
 
 const execute = promisify(execFile);
 
-/** Runs `dqlited cert ...` on a folder. */
+/** Returns a function that runs `dqlited cert ...` on the given certificate directory. */
 function certOn(folder: string) {
   return ([command = '', ...args]: readonly string[]) =>
     dqlited(['cert', command, '--dir', folder, ...args]);
@@ -25,7 +25,7 @@ async function folderWith(t: Test, ...hosts: string[]) {
   return { folder, cert, verify: verifierOf(folder) };
 }
 
-/** Lets OpenSSL check a certificate as strictly as Python 3.13 does. */
+/** Returns a function that has OpenSSL verify a certificate as strictly as Python 3.13 does. */
 function verifierOf(folder: string) {
   return (directory: string, ...options: string[]) => {
     const file = join(folder, directory, 'tls.crt');
@@ -73,7 +73,7 @@ t.test('a CA and the keys that it has signed are never overwritten', async (t) =
   const { cert, folder } = await folderWith(t, 'db1');
   const before = readFileSync(join(folder, 'ca.key'), 'utf8');
 
-  t.match(await cert(['init', 'db2']), { code: 2, err: /has a CA already/ });
+  t.match(await cert(['init', 'db2']), { code: 2, err: /already has a CA/ });
   t.match(await cert(['issue', '--server', 'db1']), { code: 2, err: /exists already/ });
 
   t.equal(readFileSync(join(folder, 'ca.key'), 'utf8'), before);
@@ -90,7 +90,7 @@ t.test('users and further servers get certificates of the same CA', async (t) =>
   const subject = await openssl('x509', '-in', join(folder, 'shop/tls.crt'), '-noout', '-subject');
   t.match(subject, /CN ?= ?shop$/m);
   t.match(await cert(['issue', 'server']), { code: 2, err: /--server HOST/ });
-  t.match(await cert(['issue', '../up']), { code: 2, err: /a name has/ });
+  t.match(await cert(['issue', '../up']), { code: 2, err: /a name must consist/ });
 });
 
 t.test('a renewed certificate has the same names and the same key', async (t) => {
@@ -158,7 +158,7 @@ t.test(
       for (const other of states.slice(Math.max(0, i - 1), i + 2)) await verify(state, other);
     }
     const [before = '', after = ''] = [states.at(0), states.at(-1)];
-    await t.rejects(verify(after, before), 'the old CA is not trusted any more');
+    await t.rejects(verify(after, before), 'the old CA is no longer trusted');
     t.match(await cert(['issue', 'shop']), { code: 0 });
     const file = join(folder, 'shop/tls.crt');
     await openssl('verify', '-CAfile', join(after, 'db1/ca.crt'), file);

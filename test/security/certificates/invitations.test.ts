@@ -39,7 +39,7 @@ async function credentialsFor(holder: Holder, signer = authority): Promise<Crede
   return { key, certificate: await signCertificate(signer, holder, publicKeyOf(key)) };
 }
 
-/** A server that accepts tokens, with TLS like that of `credentials`. */
+/** Starts a server that accepts invitation tokens, and uses `credentials` for TLS. */
 async function inviting(t: Test, credentials?: Credentials) {
   const clock = new VirtualClock();
   const invitations = new Invitations(clock);
@@ -98,7 +98,7 @@ t.test('a token is good once, but the same server may ask again', async (t) => {
 
   t.same(await acceptInvitation(token, key, ['db2']), first);
   await t.rejects(acceptInvitation(token, publicKeyOf(createKey()), ['db3']), {
-    message: /the token was used already, and is good once; make a new one/,
+    message: /the token has already been used, and is valid only once; make a new one/,
   });
 });
 
@@ -112,7 +112,7 @@ t.test('a token is good for an hour', async (t) => {
   clock.runNext(HOUR_MS);
 
   await t.rejects(acceptInvitation(late, publicKeyOf(createKey()), ['db3']), {
-    message: /the token has expired: it was good for an hour/,
+    message: /the token has expired: it was valid for an hour/,
   });
 });
 
@@ -135,7 +135,7 @@ t.test('five wrong secrets end a token', async (t) => {
     await t.rejects(acceptInvitation(guess, key, ['db2']), { message: /has a wrong secret/ });
   }
 
-  await t.rejects(acceptInvitation(token, key, ['db2']), { message: /somebody guessed at it/ });
+  await t.rejects(acceptInvitation(token, key, ['db2']), { message: /too many wrong guesses/ });
 });
 
 t.test('a changed or incomplete token is recognised', (t) => {

@@ -1,13 +1,16 @@
 import { Socket } from 'node:net';
 import t from 'tap';
-import { HandshakePlaces, type Place } from '../../../src/security/tls/handshake-places.ts';
+import { type HandshakeSlot, HandshakeSlots } from '../../../src/security/tls/handshake-places.ts';
 import { until } from '../../runtime/sockets/socket-pair.ts';
 
-/** Two places for each group, and who got one, in this order. */
+/**
+ * Creates a limiter that allows two concurrent TLS handshakes per group of clients, and records the
+ * order in which clients get a slot.
+ */
 function twoPlaces() {
-  const places = new HandshakePlaces(2);
+  const places = new HandshakeSlots(2);
   const started: string[] = [];
-  const taken = new Map<string, Place>();
+  const taken = new Map<string, HandshakeSlot>();
   const sockets = new Map<string, Socket>();
   const enter = (group: string, ...clients: readonly string[]): void => {
     for (const client of clients) {
@@ -58,7 +61,8 @@ t.test('the places of strangers become free one after the other', async (t) => {
   const { enter, started, taken } = twoPlaces();
   enter('a', 'third', 'second', 'first', 'zeroth');
   await turns(10);
-  // Each handshake has taken 20 ms: the next stranger comes 200 ms later.
+  // Both slots go to unauthenticated clients. The first is released after the minimum hold of one
+  // second, and the second 500 ms later, because releases are staggered.
   const now = performance.now();
   for (const place of taken.values()) place.took(20);
   const times: number[] = [];
@@ -66,7 +70,8 @@ t.test('the places of strangers become free one after the other', async (t) => {
     await until(() => started.length === count);
     times.push(performance.now() - now);
   }
-  // Timers count from the beginning of their turn.
+  // The expected times are 1000 and 1500 ms. The bounds are lower, because timers are measured from
+  // the start of their event loop turn and so can appear to fire early.
   t.ok((times[0] ?? 0) > 900);
   t.ok((times[1] ?? 0) > 1100);
 });

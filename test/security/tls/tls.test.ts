@@ -21,7 +21,7 @@ const client = await authority.issue('shop', false);
 
 const expired = await authority.issue('old', false, [authority], 0);
 
-/** Asks the server one thing, as a client with these certificates. */
+/** Runs one query as a client with these certificates. */
 async function ask({ address }: ServerProcess, tls?: TestCertificate['texts']): Promise<unknown> {
   const options = { servers: [address], database: 'app', timeoutMs: 20_000 };
   const database = await connect({ ...options, ...(tls === undefined ? {} : { tls }) });
@@ -85,8 +85,8 @@ t.test('a server without a certificate tells clients with TLS', async (t) => {
 t.test('files that do not fit are refused when the server starts', async (t) => {
   const { cert, key, ca } = server.files;
   const start = (...flags: string[]) => daemonFor(t, flags);
-  await t.rejects(start(...client.flags), { message: /is one for clients/ });
-  await t.rejects(start(...expired.flags), { message: /has expired on/ });
+  await t.rejects(start(...client.flags), { message: /is a client certificate/ });
+  await t.rejects(start(...expired.flags), { message: /expired on/ });
   await t.rejects(start('--tls-cert', cert, '--tls-key', client.files.key, '--tls-ca', ca), {
     message: /tls.key is not the key of the certificate/,
   });
@@ -96,7 +96,7 @@ t.test('files that do not fit are refused when the server starts', async (t) => 
   });
   const { files } = await stranger.issue('other', true);
   await t.rejects(start('--tls-cert', cert, '--tls-key', key, '--tls-ca', files.ca), {
-    message: /signed by no CA in/,
+    message: /not signed by any CA in/,
   });
 });
 
@@ -123,13 +123,13 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
 
   writeFileSync(own.files.key, client.texts.key);
   reload();
-  await logged('the new certificates cannot be used: the old ones stay');
+  await logged('cannot load the new certificates: keeping the previous ones');
   await logged('tls.key is not the key of the certificate');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 
   writeFileSync(own.files.cert, client.texts.cert);
   reload();
-  await logged('is one for clients');
+  await logged('is a client certificate');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
   t.notMatch(daemon.log(), /"certificates changed"/);
 
@@ -157,7 +157,7 @@ t.test('a certificate that soon expires is reported', async (t) => {
   t.match(later.out, /port +TLS; certificate "long"/);
 });
 
-/** What a client sends first. It can be sent again and again without any work. */
+/** Returns a TLS client's first message, which can be replayed at no cost. */
 async function firstMessage(): Promise<Buffer> {
   const listener = createServer().listen(0, '127.0.0.1');
   await once(listener, 'listening');

@@ -14,16 +14,16 @@ interface Place {
   readonly y: number;
 }
 
-/** A card of a server, in units of the picture. */
+/** The size of a server's card, in SVG units. */
 const card = { width: 190, height: 66 };
 const COLUMN = 215;
 const MIN_CHARACTER_WIDTH = 6;
-/** A dot needs this time from the leader to a follower. `cluster.css` has the same. */
+/** How long a dot takes to travel from the leader to a follower. Must match `cluster.css`. */
 const DOT_SECONDS = 1.2;
-/** More followers than this do not fit side by side on a phone. */
+/** The number of followers that fit in one row, on a wide screen and on a phone. */
 const IN_A_ROW = { wide: 4, narrow: 2 };
 
-/** The servers and what flows between them: entries of the log, as dots that move with the writes. */
+/** A diagram of the servers, with moving dots that represent log entries being replicated. */
 export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
   const isNarrow = useNarrow();
   const { leader, servers } = status;
@@ -81,7 +81,8 @@ function Link({
   const isBroken = troubleOf(member) !== undefined;
   const [x, y] = [from.x, from.y + card.height / 2];
   const way = { '--x': `${to.x - x}px`, '--y': `${to.y - card.height / 2 - y}px` };
-  // The more writes, the more dots. Their speed stays the same, so that they can be followed.
+  // A higher write rate is shown as more dots rather than faster ones, so that the eye can follow
+  // them.
   const dots = isBroken || member.role === 'spare' ? 0 : dotsFor(writesPerSecond);
   return (
     <g class={`link ${isBroken ? 'broken' : ''}`}>
@@ -108,7 +109,7 @@ function Card({ at, member, status }: { at: Place; member: Member; status: Statu
   const isLeader = id === status.leader?.id;
   const trouble = troubleOf(member);
   const tone = isLeader ? 'leader' : trouble === undefined ? 'works' : 'broken';
-  const line = trouble ?? (isLeader ? 'leads' : lagOf(member, status));
+  const line = trouble ?? (isLeader ? 'leader' : lagOf(member, status));
   return (
     <g
       class={`server ${tone}`}
@@ -131,20 +132,23 @@ function Card({ at, member, status }: { at: Place; member: Member; status: Statu
           <Line kind="address" x={13} y={58} text={role} />
         </>
       )}
-      <Line kind="line" x={13} y={43} text={id === status.id ? `${line}, this page` : line} />
+      <Line kind="line" x={13} y={43} text={id === status.id ? `${line}, this server` : line} />
     </g>
   );
 }
 
 function lagOf({ connected, matchIndex, role }: Member, { lastIndex, leader }: Status): string {
-  if (role === 'spare') return 'waits until it is needed';
-  if (leader === undefined) return 'has no leader';
-  if (matchIndex === undefined) return connected === undefined ? 'follows' : 'connected';
+  if (role === 'spare') return 'not replicating';
+  if (leader === undefined) return 'no leader';
+  if (matchIndex === undefined) return connected === undefined ? 'follower' : 'connected';
   const lag = Math.max(0, lastIndex - matchIndex);
-  return lag < 50 ? 'has everything' : `${number(lag)} entries behind`;
+  return lag < 50 ? 'up to date' : `${number(lag)} entries behind`;
 }
 
-/** A line of a card. A text that is too long loses its middle, and is pressed together if the font is wide. */
+/**
+ * One line of text on a card. Long text is shortened in the middle, and condensed if it still does
+ * not fit.
+ */
 function Line({ kind, text, x, y }: Place & { kind: string; text: string }) {
   const element = useRef<SVGTextElement>(null);
   const width = card.width - x - 10;
@@ -163,8 +167,8 @@ function Line({ kind, text, x, y }: Place & { kind: string; text: string }) {
 }
 
 function describe({ leader, servers }: Status): string {
-  const leads = leader === undefined ? 'none leads' : `${nameOf(leader)} leads`;
-  return `${servers.length} servers, ${leads}`;
+  const leadership = leader === undefined ? 'no leader' : `${nameOf(leader)} is the leader`;
+  return `${servers.length} servers, ${leadership}`;
 }
 
 function useNarrow(): boolean {

@@ -8,7 +8,7 @@ interface ConnectProps {
   readonly close: () => void;
 }
 
-/** What each client needs to reach a database, to copy. */
+/** Shows ready-to-copy connection snippets for each supported client. */
 export function Connect({ database, status, close }: ConnectProps) {
   return (
     <Dialog title={`Connect to ${database}`} isWide action={undefined} close={close}>
@@ -19,8 +19,8 @@ export function Connect({ database, status, close }: ConnectProps) {
       </dl>
       {status.tls && (
         <p class="quiet">
-          DIRECTORY has the files of <code>dqlited cert</code>. Every client also needs its
-          certificate, password or token.
+          DIRECTORY contains the files from <code>dqlited cert</code>. Each client also needs its
+          own certificate, password or token.
         </p>
       )}
     </Dialog>
@@ -58,7 +58,8 @@ function Way({ client, text }: { client: string; text: string }) {
       await navigator.clipboard.writeText(text);
       setLabel('Copied');
     } catch {
-      // Over plain HTTP only a page of the same machine has the clipboard.
+      // The Clipboard API failed or is missing: over plain HTTP, browsers provide it only on
+      // localhost. Fall back to selecting the text and running the legacy copy command.
       if (code.current) getSelection()?.selectAllChildren(code.current);
       setLabel(document.execCommand('copy') ? 'Copied' : 'Selected');
     }

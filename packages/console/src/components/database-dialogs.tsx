@@ -1,9 +1,9 @@
 import { useRef, useState } from 'preact/hooks';
 import { addressOf } from '../address.ts';
-import { order, RequestFailed, upload } from '../api.ts';
+import { RequestFailed, sendCommand, upload } from '../api.ts';
 import { Dialog } from './dialog.tsx';
 
-/** Where the server manages a database. */
+/** Returns the path of a database in the server's management API. */
 export function managedPath(database: string): string {
   return `/v1/namespaces/${encodeURIComponent(database)}`;
 }
@@ -11,7 +11,7 @@ export function managedPath(database: string): string {
 export function CreateDatabase({ close }: { close: () => void }) {
   const create = async (form: FormData): Promise<void> => {
     const name = nameIn(form);
-    await order('POST', `${managedPath(name)}/create`);
+    await sendCommand('POST', `${managedPath(name)}/create`);
     close();
     location.hash = addressOf('databases', name);
   };
@@ -24,7 +24,7 @@ export function CreateDatabase({ close }: { close: () => void }) {
   );
 }
 
-/** Makes a new database of an SQLite file, or replaces the content of `database`. */
+/** Imports an SQLite file, either as a new database or to replace the contents of `database`. */
 export function ImportDatabase({ database, close }: { database?: string; close: () => void }) {
   const [typed, setTyped] = useState<string>();
   const [suggested, setSuggested] = useState('');
@@ -53,7 +53,7 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
   return (
     <Dialog
       title={
-        database === undefined ? 'Import an SQLite file' : `Replace ${database} by an SQLite file`
+        database === undefined ? 'Import an SQLite file' : `Replace ${database} with an SQLite file`
       }
       action={database === undefined ? 'Import' : 'Replace'}
       isDangerous={database !== undefined}
@@ -83,12 +83,12 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
         </label>
       ) : (
         <p>
-          All present tables and rows will be gone. Clients see them until the whole file is in the
-          cluster.
+          All existing tables and rows will be deleted. Clients continue to see them until the
+          import is complete.
         </p>
       )}
       <p class="quiet">
-        The file is checked first. If a <code>-wal</code> file lies beside it, use{' '}
+        The file is validated first. If it has a <code>-wal</code> file, use{' '}
         <code>dqlited import</code>, which reads both.
       </p>
     </Dialog>
@@ -97,7 +97,8 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
 
 function nameIn(form: FormData): string {
   const name = String(form.get('name')).trim();
-  // Browsers take dots in a path for directories.
-  if (/^\.{0,2}$/.test(name)) throw new RequestFailed('This name cannot be part of a URL.');
+  // Reject an empty name, `.` and `..`, because a browser would interpret them as part of the URL's
+  // path rather than as a name.
+  if (/^\.{0,2}$/.test(name)) throw new RequestFailed('This name cannot be used in a URL.');
   return name;
 }

@@ -5,21 +5,24 @@ import { Notice } from './notice.tsx';
 export interface DialogProps {
   readonly title: string;
   readonly children: ComponentChildren;
-  /** The text of the main button, a verb. Undefined: there is nothing to do but to close the dialog. */
+  /**
+   * The label of the primary button, which should be a verb. If undefined, the dialog can only be
+   * closed.
+   */
   readonly action: string | undefined;
   readonly isDangerous?: boolean;
   readonly isWide?: boolean;
   readonly otherButtons?: ComponentChildren;
-  /** The text of the button that closes the dialog without its action. */
+  /** The label of the button that closes the dialog without running its action. */
   readonly cancelText?: string;
-  /** Closing the dialog would lose input, so Escape asks first. */
+  /** Whether there are unsaved changes. If so, Escape asks for confirmation. */
   readonly hasEdits?: boolean;
-  /** The dialog closes when this resolves. */
+  /** Runs the action. The dialog closes when the promise resolves. */
   readonly run?: (form: FormData) => Promise<unknown>;
   readonly close: () => void;
 }
 
-/** A form above the page. It stays open when its action fails, and shows why. */
+/** A modal form. If its action fails, it stays open and shows the error. */
 export function Dialog(props: DialogProps) {
   const { title, children, action, isDangerous, isWide, otherButtons, run, close } = props;
   const { cancelText = action === undefined ? 'Close' : 'Cancel', hasEdits = false } = props;
@@ -29,8 +32,17 @@ export function Dialog(props: DialogProps) {
   const [problem, setProblem] = useState<string>();
   const [isBusy, setBusy] = useState(false);
   useLayoutEffect(() => dialog.current?.showModal(), []);
-  // The browser gives the focus back to where it was only if the dialog is closed, and not just removed.
-  const end = (): void => dialog.current?.close();
+  const isClosed = useRef(false);
+  const end = (): void => {
+    if (isClosed.current || dialog.current === null) return;
+    isClosed.current = true;
+    // The browser restores the previous focus only if the dialog is closed, not if it is just
+    // removed from the DOM.
+    dialog.current.close();
+    // Notify the parent now instead of waiting for the dialog's `close` event. The browser delivers
+    // that event later, possibly after the next key press.
+    close();
+  };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     if (isBusy || run === undefined) return;
@@ -47,7 +59,9 @@ export function Dialog(props: DialogProps) {
     if (hasEdits) setAsking(true);
     else end();
   };
-  // Browsers let a page veto only the first of several `cancel` events, so the key itself is handled.
+  // Handle the Escape key directly rather than through the dialog's `cancel` event. If Escape is
+  // pressed repeatedly, browsers let the page prevent only the first `cancel` event, and then close
+  // the dialog regardless.
   const dismissOnEscape = (event: KeyboardEvent): void => {
     if (event.key !== 'Escape' || event.isComposing) return;
     if (event.repeat) event.preventDefault();
@@ -63,7 +77,7 @@ export function Dialog(props: DialogProps) {
         ref={dialog}
         class={isWide ? 'wide' : ''}
         aria-labelledby={titleId}
-        onClose={close}
+        onClose={end}
         onCancel={dismiss}
         onKeyDown={dismissOnEscape}
       >
@@ -90,7 +104,10 @@ export function Dialog(props: DialogProps) {
   );
 }
 
-/** Reports the answer only after it has closed, so that the focus returns through both dialogs in order. */
+/**
+ * Asks whether to discard changes. The answer is reported only after this dialog has closed, so
+ * that focus is restored through both dialogs in the right order.
+ */
 function DiscardQuestion({ answered }: { answered: (discards: boolean) => void }) {
   const discards = useRef(false);
   const discard = async (): Promise<void> => {

@@ -3,7 +3,10 @@ import { csvOf, jsonOf } from '../downloads.ts';
 import { counted } from '../format.ts';
 import { type Cell, type Result, textOf } from '../sql.ts';
 
-/** More rows would make the page slow. An export has all. */
+/**
+ * The maximum number of rows rendered, since more would slow the page down. Exports include all
+ * rows.
+ */
 const SHOWN = 1000;
 
 const nothing: Cell = { type: 'null' };
@@ -13,7 +16,7 @@ interface Order {
   readonly falls: boolean;
 }
 
-/** The rows of one statement: sorted by a click on a column, and to export. */
+/** Shows a statement's result as a table that can be sorted by column and exported. */
 export function ResultTable({ result, name }: { result: Result; name: string }) {
   const [order, setOrder] = useState<Order>();
   const rows = useMemo(() => sorted(result.rows, order), [result, order]);
@@ -22,7 +25,7 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
   }
   const sortBy = (column: number): void =>
     setOrder({ column, falls: order?.column === column && !order.falls });
-  const more = rows.length > SHOWN ? `, the first ${SHOWN} are shown` : '';
+  const more = rows.length > SHOWN ? `, showing the first ${SHOWN}` : '';
   return (
     <section class="result" aria-label="Result">
       <div class="buttons">
@@ -92,7 +95,7 @@ function sorted(rows: Result['rows'], order: Order | undefined): Result['rows'] 
   return falls ? up.reverse() : up;
 }
 
-/** As SQLite sorts: NULL, then numbers, then texts, then blobs. */
+/** Compares values in SQLite's sort order: NULL, numbers, text, and then blobs. */
 function compare(a: Cell, b: Cell): number {
   const rank = { null: 0, integer: 1, float: 1, text: 2, blob: 3 };
   const difference = rank[a.type] - rank[b.type];

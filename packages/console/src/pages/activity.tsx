@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { order, RequestFailed, type Session, type SlowText } from '../api.ts';
+import { RequestFailed, type Session, type SlowText, sendCommand } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
@@ -8,26 +8,26 @@ import { usePolled } from '../live.ts';
 import { runSql, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
-/** What an operator is asked before the work of a client is ended. */
+/** The confirmation prompts for killing a client's work. */
 const questions = {
   statement: {
-    title: 'End this statement?',
-    text: 'It fails with "interrupted". The connection of the client stays open.',
-    action: 'End it',
+    title: 'Interrupt this statement?',
+    text: 'The statement will fail with "interrupted". The connection stays open.',
+    action: 'Interrupt',
   },
   transaction: {
     title: 'Roll back this transaction?',
-    text: 'The client hears of it with its next request.',
+    text: 'The client will be notified on its next request.',
     action: 'Roll back',
   },
   subscription: {
     title: 'End this subscription?',
-    text: 'The client is told that an operator has ended it.',
-    action: 'End it',
+    text: 'The client will be notified that an operator ended the subscription.',
+    action: 'End subscription',
   },
 } as const;
 
-/** What the clients do now, and which statements were slow. */
+/** Shows what clients are currently doing, and which statements were slow. */
 export function Activity({ viewer }: PageProps) {
   return (
     <>
@@ -53,9 +53,9 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
         label="Sessions"
         rows={showsAll ? value : busy}
         keyOf={({ id }) => id}
-        empty="No statement runs, and no transaction is open."
+        empty="No running statements or open transactions."
         columns={[
-          { title: 'For', isNumber: true, cell: ({ forMs }) => time(forMs) },
+          { title: 'Duration', isNumber: true, cell: ({ forMs }) => time(forMs) },
           {
             title: 'Database',
             cell: ({ database }) => <span class="long-name">{database ?? '–'}</span>,
@@ -81,9 +81,7 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
       />
       {idle > 0 && (
         <button type="button" class="plain" onClick={() => setShowsAll(!showsAll)}>
-          {showsAll
-            ? 'Hide those that do nothing'
-            : `${counted(idle, 'more connection')} without work`}
+          {showsAll ? 'Hide idle connections' : `Show ${counted(idle, 'idle connection')}`}
         </button>
       )}
       {ending && (
@@ -100,17 +98,17 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
   );
 }
 
-/** @throws RequestFailed when there was nothing to end */
+/** @throws RequestFailed if it is too late to kill the statement */
 async function end({ id }: Session): Promise<void> {
-  const { ended } = await order<{ ended: string }>('POST', `/api/sessions/${id}/kill`);
+  const { ended } = await sendCommand<{ ended: string }>('POST', `/api/sessions/${id}/kill`);
   if (ended === 'commit') {
-    throw new RequestFailed('It has run already, and waits until the other servers have it.');
+    throw new RequestFailed('The statement has already run, and is being replicated.');
   }
 }
 
 function Doing({ session: { doing, sql } }: { session: Session }) {
-  if (doing === 'transaction') return <em>a transaction is open</em>;
-  if (doing === 'subscription' && sql === undefined) return <em>the feed of changes</em>;
+  if (doing === 'transaction') return <em>open transaction</em>;
+  if (doing === 'subscription' && sql === undefined) return <em>change feed</em>;
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
 }
 
@@ -118,8 +116,8 @@ function stateOf({ doing, holdsWriteLock, waitsFor }: Session): string {
   if (doing === 'nothing') return '–';
   const awaited = doing === 'transaction' ? 'its client' : waitsFor;
   const runs = awaited === undefined || awaited === 'an SQL thread';
-  const state = runs ? 'runs' : `waits for ${awaited}`;
-  return holdsWriteLock ? `${state}; others wait for it` : state;
+  const state = runs ? 'running' : `waiting for ${awaited}`;
+  return holdsWriteLock ? `${state}; holds the write lock` : state;
 }
 
 function SlowStatements() {
@@ -132,10 +130,10 @@ function SlowStatements() {
         label="Slow statements"
         rows={value}
         keyOf={({ database, sql }) => `${database} ${sql}`}
-        empty="No statement took longer than the setting slow-statement."
+        empty="No statement has exceeded the slow-statement threshold."
         columns={[
-          { title: 'Time in all', isNumber: true, cell: ({ totalMs }) => time(totalMs) },
-          { title: 'Times', isNumber: true, minor: true, cell: ({ count }) => number(count) },
+          { title: 'Total time', isNumber: true, cell: ({ totalMs }) => time(totalMs) },
+          { title: 'Count', isNumber: true, minor: true, cell: ({ count }) => number(count) },
           {
             title: 'Longest',
             isNumber: true,
@@ -148,14 +146,14 @@ function SlowStatements() {
             cell: ({ database }) => <span class="long-name">{database}</span>,
           },
           { title: 'Statement', cell: (text) => <Explained text={text} /> },
-          { title: 'Last', minor: true, cell: ({ lastAt }) => clock(lastAt) },
+          { title: 'Last seen', minor: true, cell: ({ lastAt }) => clock(lastAt) },
         ]}
       />
     </section>
   );
 }
 
-/** A statement that shows its plan when it is opened. */
+/** An expandable statement that reveals its query plan. */
 function Explained({ text: { database, last, sql } }: { text: SlowText }) {
   const [plan, setPlan] = useState<string>();
   const explain = (): void => {
@@ -168,7 +166,7 @@ function Explained({ text: { database, last, sql } }: { text: SlowText }) {
       (error: Error) => setPlan(error.message),
     );
   };
-  const waits = `Last time: ${time(last.waitingMs)} waiting, ${time(last.committingMs)} replicating.`;
+  const waits = `Last run: ${time(last.waitingMs)} waiting, ${time(last.committingMs)} replicating.`;
   return (
     <details onToggle={explain}>
       <summary>

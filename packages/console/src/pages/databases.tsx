@@ -10,10 +10,16 @@ import { DatabasePage } from './database.tsx';
 import type { PageProps } from './page-props.ts';
 import { TablePage } from './table.tsx';
 
-/** More rows than this make the page slow, which is drawn again every two seconds. */
+/**
+ * The maximum number of databases listed. The page rerenders every two seconds, so more rows would
+ * make it slow.
+ */
 const MAX_ROWS = 200;
 
-/** The databases with their size and use. The address may name one database, and a table of it. */
+/**
+ * Lists the databases with their size and activity. If the route names a database or a table, shows
+ * that instead.
+ */
 export function Databases({ live, viewer, rest: [chosen, table], parameters }: PageProps) {
   const { status } = live;
   const { problem, value = [] } = usePolled<Database[]>('/api/databases', 2000);
@@ -69,12 +75,12 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
         <p>
           <input
             type="search"
-            aria-label="Part of a name"
-            placeholder="Part of a name"
+            aria-label="Filter by name"
+            placeholder="Filter by name"
             value={filter}
             onInput={({ currentTarget }) => setFilter(currentTarget.value)}
           />{' '}
-          {found.length > MAX_ROWS && `The ${MAX_ROWS} largest of ${number(found.length)}`}
+          {found.length > MAX_ROWS && `Showing the ${MAX_ROWS} largest of ${number(found.length)}`}
         </p>
       )}
       <Table
@@ -83,8 +89,8 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
         keyOf={({ name }) => name}
         empty={
           value.length > 0
-            ? 'No name has this part.'
-            : 'There are none yet. The first write creates a database.'
+            ? 'No databases match this filter.'
+            : 'No databases yet. A database is created by its first write.'
         }
         columns={[
           {
@@ -97,13 +103,13 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
           },
           { title: 'Size', isNumber: true, cell: ({ sizeBytes }) => bytes(sizeBytes) },
           {
-            title: leads ? 'Reads' : 'Reads here',
+            title: leads ? 'Reads' : 'Local reads',
             isNumber: true,
             cell: ({ reads }) => number(reads),
           },
           ...(leads ? [writesColumn] : []),
           {
-            title: 'Time in all',
+            title: 'Total time',
             isNumber: true,
             minor: true,
             cell: ({ spentMs }) => time(spentMs),
@@ -111,12 +117,13 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
         ]}
       />
       {leads ? (
-        <p class="quiet">Reads, writes and time are counted since this server has started.</p>
+        <p class="quiet">Reads, writes and time are totals since this server started.</p>
       ) : (
         <p class="quiet">
-          Reads and time are those of this server since it has started. Only the leader counts
-          writes.{' '}
-          {status.leader && <a href={`//${status.leader.address}/#/databases`}>See them there</a>}
+          Reads and time are totals for this server since it started. Only the leader counts writes.{' '}
+          {status.leader && (
+            <a href={`//${status.leader.address}/#/databases`}>View them on the leader</a>
+          )}
         </p>
       )}
     </section>

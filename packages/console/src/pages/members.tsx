@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { type Member, order, type Status } from '../api.ts';
+import { type Member, type Status, sendCommand } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
@@ -15,7 +15,7 @@ interface Change {
   readonly run: () => Promise<unknown>;
 }
 
-/** The members of the cluster: add, remove, and choose the leader. */
+/** Lists the cluster's members, and lets an operator add or remove them and transfer leadership. */
 export function Members({ live: { status }, viewer }: PageProps) {
   const [change, setChange] = useState<Change>();
   const { mayChange } = viewer;
@@ -23,29 +23,31 @@ export function Members({ live: { status }, viewer }: PageProps) {
     <>
       <section class="panel">
         <h1>Members</h1>
-        {!mayChange && <Notice tone="warn">You may look, but not change the cluster.</Notice>}
+        {!mayChange && (
+          <Notice tone="warn">You do not have permission to change the cluster.</Notice>
+        )}
         <Table
           label="Members"
           rows={status.servers}
           keyOf={({ id }) => id}
-          empty="This server is no member of a cluster."
+          empty="This server is not a member of a cluster."
           columns={[
-            { title: 'Id', cell: ({ id }) => id },
+            { title: 'ID', cell: ({ id }) => id },
             { title: 'Address', cell: ({ address }) => <a href={`//${address}/`}>{address}</a> },
             {
               title: 'Role',
-              cell: ({ id, role }) => (id === status.leader?.id ? `${role}, leads` : role),
+              cell: ({ id, role }) => (id === status.leader?.id ? `${role}, leader` : role),
             },
             { title: 'State', cell: (member) => <MemberState member={member} /> },
             { title: 'Lag', isNumber: true, minor: true, cell: (member) => lagOf(member, status) },
             {
-              title: 'Answered',
+              title: 'Last response',
               isNumber: true,
               minor: true,
               cell: ({ answeredMs, connected }) => time(connected ? answeredMs : undefined),
             },
             {
-              title: 'Change',
+              title: 'Actions',
               isAction: true,
               cell: (member) => (
                 <div class="buttons">
@@ -79,7 +81,7 @@ export function Members({ live: { status }, viewer }: PageProps) {
 
 function MemberState({ member }: { member: Member }) {
   const trouble = troubleOf(member);
-  return <span class={trouble === undefined ? 'good' : 'bad'}>{trouble ?? 'works'}</span>;
+  return <span class={trouble === undefined ? 'good' : 'bad'}>{trouble ?? 'healthy'}</span>;
 }
 
 function lagOf({ matchIndex }: Member, { lastIndex }: Status): string {
@@ -89,29 +91,32 @@ function lagOf({ matchIndex }: Member, { lastIndex }: Status): string {
 function transferTo({ address, id }: Member): Change {
   return {
     title: `Make ${nameOf({ address, id })} the leader?`,
-    text: `${address} takes over. Requests wait for a moment, and none is lost.`,
+    text: `${address} will take over. Requests will pause briefly, but none will be lost.`,
     action: 'Make leader',
-    run: () => order('POST', `/api/members/${id}/lead`),
+    run: () => sendCommand('POST', `/api/members/${id}/lead`),
   };
 }
 
 function removalOf({ address, id }: Member): Change {
   return {
     title: `Remove ${nameOf({ address, id })}?`,
-    text: `${address} gets no more data. To use it again, empty its data directory and let it join with a new id.`,
-    action: 'Remove it',
-    run: () => order('DELETE', `/api/members/${id}`),
+    text: `${address} will stop receiving data. To reuse it, empty its data directory and let it rejoin with a new ID.`,
+    action: 'Remove server',
+    run: () => sendCommand('DELETE', `/api/members/${id}`),
   };
 }
 
-/** Most servers join by themselves. This is for those that were started with --no-bootstrap. */
+/**
+ * A form for adding a server that was started with --no-bootstrap. Servers started without that
+ * flag join the cluster automatically.
+ */
 function AddServer({ mayChange, status }: { mayChange: boolean; status: Status }) {
   const [problem, setProblem] = useState<string>();
   const add = (event: SubmitEvent): void => {
     event.preventDefault();
     const form = event.currentTarget as HTMLFormElement;
     const { address, id } = Object.fromEntries(new FormData(form));
-    order('POST', '/api/members', { id, address }).then(
+    sendCommand('POST', '/api/members', { id, address }).then(
       () => {
         setProblem(undefined);
         form.reset();
@@ -122,14 +127,14 @@ function AddServer({ mayChange, status }: { mayChange: boolean; status: Status }
   return (
     <section class="panel">
       <h2>Add a server</h2>
-      <p>A new server joins by itself when it is started like this:</p>
+      <p>A new server joins automatically when you start it like this:</p>
       <pre>dqlited start --address HOST:9001 --join {status.address}</pre>
       <p>
         Or add one that was started with <code>--no-bootstrap</code>:
       </p>
       <form onSubmit={add}>
         <label>
-          Id <input name="id" inputMode="numeric" pattern="[0-9]+" required size={6} />
+          ID <input name="id" inputMode="numeric" pattern="[0-9]+" required size={6} />
         </label>
         <label>
           Address <input name="address" placeholder="10.0.0.4:9001" required />

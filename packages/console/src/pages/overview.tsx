@@ -7,7 +7,7 @@ import { usePolled } from '../live.ts';
 import { stateOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
 
-/** How the cluster is now, and what it does. */
+/** Shows the cluster's current health and load. */
 export function Overview({ live }: PageProps) {
   const { load, moments, status } = live;
   const state = stateOf(live);
@@ -21,7 +21,7 @@ export function Overview({ live }: PageProps) {
           <p>
             {state.long}{' '}
             {status.state !== 'leader' && status.leader !== undefined && (
-              <a href={`//${status.leader.address}/`}>Open the console of the leader</a>
+              <a href={`//${status.leader.address}/`}>Open the leader's console</a>
             )}
           </p>
         </div>
@@ -31,7 +31,7 @@ export function Overview({ live }: PageProps) {
       <section class="panel">
         <Chart
           title={
-            status.state === 'leader' ? 'Requests a second' : 'Requests a second on this server'
+            status.state === 'leader' ? 'Requests per second' : 'Requests per second on this server'
           }
           times={times}
           print={number}
@@ -51,12 +51,12 @@ export function Overview({ live }: PageProps) {
       </section>
       <section class="panel">
         <Chart
-          title="Time of a request"
+          title="Request latency"
           times={times}
           print={time}
           lines={[
             {
-              label: 'reads, 99 %',
+              label: 'reads, p99',
               colour: 'read',
               values: moments.map(({ rates }) => rates.reads.p99Ms),
             },
@@ -67,7 +67,7 @@ export function Overview({ live }: PageProps) {
               values: moments.map(({ rates }) => rates.writes.medianMs),
             },
             {
-              label: 'writes, 99 %',
+              label: 'writes, p99',
               colour: 'write',
               values: moments.map(({ rates }) => rates.writes.p99Ms),
             },
@@ -75,19 +75,19 @@ export function Overview({ live }: PageProps) {
         />
       </section>
       <section class="panel">
-        <h2>What requests spend their time with</h2>
+        <h2>Where requests spend their time</h2>
         <Phases live={live} />
         <dl class="figures">
-          <Figure name="Under way" value={number(load.requestsUnderWay)} />
+          <Figure name="In flight" value={number(load.requestsUnderWay)} />
           <Figure name="Connections" value={number(status.connections)} />
           <Figure name="Main thread" value={`${Math.round((last?.busy ?? 0) * 100)} %`} />
           <Figure name="Memory" value={bytes(load.residentBytes)} />
           <Figure name="Databases" value={number(status.databases.length)} />
-          <Figure name="Runs for" value={time(status.uptimeMs)} />
+          <Figure name="Uptime" value={time(status.uptimeMs)} />
         </dl>
       </section>
       <section class="panel">
-        <h2>What happened lately</h2>
+        <h2>Recent events</h2>
         <Events />
       </section>
     </div>
@@ -105,7 +105,7 @@ function Figure({ name, value }: { name: string; value: string }) {
 
 const phases = ['waiting', 'running', 'replicating', 'sending'] as const;
 
-/** The shares of the last ten seconds with requests. */
+/** Shows how request time was divided between phases over the last ten seconds. */
 function Phases({ live: { moments } }: Pick<PageProps, 'live'>) {
   const since = Date.now() - 10_000;
   const recent = moments.filter(({ at }) => at > since).map(({ rates }) => rates.phases);
@@ -132,14 +132,14 @@ function Phases({ live: { moments } }: Pick<PageProps, 'live'>) {
 }
 
 const SHOWN = 7;
-/** Lines that the picture of the cluster or another page shows better. */
+/** Log messages to omit, because the cluster diagram or another page presents them better. */
 const elsewhere: ReadonlySet<string> = new Set(['slow statement', 'members changed']);
 
 function Events() {
   const { problem, value = [] } = usePolled<LogEntry[]>('/api/log', 3000);
   if (problem) return <p class="quiet">{problem}</p>;
   const events = value.filter(({ message }) => !elsewhere.has(message)).slice(0, SHOWN);
-  if (events.length === 0) return <p class="quiet">Nothing worth mentioning.</p>;
+  if (events.length === 0) return <p class="quiet">No recent events.</p>;
   return (
     <>
       <ol class="events">
@@ -150,7 +150,7 @@ function Events() {
           </li>
         ))}
       </ol>
-      <a href="#/server">The whole log</a>
+      <a href="#/server">View the full log</a>
     </>
   );
 }

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { type LogEntry, order, type Setting } from '../api.ts';
+import { type LogEntry, type Setting, sendCommand } from '../api.ts';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { clock, details } from '../format.ts';
@@ -7,16 +7,15 @@ import { usePolled } from '../live.ts';
 import { hasShortId } from '../server-names.ts';
 import type { PageProps } from './page-props.ts';
 
-/** The log and the settings of this server. */
+/** Shows this server's log and settings. */
 export function Server({ live: { status }, viewer }: PageProps) {
   return (
     <>
       <section class="panel">
         <h1>Server {hasShortId(status) ? status.id : status.address}</h1>
         <p>
-          Version {status.version} with {status.engine}, at {status.address}, with the id{' '}
-          {status.id}. Its data is in <code>{status.dataDir}</code>, and its log is written with{' '}
-          {status.disk}.
+          Version {status.version} with {status.engine}, at {status.address}, with ID {status.id}.
+          Its data is in <code>{status.dataDir}</code>, and its log is written with {status.disk}.
         </p>
       </section>
       <Log />
@@ -45,7 +44,7 @@ function Log() {
         label="Log"
         rows={shown}
         keyOf={({ at, fields, message }) => `${at}${message}${fields}`}
-        empty="There is nothing."
+        empty="No log entries."
         columns={[
           { title: 'Time', cell: ({ at }) => clock(at) },
           { title: 'Level', cell: ({ level }) => <span class={`level ${level}`}>{level}</span> },
@@ -66,13 +65,13 @@ function Settings({ mayChange }: { mayChange: boolean }) {
   return (
     <section class="panel">
       <h2>Settings</h2>
-      <p class="quiet">What is changed here is forgotten when the server ends.</p>
+      <p class="quiet">Changes made here last only until the server restarts.</p>
       {problem && <Notice tone="bad">{problem}</Notice>}
       <Table
         label="Settings"
         rows={[...value].sort((a, b) => Number(b.live) - Number(a.live))}
         keyOf={({ name }) => name}
-        empty="There are none."
+        empty="No settings."
         columns={[
           { title: 'Setting', cell: ({ name }) => keyOf(name) },
           {
@@ -84,14 +83,14 @@ function Settings({ mayChange }: { mayChange: boolean }) {
                 (setting.value ?? '–')
               ),
           },
-          { title: 'Meaning', minor: true, cell: ({ doc }) => doc },
+          { title: 'Description', minor: true, cell: ({ doc }) => doc },
         ]}
       />
     </section>
   );
 }
 
-/** As in the configuration file. */
+/** Converts a setting's name to its key in the configuration file. */
 function keyOf(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
@@ -106,7 +105,7 @@ function Edit({
   const [problem, setProblem] = useState<string>();
   const change = (event: Event): void => {
     const text = (event.currentTarget as HTMLInputElement).value;
-    order('PUT', `/api/settings/${name}`, text).then(
+    sendCommand('PUT', `/api/settings/${name}`, text).then(
       () => {
         setProblem(undefined);
         changed();
@@ -116,7 +115,7 @@ function Edit({
   };
   return (
     <>
-      {/* With `value` each new drawing of the page would erase what is being typed. */}
+      {/* With `value`, every rerender would discard what the user is typing. */}
       <input
         key={value}
         defaultValue={value}

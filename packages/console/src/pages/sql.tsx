@@ -21,17 +21,20 @@ interface Outcome {
   readonly tookMs: number;
 }
 
-/** Where the text of the editor is kept when the page is left. */
+/** The localStorage key that preserves the editor's text between visits. */
 const textKey = (database: string): string => `sql of ${database}`;
 
-/** An editor for SQL, with results to sort and to export. The address may name a database, and a table to show. */
+/**
+ * The SQL editor page, with sortable and exportable results. The route may name a database, and a
+ * table to show.
+ */
 export function Sql({ live: { status }, rest: [chosen, table] }: PageProps) {
   const database = chosen || status.databases[0];
   if (database === undefined) {
     return (
       <section class="panel">
         <h1>SQL</h1>
-        <p>There is no database yet. The first write to a name creates it:</p>
+        <p>There are no databases yet. Enter a name, and the first write will create it:</p>
         <NewDatabase />
       </section>
     );
@@ -89,7 +92,7 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
     if (statements.some(({ sql }) => ['CREATE', 'ALTER', 'DROP'].includes(firstKeyword(sql))))
       readAgain();
   };
-  // A link to a table shows its rows, once.
+  // If the route names a table, run its query once when the page opens.
   useEffect(() => {
     if (table) void run(text);
     return () => running.current?.abort();
@@ -130,8 +133,8 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
       </div>
       <Editor text={text} schema={schema} changed={changed} run={run} />
       <p class="quiet hint">
-        Ctrl+Enter runs the text, or the selected part of it. Ctrl+Space completes. Escape, then Tab
-        leaves the editor.
+        Ctrl+Enter runs the script or the selection. Ctrl+Space shows completions. To leave the
+        editor, press Escape and then Tab.
       </p>
       {outcome && <Results outcome={outcome} database={database} />}
     </section>
@@ -165,13 +168,13 @@ async function outcomeOf(
     return { results, tookMs: performance.now() - began };
   } catch (error) {
     const problem = signal.aborted
-      ? 'Stopped. Statements that were committed by then stay.'
+      ? 'Stopped. Statements that had already committed remain in effect.'
       : problemOf(error as Error, statements);
     return { results: [], problem, tookMs: performance.now() - began };
   }
 }
 
-/** Says where a script has stopped, and what became of its other statements. */
+/** Describes where a script failed, and what happened to its other statements. */
 function problemOf(error: Error, statements: readonly Statement[]): string {
   if (!(error instanceof ScriptStopped)) return error.message;
   const { failed, message, wasOpen } = error;
@@ -179,10 +182,10 @@ function problemOf(error: Error, statements: readonly Statement[]): string {
   if (statements.length === 1) return message;
   const place = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
   const rolledBack = wasOpen ? ', and its open transaction was rolled back' : '';
-  return `${place}: ${message}. The script has stopped there${rolledBack}.`;
+  return `${place}: ${message}. The script stopped there${rolledBack}.`;
 }
 
-/** The tables of a database with their columns. The function reads them again. */
+/** Returns a database's tables with their columns, and a function that reloads them. */
 function useSchema(database: string): [SQLNamespace, () => void] {
   const [schema, setSchema] = useState<SQLNamespace>({});
   const read = (): void => {
@@ -198,7 +201,7 @@ function useSchema(database: string): [SQLNamespace, () => void] {
         }
         setSchema(tables);
       },
-      // Without it the editor completes keywords only.
+      // Ignore a failure to load the schema. The editor can still autocomplete SQL keywords.
       () => {},
     );
   };

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf, setParameters } from '../address.ts';
 import { Notice } from '../components/notice.tsx';
 import type { Live } from '../live.ts';
-import { whyOutOfTouch } from '../state.ts';
+import { stalenessReason } from '../state.ts';
 import { ValueText } from '../table/cell.tsx';
 import { type Description, whyReadOnly } from '../table/description.ts';
 import { type AddedRow, RowEdits } from '../table/edits.ts';
@@ -20,25 +20,25 @@ interface TablePageProps {
   readonly live: Live;
   readonly database: string;
   readonly table: string;
-  /** The address's parameters hold the view, so a link to the page shows the same rows. */
+  /** The URL parameters, which encode the view so that a link to the page shows the same rows. */
   readonly parameters: URLSearchParams;
-  /** Undefined: not known yet. */
+  /** Undefined until the user's permissions are known. */
   readonly mayWrite: boolean | undefined;
 }
 
-/** A pause in the typing of a filter, after which the query runs. */
+/** How long to wait after the last keystroke in a filter before running the query. */
 const TYPING_MS = 150;
 
 const tones = { Live: 'good', 'Loading…': '', 'Not current': 'warn' } as const;
 
-/** A table as a grid that follows the database. */
+/** Shows a table as a grid that updates live. */
 export function TablePage({ live, database, table, parameters, mayWrite }: TablePageProps) {
   const view = viewOf(parameters);
-  const settled = useSettled(String(parameters));
+  const settled = useDebounced(String(parameters));
   const rows = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));
   const { shown, problem } = rows;
   const silence = rows.isSilent ? 'The server has stopped confirming these rows.' : undefined;
-  const doubt = whyOutOfTouch(live) ?? silence;
+  const doubt = stalenessReason(live) ?? silence;
   const total = useRowCount(database, shown, live.status);
   const [added, setAdded] = useState<AddedRow>();
   const [openRow, setOpenRow] = useState<OpenRow>();
@@ -62,7 +62,7 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
     try {
       const isFindable = table.identity.length > 0;
       const values = isFindable ? await new RowEdits(database, table).read(identity) : row.values;
-      setRowProblem(values === undefined ? 'Somebody has just deleted that row.' : undefined);
+      setRowProblem(values === undefined ? 'That row was just deleted.' : undefined);
       if (values !== undefined) setOpenRow({ table, stored: { identity, values }, column });
     } catch (error) {
       setRowProblem((error as Error).message);
@@ -72,7 +72,8 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
     setAdded(undefined);
     setOpenRow({ table });
   };
-  const readOnly = mayWrite === false ? 'You may only read.' : shown && whyReadOnly(shown.table);
+  const readOnly =
+    mayWrite === false ? 'You have read-only access.' : shown && whyReadOnly(shown.table);
   const isLoaded =
     shown && rows.isFollowing && String(parametersOf(shown.view)) === String(parametersOf(view));
   const freshness = (problem ?? doubt) ? 'Not current' : isLoaded ? 'Live' : 'Loading…';
@@ -92,7 +93,7 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
           </p>
         )}
       </div>
-      {/* A server that does not answer at all is reported above every page. */}
+      {/* An unresponsive server is already reported at the top of every page. */}
       {problem && !live.problem && <Notice tone="bad">{problem}</Notice>}
       {doubt && !problem && !live.problem && (
         <Notice tone="warn">
@@ -193,8 +194,8 @@ function Key({ row }: { row: AddedRow }) {
   );
 }
 
-/** The text, once it has stayed the same for a moment. */
-function useSettled(text: string): string {
+/** Debounces `text` by `TYPING_MS`. */
+function useDebounced(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {
     const timer = setTimeout(() => setSettled(text), TYPING_MS);
@@ -204,8 +205,8 @@ function useSettled(text: string): string {
 }
 
 function whyEmpty({ count, view }: Shown): string {
-  if (count > 0) return 'This page lies behind the last row.';
+  if (count > 0) return 'This page is past the last row.';
   return view.search === '' && view.filters.length === 0
     ? 'There are no rows yet.'
-    : 'No row matches.';
+    : 'No matching rows.';
 }

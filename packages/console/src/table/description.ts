@@ -1,40 +1,51 @@
 import { RequestFailed } from '../api.ts';
 import { quoted, type Result, runSql, textOf } from '../sql.ts';
+import { type Affinity, affinityOf } from './conversion.ts';
 
 export interface Column {
   readonly name: string;
-  /** As it is declared. */
+  /** The declared type. */
   readonly type: string;
+  readonly affinity: Affinity;
   readonly isKey: boolean;
   readonly isNotNull: boolean;
   readonly isGenerated: boolean;
-  /** The SQL of the default. */
+  /** The default value, as an SQL expression. */
   readonly defaultSql: string | undefined;
-  /** `table(column)` of a foreign key. */
+  /** The target of a foreign key, as `table(column)`. */
   readonly references: string | undefined;
 }
 
-/** A table or a view, as SQLite describes it. */
+/** The schema of a table or view. */
 export interface Description {
   readonly name: string;
-  /** `table`, `view`, `virtual`, or `shadow` for a table in which a virtual one keeps its content. */
+  /** `table`, `view`, `virtual`, or `shadow` for a table that stores a virtual table's data. */
   readonly kind: string;
   readonly columns: readonly Column[];
-  /** The names of the columns, or of the rowid, that tell one row from all others. None: the rows cannot be told apart. */
+  /**
+   * The columns, or the rowid alias, that uniquely identify a row. Empty if rows cannot be
+   * identified.
+   */
   readonly identity: readonly string[];
-  /** The identity is the rowid. */
+  /** Whether `identity` is the rowid. */
   readonly hasRowid: boolean;
-  /** The table itself, its indexes and its triggers. */
+  /** The CREATE statements of the table, its indexes and its triggers. */
   readonly definitions: readonly {
     readonly type: string;
     readonly name: string;
     readonly sql: string;
   }[];
-  /** The value of `schemaStamp`. */
+  /**
+   * The value of the SQL expression `schemaStamp` when this description was read. A different value
+   * later means that the table's schema has changed.
+   */
   readonly stamp: string;
 }
 
-/** An expression whose value changes with the description of the table that its parameter names. */
+/**
+ * An SQL expression whose value changes whenever a table's schema does. Its parameter is the
+ * table's name.
+ */
 export const schemaStamp =
   "(SELECT coalesce(group_concat(sql, ';'), '') FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE)";
 
@@ -45,9 +56,11 @@ export async function describe(
   signal: AbortSignal,
 ): Promise<Description> {
   const queries = [
-    // The stamp comes first: after a change in between, the stamp is the outdated one, and the table is described again.
+    // Read the schema stamp (a value that changes with the table's schema) before the schema
+    // itself. If the schema changes between these queries, the stamp is then out of date, which
+    // makes the console reload the description.
     `SELECT ${schemaStamp}`,
-    "SELECT name, type, wr FROM pragma_table_list(?) WHERE schema = 'main'",
+    "SELECT name, type, wr, strict FROM pragma_table_list(?) WHERE schema = 'main'",
     `SELECT name, type, pk, "notnull", hidden, dflt_value,
        (SELECT "table" || coalesce('(' || "to" || ')', '') FROM pragma_foreign_key_list(?1) WHERE "from" = c.name)
      FROM pragma_table_xinfo(?1) AS c`,
@@ -60,14 +73,15 @@ export async function describe(
     signal,
   );
   const [stamp = [], listed = [], allColumns = [], definitions = []] = results.map(textsOf);
-  const [name, kind = '', withoutRowid] = listed[0] ?? [];
+  const [name, kind = '', withoutRowid, strict] = listed[0] ?? [];
   if (name === undefined) throw new RequestFailed(`${database} has no table ${table}.`);
-  // `SELECT *` leaves out the hidden columns of a virtual table, too.
+  // Omit the hidden columns of a virtual table, as `SELECT *` does.
   const shown = allColumns.filter((column) => column[4] !== '1');
   const columns = shown.map(
     ([name = '', type = '', key, notNull, hidden, defaultSql, references]) => ({
       name,
       type,
+      affinity: affinityOf(type, strict === '1'),
       isKey: key !== '0',
       isNotNull: notNull === '1',
       isGenerated: hidden !== '0',
@@ -94,26 +108,27 @@ export async function describe(
   };
 }
 
-/** Without its table, SQLite would take the name of a dropped column for a text. */
+/**
+ * Returns a quoted column name, qualified with the table alias `t`. If the column has been dropped,
+ * a qualified name causes an error, whereas SQLite would silently treat an unqualified one as a
+ * string literal.
+ */
 export function columnSql(name: string): string {
   return `t.${quoted(name)}`;
 }
 
-/** The table with the name `t`, for a statement. */
+/** Returns the table's quoted name with the alias `t`. */
 export function tableSql({ name }: Description): string {
   return `${quoted(name)} AS t`;
 }
 
-/** Why nobody can change rows here. Undefined: those who may write can. */
+/** Returns why the table cannot be edited, or undefined if users with write access can edit it. */
 export function whyReadOnly({ kind, identity }: Description): string | undefined {
-  if (kind === 'view') return 'A view is read-only.';
-  if (kind === 'shadow') return 'Only its virtual table changes this table.';
-  return identity.length === 0 ? 'Columns hide the rowid, so this table is read-only.' : undefined;
-}
-
-/** Whether SQLite makes texts of the numbers in this column: https://www.sqlite.org/datatype3.html#type_affinity */
-export function holdsTexts({ type }: Column): boolean {
-  return !/int/i.test(type) && /char|clob|text/i.test(type);
+  if (kind === 'view') return 'Views are read-only.';
+  if (kind === 'shadow') return 'A shadow table can be changed only through its virtual table.';
+  return identity.length === 0
+    ? 'This table is read-only because its column names shadow the rowid.'
+    : undefined;
 }
 
 function textsOf({ rows }: Result): (string | undefined)[][] {

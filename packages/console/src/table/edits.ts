@@ -1,10 +1,12 @@
-import { quoted, runSql, textOf } from '../sql.ts';
+import { quoted, runSql, ScriptStopped, textOf } from '../sql.ts';
 import { columnSql, type Description, tableSql } from './description.ts';
 import {
   decoded,
   encodedSql,
+  encodedSqlWithDigest,
   type Fragment,
   fragmentOf,
+  hasDigest,
   joined,
   type StoredValue,
   storedFragment,
@@ -12,18 +14,21 @@ import {
   type Value,
 } from './values.ts';
 
-/** A longer value is shown only in part, and cannot be edited. */
+/** Values larger than this are shown truncated, and cannot be edited. */
 const EDITED_BYTES = 256 * 1024;
 
 /** A row that has just been inserted. */
 export interface AddedRow {
-  /** See `Row.identity`. */
+  /** A string that uniquely identifies the row within its table. See `Row.identity`. */
   readonly identity: string;
-  /** The primary key, or the rowid in a table without one. */
+  /** The row's primary key, or its rowid if the table has none. */
   readonly key: readonly { readonly column: string; readonly value: StoredValue }[];
 }
 
-/** Reads and writes single rows. A write happens only if the row is still the one that was read. Each method throws `RequestFailed`. */
+/**
+ * Reads and writes individual rows. Writes are optimistic: they take effect only if the row is
+ * unchanged since it was read. All methods may throw `RequestFailed`.
+ */
 export class RowEdits {
   readonly #database: string;
   readonly #table: Description;
@@ -33,21 +38,37 @@ export class RowEdits {
     this.#table = table;
   }
 
-  /** Undefined: there is no such row. */
+  /** Returns a row's values, or undefined if the row does not exist. */
   async read(identity: string): Promise<readonly StoredValue[] | undefined> {
-    const select = `SELECT ${this.#encodedColumns()} FROM ${tableSql(this.#table)} WHERE`;
+    const row = await this.#read(identity, false);
+    if (!row?.some(({ isCut }) => isCut)) return row;
+    try {
+      return await this.#read(identity, true);
+    } catch (error) {
+      // Only the default SQLite build has sha256().
+      if (error instanceof ScriptStopped && error.message.includes('no such function')) return row;
+      throw error;
+    }
+  }
+
+  async #read(identity: string, withDigests: boolean): Promise<readonly StoredValue[] | undefined> {
+    const select = `SELECT ${this.#encodedColumns(withDigests)} FROM ${tableSql(this.#table)} WHERE`;
     const [result] = await runSql(this.#database, [joined([select, this.#isRow(identity)])]);
     return result?.rows[0]?.map((cell) => decoded(textOf(cell)));
   }
 
-  /** Columns without a value get their defaults. Returns undefined when a trigger or a conflict clause has ignored the row. */
+  /**
+   * Inserts a row, using defaults for omitted columns. Returns undefined if a trigger or conflict
+   * clause ignored the row.
+   */
   async insert(values: ReadonlyMap<string, Value>): Promise<AddedRow | undefined> {
     const { columns, identity, kind, name } = this.#table;
     const names = [...values.keys()].map(quoted).join(', ');
     const list = joined([...values.values()].map(fragmentOf), ', ');
     const row = values.size === 0 ? ['DEFAULT VALUES'] : [`(${names}) VALUES (`, list, ')'];
     const keyNames = columns.filter(({ isKey }) => isKey).map((column) => column.name);
-    // RETURNING does not see the rowid that a virtual table assigns.
+    // For a virtual table, RETURNING does not report the rowid that the table assigns, so use the
+    // last inserted rowid instead.
     const usesLastRowid = kind === 'virtual' && this.#table.hasRowid;
     const returned = [...identity, ...keyNames].map((column) => encodedSql(quoted(column)));
     const returning = usesLastRowid ? '' : `RETURNING ${returned.join(', ')}`;
@@ -65,7 +86,7 @@ export class RowEdits {
     return { identity: encoded.slice(0, identity.length).join(' '), key };
   }
 
-  /** Writes only the given columns. False: nothing was changed. */
+  /** Updates only the given columns. Returns false if no row was updated. */
   update(
     identity: string,
     old: readonly StoredValue[],
@@ -75,14 +96,14 @@ export class RowEdits {
       joined([quoted(name), '=', fragmentOf(value)]),
     );
     const update = `UPDATE ${tableSql(this.#table)} SET`;
-    return this.#write([update, joined(settings, ', '), 'WHERE', this.#isStill(identity, old)]);
+    return this.#write([update, joined(settings, ', '), 'WHERE', this.#isUnchanged(identity, old)]);
   }
 
-  /** False: nothing was deleted. */
+  /** Deletes a row. Returns false if no row was deleted. */
   delete(identity: string, old: readonly StoredValue[]): Promise<boolean> {
     return this.#write([
       `DELETE FROM ${tableSql(this.#table)} WHERE`,
-      this.#isStill(identity, old),
+      this.#isUnchanged(identity, old),
     ]);
   }
 
@@ -99,17 +120,22 @@ export class RowEdits {
     return joined(conditions, ' AND ');
   }
 
-  /** Encoded values are compared, so neither a collation nor an affinity can hide a change. */
-  #isStill(identity: string, old: readonly StoredValue[]): Fragment {
+  /**
+   * Returns an SQL condition that is true if the row still has the values in `old`. It compares the
+   * values in their encoded text form, so that neither collation nor affinity can make different
+   * values look equal.
+   */
+  #isUnchanged(identity: string, old: readonly StoredValue[]): Fragment {
     const values = joined(
       old.map(({ encoded }) => textFragment(encoded)),
       ', ',
     );
-    return joined([this.#isRow(identity), `AND (${this.#encodedColumns()}) = (`, values, ')']);
+    const columns = this.#encodedColumns(old.some(hasDigest));
+    return joined([this.#isRow(identity), `AND (${columns}) = (`, values, ')']);
   }
 
-  #encodedColumns(): string {
-    const { columns } = this.#table;
-    return columns.map(({ name }) => encodedSql(columnSql(name), EDITED_BYTES)).join(', ');
+  #encodedColumns(withDigests: boolean): string {
+    const encode = withDigests ? encodedSqlWithDigest : encodedSql;
+    return this.#table.columns.map(({ name }) => encode(columnSql(name), EDITED_BYTES)).join(', ');
   }
 }

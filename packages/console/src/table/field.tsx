@@ -1,17 +1,19 @@
 import { bytes } from '../format.ts';
 import { ValueText } from './cell.tsx';
+import { numberStoredFor } from './conversion.ts';
 import type { Column } from './description.ts';
 import { type Entry, typeFor } from './entry.ts';
+import { editedText, hasMixedLineEndings, withLineFeeds } from './line-endings.ts';
 import { traitsOf } from './schema.tsx';
 import { problemOf, type StoredValue, type Value, type ValueType } from './values.ts';
 
 interface FieldProps {
   readonly column: Column;
-  /** Undefined: the row is new. */
+  /** The column's current value in the database. Undefined for a new row. */
   readonly stored: StoredValue | undefined;
-  /** Undefined: the column keeps its value, or gets its default. */
+  /** The user's input. If undefined, the column keeps its value or gets its default. */
   readonly entry: Entry | undefined;
-  /** Somebody else has changed the value while the row was open. */
+  /** Whether another client changed the value while the row was open. */
   readonly isConflict: boolean;
   readonly mayWrite: boolean;
   readonly hasFocus: boolean;
@@ -26,7 +28,7 @@ const typeNames: { readonly [Type in ValueType]: string } = {
   blob: 'Blob',
 };
 
-/** One value of a row, with its type. */
+/** An input for one column's value and type. */
 export function Field({
   column,
   stored,
@@ -37,16 +39,16 @@ export function Field({
   enter,
 }: FieldProps) {
   const value = entry ?? stored;
-  const isLocked = !mayWrite || column.isGenerated || stored?.isCut === true;
+  const isLossy = stored?.isCut === true || stored?.isMalformed === true;
+  const isLocked = !mayWrite || column.isGenerated || isLossy;
   const text = value === undefined || value.type === 'null' ? '' : value.text;
-  const type = (typed: string): void => {
-    // A text area turns all line ends into line feeds.
-    const hasOnlyCrLf = stored?.text.includes('\r\n') && !/(^|[^\r])\n/.test(stored.text);
-    const text = hasOnlyCrLf ? typed.replaceAll('\n', '\r\n') : typed;
+  const shown = withLineFeeds(text);
+  const type = ({ value: typed, selectionEnd: caret }: HTMLTextAreaElement): void => {
+    const edited = editedText({ before: text, typed, caret }, stored?.text ?? '');
     const hasValue = stored !== undefined && stored.type !== 'null';
-    if (entry?.isTypeChosen && entry.type !== 'null') enter({ ...entry, text });
-    else if (text === '' && !hasValue) enter(undefined);
-    else enter({ type: typeFor(column, text, stored), text, isTypeChosen: false });
+    if (entry?.isTypeChosen && entry.type !== 'null') enter({ ...entry, text: edited });
+    else if (edited === '' && !hasValue) enter(undefined);
+    else enter({ type: typeFor(column, edited, stored), text: edited, isTypeChosen: false });
   };
   const choose = (chosen: string): void =>
     enter(
@@ -55,12 +57,13 @@ export function Field({
         : { type: chosen as ValueType, text: value?.text ?? '', isTypeChosen: true },
     );
   const submitOnEnter = (event: KeyboardEvent): void => {
-    const isLineEnd = event.shiftKey || (text.includes('\n') && !event.ctrlKey && !event.metaKey);
+    const isLineEnd = event.shiftKey || (shown.includes('\n') && !event.ctrlKey && !event.metaKey);
     if (event.key !== 'Enter' || event.isComposing || isLineEnd) return;
     event.preventDefault();
     if (mayWrite) (event.currentTarget as HTMLTextAreaElement).form?.requestSubmit();
   };
   const problem = entry && problemOf(entry);
+  const number = entry && numberStoredFor(entry, column.affinity);
   return (
     <div class={`field ${entry ? 'entered' : ''} ${isConflict ? 'conflict' : ''}`}>
       <p class="label">
@@ -69,13 +72,13 @@ export function Field({
       <textarea
         aria-label={column.name}
         aria-invalid={problem !== undefined}
-        rows={Math.min(8, Math.max(text.split('\n', 8).length, Math.ceil(text.length / 60)))}
+        rows={Math.min(8, Math.max(shown.split('\n', 8).length, Math.ceil(shown.length / 60)))}
         spellcheck={false}
         autofocus={hasFocus}
         readOnly={isLocked}
         placeholder={placeholderOf(column, value)}
-        value={text}
-        onInput={({ currentTarget }) => type(currentTarget.value)}
+        value={shown}
+        onInput={({ currentTarget }) => type(currentTarget)}
         onKeyDown={submitOnEnter}
       />
       <select
@@ -92,8 +95,24 @@ export function Field({
         ))}
       </select>
       {problem && <p class="remark bad">{problem} Correct it, or choose another type.</p>}
+      {number !== undefined && (
+        <p class="remark warn" role="status">
+          This will be stored as {number}
+          {entry?.type === 'text' ? ', because the column converts text to numbers.' : '.'}
+        </p>
+      )}
+      {!isLocked && stored && hasMixedLineEndings(stored.text) && (
+        <p class="remark quiet">
+          This text has mixed line endings. Lines that you type or paste will end with LF.
+        </p>
+      )}
       {stored?.isCut && (
-        <p class="remark quiet">This is only the start of {bytes(stored.bytes)}.</p>
+        <p class="remark quiet">Truncated. The full value is {bytes(stored.bytes)}.</p>
+      )}
+      {stored?.isMalformed && (
+        <p class="remark quiet">
+          This text is not valid UTF-8, so it can be changed only with SQL.
+        </p>
       )}
       {isConflict && stored && (
         <p class="remark warn">

@@ -7,7 +7,7 @@ interface FiltersProps {
   readonly change: (filters: readonly Filter[]) => void;
 }
 
-/** Conditions that all rows must meet. */
+/** Edits the filters, all of which a row must match. */
 export function Filters({ columns, filters, change }: FiltersProps) {
   const names = columns.map(({ name }) => name);
   return (
@@ -49,7 +49,7 @@ export function Filters({ columns, filters, change }: FiltersProps) {
             )}
             <button
               type="button"
-              aria-label="Remove the filter"
+              aria-label="Remove filter"
               onClick={() => change(filters.toSpliced(at, 1))}
             >
               ×

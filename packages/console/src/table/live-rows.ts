@@ -6,43 +6,49 @@ import { decoded, type StoredValue } from './values.ts';
 import { parametersOf, queryOf, type View } from './view.ts';
 
 export interface Row {
-  /** The encoded values of `Description.identity`, with blanks between them. */
+  /**
+   * A string that uniquely identifies the row: the encoded values of its identifying columns
+   * (`Description.identity`), separated by spaces.
+   */
   readonly identity: string;
   readonly values: readonly StoredValue[];
-  /** For each value, how often it has changed before the viewer's eyes. */
+  /** How many times each value has changed while on screen. */
   readonly changes: readonly number[];
 }
 
-/** One page of a table at one moment. */
+/** A snapshot of one page of a table. */
 export interface Shown {
   readonly table: Description;
   readonly view: View;
   readonly rows: readonly Row[];
-  /** Of all pages: see `mostCounted`. */
+  /**
+   * The number of matching rows across all pages. Counting stops at `countLimit(view)`, so a value
+   * that high is only a lower bound.
+   */
   readonly count: number;
 }
 
 export interface LiveRows {
   readonly shown?: Shown;
-  /** The error that has ended the live query. */
+  /** The error that ended the live query. */
   readonly problem?: string | undefined;
-  /** The live query that delivered `shown` is still open. */
+  /** Whether the live query that delivered `shown` is still open. */
   readonly isFollowing?: boolean;
-  /** The heartbeats have stopped, so the server no longer vouches for `shown`. */
+  /** Whether heartbeats have stopped, in which case `shown` may be stale. */
   readonly isSilent?: boolean;
 }
 
-/** Receives what happens to a live query. */
+/** Receives a live query's updates and heartbeats. */
 interface Listener {
   tell(news: LiveRows): void;
   heard(): void;
 }
 
 const RETRY_MS = 1000;
-/** One late heartbeat is no reason for doubt, but several missing ones are. */
-const DOUBT_MS = 4 * HEARTBEAT_MS;
-/** An error without a code is a broken connection. */
-const passingErrors = [
+/** Tolerate a late heartbeat, but mark the rows as possibly stale after several missed ones. */
+const STALE_AFTER_MS = 4 * HEARTBEAT_MS;
+/** The error codes that are worth retrying. An error without a code is a broken connection. */
+const transientErrors = [
   undefined,
   'CERTIFICATE_ENDED',
   'NO_LEADER',
@@ -51,7 +57,10 @@ const passingErrors = [
   'TOO_MANY_SUBSCRIPTIONS',
 ];
 
-/** Follows a page of a table while somebody looks at it, through changes of its schema and breaks of the connection. */
+/**
+ * Subscribes to one page of a table while the tab is visible, and resubscribes after schema changes
+ * and lost connections.
+ */
 export function useLiveRows(database: string, table: string, view: View): LiveRows {
   const [state, setState] = useState<LiveRows>({});
   const isVisible = useVisibility();
@@ -64,8 +73,8 @@ export function useLiveRows(database: string, table: string, view: View): LiveRo
     };
     const heard = (): void => {
       clearTimeout(timer);
-      timer = setTimeout(() => tell({ isSilent: true }), DOUBT_MS);
-      // Returning the same state spares the grid a redraw for each heartbeat.
+      timer = setTimeout(() => tell({ isSilent: true }), STALE_AFTER_MS);
+      // Returning the same state object avoids rerendering the grid on every heartbeat.
       setState((last) => (last.isSilent ? { ...last, isSilent: false } : last));
     };
     void follow(database, table, view, left.signal, { tell, heard });
@@ -95,7 +104,10 @@ async function follow(
   signal: AbortSignal,
   { tell, heard }: Listener,
 ): Promise<void> {
-  /** A query that has failed by itself, such as by a time limit, runs again only under another schema. */
+  /**
+   * The table's schema stamp (a value that changes with its schema) when the query last failed with
+   * a permanent error, such as a time limit. The query is retried only once the schema has changed.
+   */
   let failedStamp: string | undefined;
   while (!signal.aborted) {
     let table: Description | undefined;
@@ -111,14 +123,17 @@ async function follow(
       }
     } catch (error) {
       if (!(error instanceof RequestFailed)) throw error;
-      failedStamp = passingErrors.includes(error.code) ? undefined : table?.stamp;
+      failedStamp = transientErrors.includes(error.code) ? undefined : table?.stamp;
       tell({ problem: error.message, isFollowing: false });
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }
 
-/** Ends when the schema of the table has changed. @throws RequestFailed */
+/**
+ * Yields the page whenever it changes, and ends when the table's schema changes.
+ * @throws RequestFailed
+ */
 async function* pagesOf(
   database: string,
   table: Description,

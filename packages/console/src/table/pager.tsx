@@ -5,9 +5,9 @@ import { pageSizes, type View } from './view.ts';
 
 interface PagerProps {
   readonly shown: Shown;
-  /** The number of rows on all pages, once it is known. */
+  /** The row count across all pages, once it is known. */
   readonly total: number | undefined;
-  /** The view that was asked for last, which may be ahead of the one that is shown. */
+  /** The most recently requested view, which may be newer than the one shown. */
   readonly view: View;
   readonly change: (part: Partial<View>) => void;
 }
@@ -24,7 +24,7 @@ export function Pager({ shown, total, view: { page, pageSize }, change }: PagerP
       </span>
       <span class="space" />
       <select
-        aria-label="Rows on a page"
+        aria-label="Rows per page"
         value={pageSize}
         onChange={({ currentTarget }) => change({ pageSize: Number(currentTarget.value), page: 0 })}
       >
@@ -68,7 +68,8 @@ interface PageNumberProps {
 }
 
 function PageNumber({ page, pages, goTo }: PageNumberProps) {
-  // The page is redrawn every second, which must not reset a number that is being typed.
+  // Keep the page number that is being typed in separate state. The component rerenders every
+  // second, which would otherwise reset the input to the current page.
   const [draft, setDraft] = useState<string>();
   const commit = (text: string): void => {
     setDraft(undefined);

@@ -2,15 +2,19 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Status } from '../api.ts';
 import { runSql, ScriptStopped, textOf } from '../sql.ts';
 import type { Shown } from './live-rows.ts';
-import { countQueryOf, mostCounted } from './view.ts';
+import { countLimit, countQueryOf } from './view.ts';
 
 const LEAST_REST_MS = 1000;
-/** A count is followed by a rest this many times as long, so that an open page cannot keep a CPU busy. */
+/**
+ * After counting a table's rows, wait this many times as long as the count took before counting
+ * again, so that a browser tab cannot keep one of the server's CPUs busy.
+ */
 const REST_FACTOR = 5;
 
 /**
- * The number of rows on all pages, or undefined while it is unknown. The live query counts only a little beyond its page. Larger
- * results are counted separately, and again after writes, so that the rows never wait for the count.
+ * Returns the row count across all pages, or undefined while it is unknown. The live query counts
+ * only a limited number of rows past the current page. Larger results are counted by a separate
+ * query, which reruns after writes, so that displaying the rows never waits for the count.
  */
 export function useRowCount(
   database: string,
@@ -18,10 +22,12 @@ export function useRowCount(
   status: Status,
 ): number | undefined {
   const [last, setLast] = useState<{ key: string; count: number | undefined }>();
-  // A spare applies no entries, so it has to assume that there are writes all the time.
+  // `version` changes whenever the table may have been written to. Normally it is the index of the
+  // last applied log entry. A spare server applies no entries and cannot detect writes, so use its
+  // uptime instead, which changes constantly.
   const version = useRef(0);
   version.current = status.role === 'spare' ? status.uptimeMs : status.appliedIndex;
-  const isCapped = shown !== undefined && shown.count >= mostCounted(shown.view);
+  const isCapped = shown !== undefined && shown.count >= countLimit(shown.view);
   const query = isCapped ? countQueryOf(shown.table, shown.view) : undefined;
   const key = JSON.stringify(query ?? null);
   useEffect(() => {
@@ -39,7 +45,8 @@ export function useRowCount(
             return Number(result?.rows[0]?.map(textOf));
           },
           (error: unknown) => {
-            // A count that ran into a limit would only do so again.
+            // If the server stopped the query, for example at a time limit, do not retry the count
+            // until the data changes, because it would fail in the same way.
             if (error instanceof ScriptStopped) countedVersion = wanted;
             return undefined;
           },

@@ -8,13 +8,13 @@ import { differs, type Entry } from './entry.ts';
 import { Field } from './field.tsx';
 import { problemOf, type StoredValue } from './values.ts';
 
-/** A row in the editor. */
+/** The row that is open in the editor. */
 export interface OpenRow {
-  /** As it was when the row was opened. */
+  /** The table's schema at the time the row was opened. */
   readonly table: Description;
-  /** Undefined: the row is new. */
+  /** Undefined for a new row. */
   readonly stored?: { readonly identity: string; readonly values: readonly StoredValue[] };
-  /** The index of the column that gets the focus. */
+  /** The index of the column to focus. */
   readonly column?: number | undefined;
 }
 
@@ -26,7 +26,7 @@ interface RowEditorProps {
   readonly close: () => void;
 }
 
-/** Shows one row with its whole values, and changes, deletes or adds it. */
+/** A dialog that shows a row's full values, and lets the user update, delete or insert the row. */
 export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditorProps) {
   const { table } = row;
   const [stored, setStored] = useState(row.stored);
@@ -34,17 +34,17 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
   const [isDeleting, setDeleting] = useState(false);
   const edits = new RowEdits(database, table);
 
-  /** After a write without an effect: shows the row as it is now, and says what has happened. */
+  /**
+   * Handles a write that affected no rows: reloads the row, and throws an error that explains why.
+   */
   const explain = async (again: string): Promise<never> => {
     if (stored === undefined) throw ignored();
     const values = await edits.read(stored.identity);
     if (values === undefined)
-      throw new RequestFailed('Somebody has deleted this row, or changed its key.');
+      throw new RequestFailed('Someone else deleted this row or changed its key.');
     if (values.every(({ encoded }, at) => encoded === stored.values[at]?.encoded)) throw ignored();
     setStored({ ...stored, values });
-    throw new RequestFailed(
-      `Somebody has changed this row meanwhile, so nothing was written. ${again}`,
-    );
+    throw new RequestFailed(`Someone else changed this row, so nothing was written. ${again}`);
   };
   const save = async (): Promise<void> => {
     for (const [name, entry] of entries) {
@@ -56,7 +56,7 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
       if (added === undefined) throw ignored();
       onAdded(added);
     } else if (entries.size > 0 && !(await edits.update(stored.identity, stored.values, entries))) {
-      await explain('Save again to write your values over theirs.');
+      await explain('Save again to overwrite their changes.');
     }
   };
   const remove = async (): Promise<void> => {
@@ -86,7 +86,7 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
   return (
     <>
       <Dialog
-        title={`${stored ? 'Row' : 'New row'} of ${table.name}`}
+        title={`${stored ? 'Row' : 'New row'} in ${table.name}`}
         isWide
         hasEdits={hasEdits}
         action={mayWrite ? action : undefined}
@@ -110,8 +110,8 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
       {isDeleting && (
         <Confirm
           title="Delete this row?"
-          text="This cannot be taken back. Foreign keys and triggers may change other rows, too."
-          action="Delete the row"
+          text="This cannot be undone. Foreign keys and triggers may also change other rows."
+          action="Delete row"
           run={remove}
           close={() => setDeleting(false)}
         />
@@ -121,5 +121,5 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
 }
 
 function ignored(): RequestFailed {
-  return new RequestFailed('A trigger or a conflict clause of the table has ignored this.');
+  return new RequestFailed('A trigger or conflict clause on the table ignored this change.');
 }

@@ -1,11 +1,4 @@
-import {
-  type Column,
-  columnSql,
-  type Description,
-  holdsTexts,
-  schemaStamp,
-  tableSql,
-} from './description.ts';
+import { type Column, columnSql, type Description, schemaStamp, tableSql } from './description.ts';
 import { containsSql } from './search.ts';
 import {
   encodedSql,
@@ -36,23 +29,27 @@ export interface Filter {
   readonly text: string;
 }
 
-/** Which rows of a table are shown. */
+/** The search, filters, sort order and page that select which rows are shown. */
 export interface View {
-  /** A text that any column contains. */
+  /** A string to search for in all columns. */
   readonly search: string;
   readonly filters: readonly Filter[];
   readonly sort: { readonly column: string; readonly falls: boolean } | undefined;
-  /** From 0 on. */
+  /** The zero-based page number. */
   readonly page: number;
   readonly pageSize: number;
 }
 
-/** A cell of the grid shows no more than this. */
+/** The maximum number of bytes fetched for a grid cell. */
 const SHOWN_BYTES = 200;
-/** Counting stops so far behind the page, because the query runs again after each write to what it has read. */
+/**
+ * The maximum number of rows that the live query counts, starting at the current page. The count is
+ * capped because the query reruns after every write to any row that it has read, including rows
+ * that it only counted.
+ */
 const COUNTED_AHEAD = 10_000;
 
-/** The view that the parameters of an address describe. */
+/** Parses a view from URL parameters. */
 export function viewOf(parameters: URLSearchParams): View {
   const column = parameters.get('sort');
   const [filterOperators, texts] = [parameters.getAll('is'), parameters.getAll('value')];
@@ -85,14 +82,16 @@ export function parametersOf({ search, filters, sort, page, pageSize }: View): U
   return parameters;
 }
 
-/** The count that means "at least so many". */
-export function mostCounted({ page, pageSize }: View): number {
+/** Returns the cap on the row count. A count that reaches it is only a lower bound. */
+export function countLimit({ page, pageSize }: View): number {
   return page * pageSize + COUNTED_AHEAD;
 }
 
 /**
- * One query for all that the grid shows, because a browser has only six connections to a server. Its first row has the count of rows and the stamp
- * of the schema. Each other row has the identity and the values of a row, encoded.
+ * Builds a single query for everything in the grid, because each live query holds a connection and
+ * a browser opens only six per server. The first result row holds the row count and the schema
+ * stamp, a value that changes with the table's schema. Each of the others holds the encoded
+ * identity and values of a table row.
  */
 export function queryOf(table: Description, view: View): Fragment {
   const identity = table.identity.map((name) => encodedSql(columnSql(name))).join(" || ' ' || ");
@@ -100,7 +99,7 @@ export function queryOf(table: Description, view: View): Fragment {
   return joined([
     'SELECT (SELECT count(*) FROM (SELECT 1',
     matchingRows(table, view),
-    `LIMIT ${mostCounted(view)})),`,
+    `LIMIT ${countLimit(view)})),`,
     { sql: schemaStamp, args: textFragment(table.name).args },
     ', NULL'.repeat(values.length - 1),
     `UNION ALL SELECT * FROM (SELECT ${identity || "''"}, ${values.join(', ')}`,
@@ -109,7 +108,7 @@ export function queryOf(table: Description, view: View): Fragment {
   ]);
 }
 
-/** Counts the rows of all pages, however long that takes. */
+/** Builds a query that counts all matching rows, with no cap. */
 export function countQueryOf(table: Description, view: View): Fragment {
   return joined(['SELECT count(*)', matchingRows(table, view)]);
 }
@@ -122,13 +121,15 @@ function rowsOfPage(table: Description, view: View): Fragment {
   const { sort, page, pageSize } = view;
   const sorted = table.columns.filter(({ name }) => name === sort?.column).map(({ name }) => name);
   const direction = sort?.falls && sorted.length > 0 ? ' DESC' : '';
-  // The identity gives equal values an order, so that no row is on two pages.
+  // Break ties with the columns that uniquely identify a row, so that the order is deterministic
+  // and no row appears on two pages.
   const terms = [...sorted, ...table.identity].map((name) => columnSql(name) + direction);
   const order = terms.length > 0 ? `ORDER BY ${terms.join(', ')}` : '';
   const limit = `LIMIT ${pageSize}`;
   const rows = joined([matchingRows(table, view), order, limit, `OFFSET ${page * pageSize}`]);
   if (sorted.length === 0 || !table.hasRowid || table.kind === 'virtual') return rows;
-  // Only the rowids are sorted. Otherwise the last page would encode and keep every row of the table.
+  // Select the page's rowids in a subquery, and then fetch only those rows. Otherwise, to show the
+  // last page, SQLite would have to encode every row in the table and hold it for sorting.
   const rowid = columnSql(table.identity[0] ?? '');
   const from = `FROM ${tableSql(table)} WHERE ${rowid} IN (SELECT ${rowid}`;
   return joined([from, rows, ')', order, limit]);
@@ -145,7 +146,8 @@ function conditionOf({ columns }: Description, { search, filters }: View): Fragm
     return column === undefined || isUnfinished ? [] : [filterCondition(column, filter)];
   });
   if (search !== '') {
-    // A chain of ORs would be too deep an expression for a table with many columns.
+    // Write "any column matches" as `1 IN (match, match, …)`. For a table with many columns, a
+    // chain of ORs would exceed SQLite's limit on expression depth.
     const matches = joined(
       columns.map(({ name }) => containsSql(columnSql(name), search)),
       ', ',
@@ -160,9 +162,9 @@ function filterCondition(column: Column, { operator, text }: Filter): Fragment {
   if (operator === 'contains') return containsSql(name, text);
   if (operator === 'is NULL' || operator === 'is not NULL') return joined([name, operator]);
   const isBlob = /^x'.*'$/i.test(text) && problemOf({ type: 'blob', text }) === undefined;
-  const type = holdsTexts(column) ? 'text' : likelyType(text);
+  const type = column.affinity === 'text' ? 'text' : likelyType(text);
   const value = fragmentOf({ type: isBlob ? 'blob' : type, text });
-  // In a column without a type, 5 and '5' differ and look the same.
+  // In an untyped column, 5 and '5' look the same but compare unequal, so match both.
   const either = joined(['(', value, ',', textFragment(text), ')']);
   if (operator === '=') return joined([name, 'IN', either]);
   if (operator === '≠') return joined([`(${name} IS NULL OR ${name} NOT IN`, either, ')']);

@@ -1,16 +1,19 @@
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 
-/** The limits of JSON in a request. docs/http.md states them. */
+/** The limits on JSON in a request, as documented in docs/http.md. */
 export const jsonLimits = {
-  /** Arrays and objects inside each other. */
+  /** The nesting depth of arrays and objects. */
   depth: 1000,
-  /** Members of one object. A statement has at most 32766 parameters. */
+  /** The number of members in one object. A statement has at most 32766 parameters. */
   members: 50_000,
-  /** Characters of a number. */
+  /** The length of a number, in characters. */
   digits: 2000,
 } as const;
 
-/** A number whose spelling says more than a `number` can: `5.0` and `1e3` are floats, and `9007199254740993` would be rounded. */
+/**
+ * A number whose source text carries more information than a `number` can: `5.0` and `1e3` are
+ * floats, and `9007199254740993` would be rounded.
+ */
 export class NumberLiteral {
   readonly text: string;
 
@@ -19,9 +22,9 @@ export class NumberLiteral {
   }
 }
 
-/** The text is no JSON, or beyond `jsonLimits`. */
-export class JsonMistake extends Error {
-  /** In bytes. */
+/** Thrown when the input is not valid JSON or exceeds `jsonLimits`. */
+export class JsonParseError extends Error {
+  /** The byte offset of the error. */
   readonly offset: number;
 
   constructor(message: string, offset: number) {
@@ -57,34 +60,37 @@ const words = new Map<string, unknown>([
   ['false', false],
 ]);
 
-/** The parser can be interrupted after this many bytes, also within a string. */
+/** The parser can yield after this many bytes, even in the middle of a string. */
 const PIECE_BYTES = 8 * 1024;
-/** The memory of a value beside its characters, about. */
+/** The approximate memory overhead of one value, excluding its characters. */
 const VALUE_BYTES = 32;
 
-/** An array or an object whose end has not been read. */
+/** An array or object that has not been closed yet. */
 interface Open {
   readonly value: unknown[] | Record<string, unknown>;
   readonly closing: number;
-  /** In an object: the name of the value that comes next. */
+  /** For an object, the key of the next value. */
   key: string | undefined;
   members: number;
 }
 
 /**
- * Parses JSON like `JSON.parse`, but can be interrupted, has limits, tells how much memory it takes, and loses nothing of a number:
- * see `NumberLiteral`.
+ * Parses JSON like `JSON.parse`, except that it can yield, enforces limits, accounts for its memory
+ * and preserves numbers exactly (see `NumberLiteral`).
  */
 export class JsonParser {
   readonly #bytes: Buffer;
   readonly #takeMemory: (bytes: number) => void;
   readonly #open: Open[] = [];
   #at = 0;
-  /** `item`: a value, or in an object a name. `first`: the same, or the end of an empty array or object. */
+  /**
+   * The token expected next. `item` is a value, or a key inside an object. `first` is like `item`,
+   * but also allows the closing bracket of an empty array or object.
+   */
   #expects: 'item' | 'first' | 'colon' | 'comma' | 'nothing' = 'item';
-  /** The characters that were read of a long string. */
+  /** The part of a long string that has been read so far. */
   #string: string | undefined;
-  /** Since the last interruption. */
+  /** The number of values parsed since the last yield. */
   #values = 0;
   #characters = 0;
   #result: unknown;
@@ -95,7 +101,7 @@ export class JsonParser {
     this.#takeMemory = takeMemory;
   }
 
-  /** @throws JsonMistake, and what `takeMemory` throws */
+  /** @throws JsonParseError, or whatever `takeMemory` throws */
   *parse(): Work<unknown> {
     const { length } = this.#bytes;
     while (this.#at < length) {
@@ -151,7 +157,7 @@ export class JsonParser {
     this.#expects = 'first';
   }
 
-  /** Reads to the end of a string, or a piece of it that ends between two characters. */
+  /** Reads the rest of a string, or the next chunk of it, up to a character boundary. */
   #readString(before: string): void {
     const bytes = this.#bytes;
     const start = this.#at;
@@ -201,11 +207,12 @@ export class JsonParser {
     }
   }
 
-  /** Puts a value that was read, or a name, into the array or the object that is open. */
+  /** Adds a parsed value or key to the innermost open array or object. */
   #add(value: unknown): void {
     const open = this.#open.at(-1);
     this.#expects = 'comma';
-    // All objects share the names of their members.
+    // Count the value for memory accounting, unless it is an object key. Objects with the same keys
+    // share those strings.
     if (open?.closing !== CLOSE_OBJECT || open.key !== undefined) this.#values++;
     if (open === undefined) {
       this.#result = value;
@@ -218,7 +225,7 @@ export class JsonParser {
       open.key = value as string;
       this.#expects = 'colon';
     } else {
-      // An assignment to this name would change the prototype.
+      // A plain assignment to `__proto__` would change the prototype.
       if (open.key !== '__proto__') open.value[open.key] = value;
       else
         Object.defineProperty(open.value, open.key, {
@@ -231,11 +238,11 @@ export class JsonParser {
     }
   }
 
-  #mistake(what: string): JsonMistake {
-    return new JsonMistake(`the body is no JSON: ${what}`, this.#at);
+  #mistake(what: string): JsonParseError {
+    return new JsonParseError(`the body is no JSON: ${what}`, this.#at);
   }
 
-  #beyond(what: string): JsonMistake {
-    return new JsonMistake(`the JSON ${what}`, this.#at);
+  #beyond(what: string): JsonParseError {
+    return new JsonParseError(`the JSON ${what}`, this.#at);
   }
 }

@@ -3,21 +3,26 @@ import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 import { firstInvalidByte, notUtf8 } from './charset.ts';
-import { JsonMistake, JsonParser, jsonLimits } from './json-parser.ts';
-import { placeOf } from './place.ts';
+import { JsonParseError, JsonParser, jsonLimits } from './json-parser.ts';
+import { locationOf } from './place.ts';
 
-/** `JSON.parse` is several times faster than `JsonParser`, and needs about a millisecond for this much. */
+/**
+ * Bodies up to this size go to `JSON.parse`, which is several times faster than `JsonParser` and
+ * takes about a millisecond at this size.
+ */
 const SHORT_BYTES = 64 * 1024;
 
-/** The memory of parsed JSON for each of its bytes, about. */
+/** The approximate memory used by parsed JSON, per byte of input. */
 const MEMORY_PER_BYTE = 4;
 
-/** Finds every number that may become a `NumberLiteral`, and some texts that look like one. */
+/**
+ * Matches every number that might need a `NumberLiteral`, with some false positives inside strings.
+ */
 const unusualNumber = /[:,[]\s*-?(?:[\d.]{16}|\d+\.0+(?!\d)|[\d.]+[eE])/;
 
 /**
- * The value in a body of JSON, as `JsonParser` reads it.
- * @throws HttpError that names the line and the mistake
+ * Parses a JSON body with the semantics of `JsonParser`.
+ * @throws HttpError that describes the error and its line
  */
 export function parseJson(body: Buffer, memory: HeldMemory): unknown | Promise<unknown> {
   const value = body.length <= SHORT_BYTES ? parseUsual(body) : undefined;
@@ -26,7 +31,10 @@ export function parseJson(body: Buffer, memory: HeldMemory): unknown | Promise<u
   return value;
 }
 
-/** Undefined: the text has a mistake, or something that `JSON.parse` would let pass or change. */
+/**
+ * The fast path. Returns undefined if the JSON is invalid, or if `JSON.parse` would treat it
+ * differently from `JsonParser`.
+ */
 function parseUsual(body: Buffer): unknown {
   const text = body.toString();
   if (unusualNumber.test(text) || (text.includes('\ufffd') && !isUtf8(body))) return undefined;
@@ -46,12 +54,12 @@ function fits(value: unknown, depth: number): boolean {
 
 function* parseAny(body: Buffer, memory: HeldMemory): Work<unknown> {
   const invalid = yield* firstInvalidByte(body);
-  if (invalid !== undefined) throw notUtf8((yield* placeOf(body, invalid)).line);
+  if (invalid !== undefined) throw notUtf8((yield* locationOf(body, invalid)).line);
   try {
     return yield* new JsonParser(body, (bytes) => memory.take(bytes)).parse();
   } catch (error) {
-    if (!(error instanceof JsonMistake)) throw error;
-    const { line, column } = yield* placeOf(body, error.offset);
+    if (!(error instanceof JsonParseError)) throw error;
+    const { line, column } = yield* locationOf(body, error.offset);
     throw malformed(`${error.message}, in line ${line} at column ${column}`);
   }
 }

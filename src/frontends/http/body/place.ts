@@ -1,13 +1,16 @@
 import { characterStart } from '../../../runtime/slices/long-bytes.ts';
 import type { Work } from '../../../runtime/slices/time-slice.ts';
 
-/** A place in a text, in characters: the position counts from 0, line and column from 1. */
+/**
+ * A location in a string, in characters. `position` is zero-based, and `line` and `column` are
+ * one-based.
+ */
 export type Place = { readonly position: number; readonly line: number; readonly column: number };
 
 const PIECE_BYTES = 16 * 1024;
 
-/** The place of a byte in a text of UTF-8. */
-export function* placeOf(text: Buffer, offset: number): Work<Place> {
+/** Converts a byte offset in UTF-8 text to a location. */
+export function* locationOf(text: Buffer, offset: number): Work<Place> {
   const before = text.subarray(0, offset);
   let [position, line, lineStart] = [0, 1, 0];
   for (let start = 0; start < before.length; ) {

@@ -5,18 +5,27 @@ import { type HeldMemory, memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { startTogether } from '../together.ts';
 
-/** The longest body, and the setting that decides it, for the message. */
+/** The maximum body size, and the name of the setting to cite in the error message. */
 export interface BodyLimit {
   readonly bytes: number;
   readonly setting: string;
 }
 
-/** A body of a known length above this is copied into place while it arrives, so it is in memory once. */
+/**
+ * If the declared length exceeds this, chunks are copied into one buffer as they arrive, so the
+ * body is never in memory twice.
+ */
 const LONG_BODY_BYTES = 256 * 1024;
-/** The memory of a piece beside its bytes. A client can send pieces of one byte. */
+/**
+ * The memory overhead of each received chunk of a body. It is counted because a client can send
+ * one-byte chunks, whose overhead far exceeds their content.
+ */
 const PIECE_BYTES = 200;
 
-/** Reads the whole body of a request into memory. @throws HttpError */
+/**
+ * Reads a whole request body into memory.
+ * @throws HttpError
+ */
 export function readBody(
   request: IncomingMessage,
   limit: BodyLimit,
@@ -24,8 +33,9 @@ export function readBody(
 ): Promise<Buffer> {
   const announced = Number(request.headers['content-length']);
   if (announced > limit.bytes) return Promise.reject(tooLarge(limit));
+  if (request.destroyed) return Promise.reject(incomplete());
   return new Promise((resolve, reject) => {
-    // The kernel gives memory only for the bytes that are written.
+    // Allocating up front is cheap, because the kernel commits pages only when they are written.
     let whole = announced > LONG_BODY_BYTES ? Buffer.allocUnsafeSlow(announced) : undefined;
     let pieces: Buffer[] = [];
     let length = 0;
@@ -56,11 +66,22 @@ export function readBody(
       });
     });
     request.once('close', () => {
-      if (!request.complete) {
-        fail(new HttpError(400, 'BODY_INCOMPLETE', 'the request is not complete'));
-      }
+      if (!request.complete) fail(incomplete());
     });
   });
+}
+
+/**
+ * Accounts for a body that has already arrived in full, and returns it.
+ * @throws HttpError
+ */
+export function takeBody(body: Buffer, memory: HeldMemory): Buffer {
+  memory.take(body.length + PIECE_BYTES);
+  return body;
+}
+
+function incomplete(): HttpError {
+  return new HttpError(400, 'BODY_INCOMPLETE', 'the request is not complete');
 }
 
 function tooLarge({ bytes, setting }: BodyLimit): HttpError {

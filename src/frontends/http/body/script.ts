@@ -3,13 +3,16 @@ import { type StatementSpan, StatementSplitter } from '../../../base/sql-stateme
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
-import { placeOf } from './place.ts';
+import { locationOf } from './place.ts';
 
 const PIECE_BYTES = 16 * 1024;
-/** The memory for the place of a statement. */
+/** The memory used by the offsets of one statement. */
 const SPAN_BYTES = 16;
 
-/** The statements of a text of SQL. Only their places are kept, because a dump may have millions of them. */
+/**
+ * An SQL script, split into statements. Only their offsets are stored, because a dump can contain
+ * millions of them.
+ */
 export class Script {
   readonly bytes: Buffer;
   readonly #starts: number[] = [];
@@ -20,7 +23,7 @@ export class Script {
     this.bytes = bytes;
   }
 
-  /** @throws HttpError when the memory is used up, or a statement is too long */
+  /** @throws HttpError if memory runs out or a statement is too long */
   static *split(bytes: Buffer, maxStatementBytes: number, memory: HeldMemory): Work<Script> {
     const script = new Script(bytes);
     const splitter = new StatementSplitter();
@@ -33,7 +36,7 @@ export class Script {
     script.#add(splitter.end());
     const { start, end } = script.#longest;
     if (end - start > maxStatementBytes) {
-      const { line } = yield* placeOf(bytes, start);
+      const { line } = yield* locationOf(bytes, start);
       throw new HttpError(400, 'SQLITE_TOOBIG', errorTable.statementTooLong.message, { line });
     }
     return script;
@@ -43,12 +46,12 @@ export class Script {
     return this.#starts.length;
   }
 
-  /** The offset of the first token of a statement. */
+  /** Returns the offset of a statement's first token. */
   startOf(index: number): number {
     return this.#starts[index] ?? this.bytes.length;
   }
 
-  /** The offset behind the last token of a statement. */
+  /** Returns the offset just past a statement's last token. */
   endOf(index: number): number {
     return this.#ends[index] ?? 0;
   }

@@ -1,4 +1,9 @@
-import { giveWay, STEP_WORK, UNKNOWN_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import {
+  STEP_WORK,
+  UNKNOWN_WORK,
+  type Work,
+  yieldIfSliceExpired,
+} from '../../../runtime/slices/time-slice.ts';
 import { memoryOf } from '../../../sessions/bound-statement.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import { TransactionLost } from '../../../sessions/outcomes.ts';
@@ -9,25 +14,35 @@ import { fieldsOf, listOf } from './input.ts';
 import { type Statement, statementFrom } from './statement.ts';
 import type { StoredTexts } from './stored-texts.ts';
 
-/** The memory of one term of a condition. */
+/** The estimated memory used by one term of a condition. */
 const TERM_BYTES = 100;
 
-/** One statement of a batch, and when it runs. */
+/** One statement of a batch, and the condition under which it runs. */
 export interface Step {
   readonly condition: Condition;
   readonly statement: Statement;
 }
 
-/** Carries out the steps of a batch, and keeps what the client will hear of them. */
+/** Executes the steps of a batch, and collects their results for the client. */
 export interface StepRunner {
-  /** Runs a statement. @throws the failure of the statement */
+  /**
+   * Runs a statement.
+   * @throws the statement's error
+   */
   run(step: number, statement: Statement): Promise<void>;
   failed(step: number, error: unknown): void;
-  /** Forgets the results of this step and of those after it: they run again. False: the client has seen them. */
+  /**
+   * Discards the results of this step and all later ones, so that the steps can be run again.
+   * Returns false if those results have already been sent to the client.
+   */
   rewind(step: number): boolean;
 }
 
-/** Reads a whole batch, so that no mistake in it shows after a step has committed. @throws HttpError */
+/**
+ * Parses a whole batch up front, so that a malformed step cannot surface after an earlier one has
+ * committed.
+ * @throws HttpError
+ */
 export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemory): Work<Step[]> {
   const steps: Step[] = [];
   for (const step of listOf(fieldsOf(input, 'a batch').steps, 'steps')) {
@@ -41,7 +56,10 @@ export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemo
   return steps;
 }
 
-/** Runs the steps whose conditions hold. @throws TransactionLost when nothing of the batch is committed */
+/**
+ * Runs the steps whose conditions hold.
+ * @throws TransactionLost only if no part of the batch was committed
+ */
 export async function runBatch(
   session: ClientSession,
   steps: readonly Step[],
@@ -72,11 +90,12 @@ export async function runBatch(
     await runSteps(session, { count: steps.length, run, rewind: (step) => runner.rewind(step) });
   } catch (error) {
     if (!(error instanceof TransactionLost) || session.commits === commits) throw error;
-    // The client has to hear which steps are committed.
+    // Report the error as the result of each remaining step instead of failing the whole batch,
+    // because the client must learn which of the earlier steps were committed.
     fail(outcomes.length - 1, error);
     for (let i = outcomes.length; i < steps.length; i++) {
       if (isDue(i)) fail(i, error);
-      await giveWay(UNKNOWN_WORK);
+      await yieldIfSliceExpired(UNKNOWN_WORK);
     }
   }
 }

@@ -3,31 +3,40 @@ import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { holderKey } from '../../../gateway/ports/access.ts';
 import { isFailedCommit } from '../../../sessions/failed-commit.ts';
-import type { Opening } from '../../../sessions/idle-sessions.ts';
+import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
 import { haveSameCounts, newState, type SessionState } from '../../../sessions/session-state.ts';
 import { sqlText } from '../body/values.ts';
 
 /*
- * A baton is `SERVER.SECRET`, its id, or `SERVER.SECRET.CONTENT`. With a content, every server can go on with the stream at any time.
- * The content is JSON in Base64: the format, the holder, three counts, the settings, the stored SQL texts, the error of a COMMIT that has just failed,
- * and the digest of the client's token. The last two are optional, and older releases ignore them.
+ * A baton is the token with which a libSQL client continues its stream in the next request. It is
+ * either just an id, `SERVER.SECRET`, or `SERVER.SECRET.CONTENT`. The content holds the stream's
+ * state, which lets any server resume the stream at any time. It is a base64-encoded JSON array:
+ * the format, the holder, three counters, the settings, the stored SQL, the error of a COMMIT that
+ * has just failed, and a digest of the client's access token. The last two are optional, and older
+ * releases ignore them.
  *
- * The content is not signed, because it holds no rights. The settings run as statements of the client that brings the baton, and that
- * client could send them itself. The holder only keeps a stream from being continued by mistake with another login or database.
+ * The content is not signed, because it grants no permissions. The settings are applied as
+ * statements of the client that presents the baton, and that client could have sent them itself.
+ * The holder field only guards against accidentally resuming a stream with a different login or
+ * database.
  */
 
 const FORMAT = 1;
 
-/** Each request and each answer of the stream carries the content. */
+/**
+ * The maximum size of the stream state embedded in a baton, the token with which a libSQL client
+ * continues its stream in its next request. The size is limited because the baton travels with
+ * every request and response.
+ */
 const MAX_CONTENT_LENGTH = 16 * 1024;
 
-/** The state of a stream beside a transaction and temporary tables. */
+/** The state of a stream, apart from any transaction or temporary tables. */
 export interface BatonContent {
   readonly state: SessionState;
   readonly texts: Iterable<readonly [id: unknown, sql: string]>;
 }
 
-/** The fields of a baton. Undefined for a field that it does not have. */
+/** Splits a baton into its fields. `content` is undefined if the baton carries no stream state. */
 export function partsOfBaton(baton: unknown): {
   readonly server: string;
   readonly id: string;
@@ -37,8 +46,13 @@ export function partsOfBaton(baton: unknown): {
   return { server, id: `${server}.${secret}`, content };
 }
 
-/** Undefined: the content is too long for a baton. */
-export function packContent(opening: Opening, { state, texts }: BatonContent): string | undefined {
+/**
+ * Encodes a stream's state for embedding in a baton. Returns undefined if the result is too long.
+ */
+export function packContent(
+  opening: SessionTarget,
+  { state, texts }: BatonContent,
+): string | undefined {
   const stored: unknown[] = [];
   let length = 0;
   for (const entry of texts) {
@@ -54,8 +68,11 @@ export function packContent(opening: Opening, { state, texts }: BatonContent): s
   return content.length > MAX_CONTENT_LENGTH ? undefined : content;
 }
 
-/** Undefined: the text is no content, or that of another client or database. */
-export function unpackContent(opening: Opening, content: string): BatonContent | undefined {
+/**
+ * Decodes the stream state embedded in a baton. Returns undefined if it is invalid or belongs to
+ * another client or database.
+ */
+export function unpackContent(opening: SessionTarget, content: string): BatonContent | undefined {
   if (content.length > MAX_CONTENT_LENGTH) return undefined;
   try {
     const [format, holder, counts, settings, texts, failedCommit, tokenId] = JSON.parse(
@@ -73,7 +90,8 @@ export function unpackContent(opening: Opening, content: string): BatonContent |
       settings,
       ...(isFailedCommit(failedCommit) && { failedCommit }),
     };
-    // Followers answer only streams with this very object.
+    // If the decoded state equals that of a new session, use the shared `newState` object itself. A
+    // follower serves a stream only if its state is that very object (compared by identity).
     const isNew = !state.failedCommit && settings.length === 0 && haveSameCounts(state, newState);
     return {
       state: isNew ? newState : state,
@@ -88,7 +106,7 @@ function isSetting(sql: unknown): boolean {
   return typeof sql === 'string' && isSingle(sqlText(sql)) && pragmaOf(sql)?.argument !== undefined;
 }
 
-function holderOf({ database, identity }: Opening): string {
+function holderOf({ database, identity }: SessionTarget): string {
   return createHash('sha256')
     .update(`${holderKey(identity)}\0${database}`)
     .digest('base64url')

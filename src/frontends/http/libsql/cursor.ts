@@ -1,50 +1,60 @@
 import type { Writable } from 'node:stream';
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
-import { giveWay } from '../../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import { mayWrite } from '../../../sessions/statement-effects.ts';
 import type { Rows, RowsReader } from '../../../sessions/wire-session.ts';
 import { type AnswerSize, answerTooLarge } from '../sql/answer-size.ts';
-import { toldError } from '../sql/told-error.ts';
-import { untilRead } from '../until-read.ts';
+import { toClientError } from '../sql/told-error.ts';
+import { untilDrained } from '../until-read.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type Step, type StepRunner } from './batch.ts';
 import { columnsText, countsText, rowText } from './result.ts';
 import type { Statement } from './statement.ts';
 
-/** Entries wait in memory up to this size. While they wait, a transaction that was lost with its leader can run again. */
+/**
+ * A cursor's output is buffered until it reaches this size. As long as nothing has been sent, a
+ * transaction that is lost in a leader change can be retried without the client noticing.
+ */
 const HELD_BYTES = 64 * 1024;
 
-/** How a cursor answers. */
 export interface CursorOptions {
-  /** Over HTTP: the line with the baton of the stream. A WebSocket has none. */
+  /**
+   * Returns the first line of an HTTP response, which carries the baton for the stream's next
+   * request. Undefined on a WebSocket, which has no batons.
+   */
   readonly firstLine: (() => string) | undefined;
-  /** See `toldError`. */
+  /** See `toClientError`. */
   readonly extendedCodes: boolean;
-  /** So many bytes may wait in memory for a client that goes on with its stream before it has read them. */
+  /**
+   * The maximum amount of output to buffer if the client sends its next request without reading the
+   * rest of this response.
+   */
   readonly maxAnswerBytes: number;
   readonly size: AnswerSize;
 }
 
 /**
- * Sends the results of a batch as lines, while they are made. The first line has the next baton, so a client may drop the answer
- * after some rows and go on with its stream. The batch then runs to its end without its reads.
+ * Streams the results of a batch as JSON lines. The first line carries the baton, the token with
+ * which the client continues its stream, so a client can abandon the response after a few rows and
+ * still send its next request. In that case the batch's remaining writes still run, but its
+ * remaining reads are skipped.
  */
 export class CursorLines implements StepRunner {
   readonly #response: Writable;
   readonly #session: ClientSession;
   readonly #options: CursorOptions;
-  /** Lines, and pieces of long ones. */
+  /** The buffered lines, and chunks of long lines. */
   #pieces: string[] = [];
-  /** How many pieces there were when each step began. */
+  /** The length of `#pieces` at the start of each step. */
   readonly #starts: number[] = [];
   #heldBytes = 0;
   #isSent = false;
-  /** The client has dropped the answer. */
+  /** Whether the client has abandoned the response. */
   #isDropped = false;
   readonly #hurried = new AbortController();
-  /** Of the running step. */
+  /** The SQL of the running step. */
   #sql = '';
   #hadTransaction = false;
 
@@ -68,7 +78,10 @@ export class CursorLines implements StepRunner {
     }
   }
 
-  /** The client has sent its next request, and may never read the rest of this answer. */
+  /**
+   * Stops applying backpressure, because the client has sent its next request and may never read
+   * the rest of this response.
+   */
   hurry(): void {
     this.#hurried.abort();
   }
@@ -101,9 +114,11 @@ export class CursorLines implements StepRunner {
   }
 
   failed(step: number, error: unknown): void {
-    // A client that has dropped the answer would go on as if its transaction were still open.
+    // If this error ended the transaction after the client abandoned the response, the client will
+    // never see it and would continue as if the transaction were still open. Mark the transaction
+    // as lost, so that the client's next request fails.
     if (this.#isDropped && this.#hadTransaction && !this.#session.inTransaction)
-      this.#session.giveUp();
+      this.#session.markTransactionLost();
     this.#begin(step);
     this.#add(`{"type":"step_error","step":${step},"error":${this.#told(error)}}`);
   }
@@ -114,7 +129,7 @@ export class CursorLines implements StepRunner {
     return this.#forgetFrom(start);
   }
 
-  /** Sends what waits, and ends the answer. */
+  /** Flushes the buffer and ends the response. */
   end(): void {
     this.#send();
     this.#response.end();
@@ -122,16 +137,17 @@ export class CursorLines implements StepRunner {
 
   #clientHasLeft(): void {
     this.#isDropped = true;
-    // Without the baton nobody can go on with the stream.
+    // If the client left before receiving the baton, it cannot continue the stream, so abort the
+    // session. Otherwise just stop the running statement if it is a read.
     if (!this.#isSent && this.#options.firstLine !== undefined) this.#session.abort();
     else if (onlyReads(this.#sql)) this.#session.stopRead();
   }
 
   #told(error: unknown): string {
-    return JSON.stringify(toldError(error, this.#options.extendedCodes));
+    return JSON.stringify(toClientError(error, this.#options.extendedCodes));
   }
 
-  /** Steps that were skipped have no lines. */
+  /** Records where a step's output starts. Skipped steps produce no lines. */
   #begin(step: number): void {
     for (let i = this.#starts.length; i <= step; i++) this.#starts[i] = this.#pieces.length;
   }
@@ -150,9 +166,9 @@ export class CursorLines implements StepRunner {
     this.#pieces.push(piece);
     this.#heldBytes += piece.length;
     if (this.#heldBytes > HELD_BYTES && !this.#send()) {
-      await untilRead(this.#response, this.#hurried.signal);
+      await untilDrained(this.#response, this.#hurried.signal);
     }
-    await giveWay(piece.length);
+    await yieldIfSliceExpired(piece.length);
   }
 
   #add(line: string): void {
@@ -166,7 +182,7 @@ export class CursorLines implements StepRunner {
     return true;
   }
 
-  /** False: the client reads too slowly, and `drain` follows. */
+  /** Flushes the buffer. Returns false on backpressure, in which case a `drain` event follows. */
   #send(): boolean {
     const text = (this.#isSent ? '' : (this.#options.firstLine?.() ?? '')) + this.#pieces.join('');
     if (text === '') return true;

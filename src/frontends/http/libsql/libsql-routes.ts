@@ -3,48 +3,54 @@ import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
-import type { Opening } from '../../../sessions/idle-sessions.ts';
+import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
 import type { Sessions } from '../../../sessions/sessions.ts';
 import { parseJson } from '../body/json.ts';
 import type { Exchange } from '../exchange.ts';
 import { HttpError } from '../http-error.ts';
 import { openingFor } from '../named-database.ts';
 import { failureOf } from '../plain/failure.ts';
-import type { Place, Route } from '../route.ts';
-import { acceptedBy, tellSeen } from '../sql/accepted-age.ts';
+import type { Route, RoutePattern } from '../route.ts';
+import { addSeenHeader, freshnessOf } from '../sql/accepted-age.ts';
 import { AnswerSize } from '../sql/answer-size.ts';
-import { toldError } from '../sql/told-error.ts';
+import { toClientError } from '../sql/told-error.ts';
 import { whileConnected } from '../sql/while-connected.ts';
 import { stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
 import { actionOf, runPipeline, type Stream } from './pipeline.ts';
-import { ownerOf, passOn } from './stream-owner.ts';
+import { forwardRequest, ownerOf } from './stream-owner.ts';
 import { closeStream, Streams } from './streams.ts';
 
 /**
- * The database of URLs that name none. Some clients leave out the last segment of a URL that does not end with a slash, so this may
- * not be what their users want.
+ * The database used when a URL names none. The user may have named one nevertheless, because some
+ * libSQL clients drop the last path segment of a URL that has no trailing slash.
  */
 export const defaultDatabase = 'default';
 
-/** The dependencies of the routes for libSQL's clients. */
 export interface LibsqlDependencies {
   readonly gateway: Gateway;
   /** Connects to other servers. */
   readonly dial: Dial;
   readonly sessions: Sessions;
-  /** Clients get extended codes: SQLITE_CONSTRAINT_UNIQUE instead of SQLITE_CONSTRAINT. */
+  /**
+   * Whether clients get extended result codes, such as SQLITE_CONSTRAINT_UNIQUE instead of
+   * SQLITE_CONSTRAINT.
+   */
   readonly extendedCodes: boolean;
-  /** The database of a request. @throws HttpError */
+  /**
+   * Returns the database that a request addresses.
+   * @throws HttpError
+   */
   readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string;
-  /** The longest answer. */
+  /** The maximum size of a response. */
   readonly maxAnswerBytes: number;
 }
 
 /**
- * libSQL's protocol, "Hrana over HTTP", in versions 1 to 3 with JSON: docs/HRANA_3_SPEC.md in github.com/tursodatabase/libsql. The
- * URL of a database is `/NAME`, or `/db/NAME`, which works for every name.
+ * Implements versions 1 to 3 of libSQL's "Hrana over HTTP" protocol with JSON encoding, as
+ * specified in docs/HRANA_3_SPEC.md in github.com/tursodatabase/libsql. A database's URL is
+ * `/NAME`, or `/db/NAME`, which works for every name.
  */
 export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
   const { clientMemory, server } = deps.gateway.shared;
@@ -55,12 +61,12 @@ export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
   const once = (type: 'execute' | 'batch'): Route => ({
     method: 'POST',
     path: `/v1/${type}`,
-    leavesName: true,
+    allowsDatabaseName: true,
     needs: 'login',
     handle: (exchange) => answerOnce(exchange, type, streams, deps),
   });
-  return belowDatabases([
-    { method: 'GET', path: '/v1', leavesName: true, needs: 'login', handle: spoken },
+  return mountUnderDatabases([
+    { method: 'GET', path: '/v1', allowsDatabaseName: true, needs: 'login', handle: spoken },
     { method: 'GET', path: '/v2', needs: 'login', handle: spoken },
     { method: 'GET', path: '/v3', needs: 'login', handle: spoken },
     once('execute'),
@@ -71,17 +77,22 @@ export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
   ]);
 }
 
-/** The routes as they are, and below both URLs of each database. */
-export function belowDatabases<R extends Place>(routes: readonly R[]): R[] {
+/**
+ * Mounts each route at the root and under both forms of a database's URL, `/db/NAME` and `/NAME`.
+ */
+export function mountUnderDatabases<R extends RoutePattern>(routes: readonly R[]): R[] {
   return ['', '/db/:database', '/:database'].flatMap((base) =>
     routes.map((route) => ({ ...route, path: base + route.path })),
   );
 }
 
-/** The body of a request. Undefined: its stream is on another server, which has answered. */
+/**
+ * Reads and parses a request body. If the request continues a stream that another server holds,
+ * forwards the request to that server and returns undefined.
+ */
 async function ownBody(
   exchange: Exchange,
-  { database }: Opening,
+  { database }: SessionTarget,
   deps: LibsqlDependencies,
 ): Promise<Fields | undefined> {
   const bytes = await exchange.body();
@@ -91,11 +102,11 @@ async function ownBody(
     exchange.memory.free(bytes.length);
     return body;
   }
-  await passOn(exchange, { body: bytes, database, address: owner }, deps.dial);
+  await forwardRequest(exchange, { body: bytes, database, address: owner }, deps.dial);
   return undefined;
 }
 
-/** Version 1: one request on a stream of its own. */
+/** Handles version 1 of the protocol, in which each request runs on its own stream. */
 async function answerOnce(
   exchange: Exchange,
   type: string,
@@ -108,18 +119,18 @@ async function answerOnce(
   const stream = streams.take(opening, null);
   const { session } = stream;
   try {
-    session.beginRequest(acceptedBy(exchange));
+    session.beginRequest(freshnessOf(exchange));
     const size = new AnswerSize(deps.maxAnswerBytes, memory);
     const options = { size, memory, extendedCodes: deps.extendedCodes };
     const action = await inSlices(actionOf({ ...body, type }, stream, options));
     const text = await whileConnected(exchange, session, async () => action());
-    tellSeen(exchange.response, session);
+    addSeenHeader(exchange, session);
     closeStream(stream);
     await exchange.sendText(text, 'application/json');
   } catch (error) {
     closeStream(stream);
     if (error instanceof HttpError) throw error;
-    const { code, message, ...details } = toldError(error, deps.extendedCodes);
+    const { code, message, ...details } = toClientError(error, deps.extendedCodes);
     throw new HttpError(failureOf(error).status, code, message, details);
   }
 }
@@ -134,7 +145,7 @@ async function answerPipeline(
   const body = await ownBody(exchange, opening, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
-  const accepted = acceptedBy(exchange);
+  const accepted = freshnessOf(exchange);
   const returned = streams.untilReturned(opening, body.baton);
   if (returned !== undefined) await returned;
   const stream = streams.take(opening, body.baton);
@@ -145,7 +156,7 @@ async function answerPipeline(
     runPipeline(stream, requests, { size, memory, extendedCodes }),
   ).catch(closing(stream));
   const baton = JSON.stringify(streams.keep(stream));
-  tellSeen(exchange.response, stream.session);
+  addSeenHeader(exchange, stream.session);
   const head = `{"baton":${baton},"base_url":null,"results":[`;
   return exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
 }
@@ -161,7 +172,7 @@ async function answerCursor(
   const body = await ownBody(exchange, opening, deps);
   if (body === undefined) return;
   const { baton: given, batch } = body;
-  const accepted = acceptedBy(exchange);
+  const accepted = freshnessOf(exchange);
   await streams.untilReturned(opening, given);
   const stream = streams.take(opening, given);
   const { session } = stream;
@@ -169,7 +180,9 @@ async function answerCursor(
   session.beginRequest(accepted);
   const id = streams.newId();
   const isRead = steps.every(({ statement }) => onlyReads(statement.sql));
-  // A long answer names the baton before the batch has ended. Only reads are sure to leave the state of the stream as it is.
+  // A long response sends the baton (the token for the stream's next request) before the batch has
+  // finished. The stream's state can be embedded in such an early baton only if the batch is
+  // read-only, since any other batch might still change the state.
   let baton = isRead ? streams.batonOf(stream, id) : id;
   const firstLine = (): string => `{"baton":"${baton}","base_url":null}\n`;
   response.setHeader('content-type', 'application/json');
@@ -190,11 +203,14 @@ async function answerCursor(
     ended: running.catch(() => {}),
   });
   await running;
-  tellSeen(response, session);
+  addSeenHeader(exchange, session);
   lines.end();
 }
 
-/** After an error of the whole request the client has no baton any more. */
+/**
+ * Returns an error handler that closes the stream. A failed request returns no baton, so the client
+ * has no way to continue the stream.
+ */
 function closing(stream: Stream): (error: unknown) => never {
   return (error) => {
     closeStream(stream);
@@ -203,6 +219,6 @@ function closing(stream: Stream): (error: unknown) => never {
 }
 
 /** @throws HttpError */
-export function openingOf(exchange: Exchange, { databaseOf }: LibsqlDependencies): Opening {
+export function openingOf(exchange: Exchange, { databaseOf }: LibsqlDependencies): SessionTarget {
   return openingFor(exchange.identity, databaseOf(exchange));
 }

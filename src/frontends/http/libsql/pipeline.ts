@@ -1,5 +1,5 @@
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
-import { atOnceIfShort, type Work } from '../../../runtime/slices/time-slice.ts';
+import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { memoryOf } from '../../../sessions/bound-statement.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import { TransactionLost } from '../../../sessions/outcomes.ts';
@@ -9,7 +9,7 @@ import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
 import { runScript } from '../sql/run-script.ts';
-import { toldError } from '../sql/told-error.ts';
+import { toClientError } from '../sql/told-error.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
@@ -17,26 +17,28 @@ import { ResultText } from './result.ts';
 import { type Statement, sqlFrom, statementFrom } from './statement.ts';
 import type { StoredTexts } from './stored-texts.ts';
 
-/** A session that a client of libSQL uses for one or more HTTP requests. */
+/** A session that a libSQL client uses across one or more HTTP requests. */
 export interface Stream {
   readonly session: ClientSession;
   readonly texts: StoredTexts;
-  /** The client has closed it. */
+  /** Whether the client has closed the stream. */
   closed: boolean;
 }
 
-/** How the requests of a pipeline are answered. */
 export interface PipelineOptions {
   readonly size: AnswerSize;
   readonly memory: HeldMemory;
-  /** See `toldError`. */
+  /** See `toClientError`. */
   readonly extendedCodes: boolean;
 }
 
-/** The memory of a result beside its rows. */
+/** The memory overhead of one result, excluding its rows. */
 const RESULT_BYTES = 200;
 
-/** Carries out the requests of a pipeline. Returns the results as JSON: an error of one request is its result. */
+/**
+ * Executes the requests of a pipeline and returns their results as JSON. If a request fails, its
+ * error takes the place of its result.
+ */
 export async function runPipeline(
   stream: Stream,
   requests: readonly unknown[],
@@ -48,7 +50,7 @@ export async function runPipeline(
   const run = async (i: number): Promise<void> => {
     try {
       options.size.keep(RESULT_BYTES);
-      const action = actions[i] ?? atOnceIfShort(actionOf(requests[i], stream, options));
+      const action = actions[i] ?? syncOrInSlices(actionOf(requests[i], stream, options));
       actions[i] = action instanceof Promise ? await action : action;
       const response = await actions[i]();
       results[i] = enclosed('{"type":"ok","response":', response, '}');
@@ -65,7 +67,7 @@ export async function runPipeline(
     await runSteps(stream.session, { count: requests.length, run, rewind });
   } catch (error) {
     if (!(error instanceof TransactionLost)) throw error;
-    // The later requests may rely on the transaction, so none of them is carried out.
+    // The remaining requests may depend on the lost transaction, so none of them is executed.
     const text = told(error);
     for (let i = 0; i < requests.length; i++) results[i] ??= text;
     stream.closed ||= requests.some((request) => (request as Fields | null)?.type === 'close');
@@ -73,10 +75,14 @@ export async function runPipeline(
   return results;
 }
 
-/** Carries out one request, and returns the response as JSON. It may run again on the next leader. */
+/** Executes one request, and returns the response as JSON. It may be retried on the next leader. */
 export type Action = () => Promise<Text> | Text;
 
-/** Reads a request. The stored texts change here and only once, so an action that runs again has the SQL that it had. */
+/**
+ * Parses a request into an action. Requests that store or delete SQL texts take effect here, during
+ * parsing, rather than in the action. An action that is retried therefore uses the same SQL as on
+ * its first attempt.
+ */
 export function* actionOf(input: unknown, stream: Stream, options: PipelineOptions): Work<Action> {
   try {
     if (stream.closed) throw malformed('the stream is closed');
@@ -150,7 +156,7 @@ async function resultOf(
 }
 
 function errorText(error: unknown, { extendedCodes, size }: PipelineOptions): string {
-  const text = JSON.stringify(toldError(error, extendedCodes));
+  const text = JSON.stringify(toClientError(error, extendedCodes));
   size.keep(text.length);
   return text;
 }
@@ -169,7 +175,7 @@ async function described(session: ClientSession, sql: string): Promise<string> {
 class BatchResult implements StepRunner {
   readonly #session: ClientSession;
   readonly #options: PipelineOptions;
-  /** A step that did not run has neither a result nor an error. */
+  /** The JSON of each step's result and error. For a step that did not run, both are null. */
   readonly #results: Text[];
   readonly #errors: string[];
 
@@ -195,7 +201,7 @@ class BatchResult implements StepRunner {
     return true;
   }
 
-  /** The result of the batch, as JSON. */
+  /** Returns the result of the batch as JSON. */
   text(): Text {
     const lists = [joined(this.#results, ','), joined(this.#errors, ',')];
     return enclosed('{"step_results":[', joined(lists, '],"step_errors":['), ']}');

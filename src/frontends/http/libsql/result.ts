@@ -1,12 +1,12 @@
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
-import { giveWay } from '../../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Ran, Rows, RowsReader } from '../../../sessions/wire-session.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
 import { stringText, valueText } from './values.ts';
 
 const SHORT_LENGTH = 256;
 
-/** The columns of a result, as JSON. */
+/** Encodes the columns of a result as JSON. */
 export function columnsText({ columns }: Rows): Text {
   const texts = columns.map(({ name, declaredType }) => {
     const type = declaredType === '' ? 'null' : JSON.stringify(declaredType);
@@ -15,21 +15,21 @@ export function columnsText({ columns }: Rows): Text {
   return enclosed('[', joined(texts, ','), ']');
 }
 
-/** One row, as JSON. */
+/** Encodes one row as JSON. */
 export function rowText(row: Rows['rows'][number]): Text {
   return enclosed('[', joined(row.map(valueText), ','), ']');
 }
 
-/** The counts of a statement, as fields of a JSON object. */
+/** Encodes a statement's counters as fields of a JSON object. */
 export function countsText({ lastInsertId, rowsAffected }: Ran): string {
   const rowid = rowsAffected === 0n ? 'null' : `"${lastInsertId}"`;
   return `"affected_row_count":${rowsAffected},"last_insert_rowid":${rowid}`;
 }
 
 /**
- * The statistics of a statement, as fields of a JSON object. SQLite does not count the rows that a
- * statement visits, so `rows_read` has those that it returned.
- * @param startedAt an instant of `performance.now`
+ * Encodes a statement's statistics as fields of a JSON object. SQLite doesn't count the rows that a
+ * statement visits, so `rows_read` is the number of rows returned.
+ * @param startedAt a `performance.now` timestamp
  */
 export function statisticsText({ rowsAffected }: Ran, rowCount: number, startedAt: number): string {
   const durationMs = (performance.now() - startedAt).toFixed(3);
@@ -40,7 +40,7 @@ export function statisticsText({ rowsAffected }: Ran, rowCount: number, startedA
 export class ResultText implements RowsReader {
   readonly #size: AnswerSize;
   readonly #wantsRows: boolean;
-  /** The result up to its last row. */
+  /** The JSON of the result, up to the most recent row. */
   #pieces: string[] = [];
   #hasRows = false;
   #rowCount = 0;
@@ -70,7 +70,7 @@ export class ResultText implements RowsReader {
     return true;
   }
 
-  /** The result as JSON. */
+  /** Returns the complete result as JSON. */
   end(ran: Ran): Text {
     const begun = this.#pieces.length === 0 ? '{"cols":[],"rows":[' : joined(this.#pieces, '');
     const statistics = statisticsText(ran, this.#rowCount, this.#startedAt);
@@ -78,9 +78,10 @@ export class ResultText implements RowsReader {
   }
 
   #add(piece: string): Promise<void> | undefined {
-    // `byteLength` also makes one string of the many small ones from which a long piece was joined.
+    // Count a long piece with `byteLength`, which has a useful side effect: it makes V8 flatten a
+    // string that was concatenated from many small ones.
     this.#size.add(piece.length < SHORT_LENGTH ? piece.length : Buffer.byteLength(piece));
     this.#pieces.push(piece);
-    return giveWay(piece.length);
+    return yieldIfSliceExpired(piece.length);
   }
 }

@@ -1,15 +1,17 @@
 import type { Exchange } from '../exchange.ts';
 import { HttpError } from '../http-error.ts';
 import type { Route } from '../route.ts';
-import { belowDatabases } from './libsql-routes.ts';
+import { mountUnderDatabases } from './libsql-routes.ts';
 
 const noReplicas =
   'dqlited keeps no replicas in files (syncUrl): connect to its URL, or run the embedded server of dqlited/server in your program';
 
-/** gRPC's status for a call that the server does not have. */
+/** The gRPC status for a method that the server doesn't implement. */
 const UNIMPLEMENTED = '12';
 
-/** The routes on which libSQL's server describes itself to clients and probes. */
+/**
+ * Returns the routes through which a libSQL server describes itself to clients and health probes.
+ */
 export function serverRoutes(version: string): readonly Route[] {
   const text = 'text/plain; charset=utf-8';
   const rows: readonly Route[] = [
@@ -31,7 +33,9 @@ export function serverRoutes(version: string): readonly Route[] {
       needs: 'nothing',
       handle: refuseReplica,
     },
-    // After an error here a replica would try gRPC, whose errors it does not show to its user.
+    // This route must succeed, even though libSQL's embedded replicas are not supported. If it
+    // failed, such a client would fall back to gRPC and hide any further errors from the user,
+    // including the one that explains the lack of support.
     {
       method: 'GET',
       path: '/info',
@@ -41,15 +45,17 @@ export function serverRoutes(version: string): readonly Route[] {
     { method: 'GET', path: '/export/1', needs: 'nothing', handle: refuseSync },
     { method: 'GET', path: '/sync/:generation/:from/:to', needs: 'nothing', handle: refuseSync },
   ];
-  return belowDatabases(rows.map((row) => ({ ...row, leavesName: true })));
+  return mountUnderDatabases(rows.map((row) => ({ ...row, allowsDatabaseName: true })));
 }
 
-/** A replica asks for the whole database, or for its newest changes. */
+/**
+ * Rejects a request from a libSQL embedded replica to download the database or its latest changes.
+ */
 function refuseSync(): never {
   throw new HttpError(400, 'NO_REPLICAS', noReplicas);
 }
 
-/** Older replicas speak gRPC-Web, which has its errors in headers. */
+/** Rejects older libSQL embedded replicas. They use gRPC-Web, which reports errors in headers. */
 function refuseReplica(exchange: Exchange): void {
   exchange.response.setHeader('grpc-status', UNIMPLEMENTED);
   exchange.response.setHeader('grpc-message', noReplicas);

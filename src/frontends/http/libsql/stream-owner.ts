@@ -9,12 +9,14 @@ import { seenHeader } from '../sql/accepted-age.ts';
 import { partsOfBaton } from './baton.ts';
 import { expired } from './streams.ts';
 
-/** How long the other server may take to accept a connection. */
+/** The timeout for connecting to the other server. */
 const CONNECT_MS = 3000;
 
 /**
- * The address of the server that has given this baton. Undefined: this one, no member of the cluster, or any server can go on. Behind a load balancer
- * the requests of one stream reach several servers.
+ * Returns the address of the server that holds the stream for this baton, so that the request can
+ * be forwarded there. This is needed because a load balancer can spread one stream's requests over
+ * several servers. Returns undefined if this server holds the stream, if the holder is not a
+ * member, or if the baton embeds the stream's state so that any server can resume it.
  */
 export function ownerOf(baton: unknown, gateway: Gateway): string | undefined {
   const { consensus, server } = gateway.shared;
@@ -25,8 +27,8 @@ export function ownerOf(baton: unknown, gateway: Gateway): string | undefined {
   return servers.find((member) => String(member.id) === id)?.address;
 }
 
-/** Has a request answered by another server. */
-export async function passOn(
+/** Proxies a request to another server. */
+export async function forwardRequest(
   { identity, request, response, sender }: Exchange,
   {
     address,
@@ -38,7 +40,8 @@ export async function passOn(
   const socket = await openSocket(address, AbortSignal.timeout(CONNECT_MS), dial).catch(() => {
     throw expired();
   });
-  // The other server sees neither the host nor the header that may have named the database.
+  // Put the database in the path, because the other server won't see the host or header that may
+  // have named it.
   const [path = '', ...query] = (request.url ?? '').split('?');
   const route = path.split('/').filter(Boolean).slice(-2).join('/');
   const outgoing = sendRequest({
@@ -54,7 +57,8 @@ export async function passOn(
     },
   });
   outgoing.end(body);
-  // The other server has to notice when the client leaves, or drops a cursor.
+  // If the client disconnects or abandons a cursor, close the connection to the server that holds
+  // the stream, so that it notices too.
   response.once('close', () => socket.destroy());
   const [answer] = (await once(outgoing, 'response').catch(() => {
     const message =

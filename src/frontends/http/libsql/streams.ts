@@ -3,20 +3,30 @@ import type { ServerId } from '../../../base/ids.ts';
 import { holderKey, isShutOut } from '../../../gateway/ports/access.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { ClientSession } from '../../../sessions/client-session.ts';
-import type { Opening } from '../../../sessions/idle-sessions.ts';
+import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
 import type { Sessions } from '../../../sessions/sessions.ts';
 import { HttpError } from '../http-error.ts';
 import { packContent, partsOfBaton, unpackContent } from './baton.ts';
 import type { Stream } from './pipeline.ts';
 import { StoredTexts } from './stored-texts.ts';
 
-/** A stream without requests gives up its session after this time. Its client may be gone: HTTP does not tell. */
-const SILENCE_MS = 10_000;
+/**
+ * An idle stream releases its session after this long, since HTTP gives no sign that a client has
+ * gone away.
+ */
+const IDLE_TIMEOUT_MS = 10_000;
 const CHECK_MS = 500;
 
-/** So many streams keep a session although their batons could replace it. Behind a load balancer most of them go on elsewhere. */
+/**
+ * The maximum number of idle streams that keep their session even though the session could be
+ * rebuilt from the state in the stream's baton. Behind a load balancer, most such streams continue
+ * on another server, so their sessions here are never reused.
+ */
 const MAX_SPARE = 256;
-/** So many batons are remembered as used, and so many contents that their batons lack. */
+/**
+ * The maximum number of already used batons to remember. The same limit applies to the saved states
+ * of idle streams whose batons don't embed their state.
+ */
 const MAX_REMEMBERED = 2000;
 
 interface Waiting {
@@ -24,35 +34,47 @@ interface Waiting {
   readonly since: number;
 }
 
-/** A stream without a session. */
+/** A stream whose session has been released. */
 interface Resting {
-  readonly opening: Opening;
+  readonly opening: SessionTarget;
   readonly content: string;
 }
 
-/** A cursor that is sending its rows. Its client knows the next baton already. */
+/**
+ * A cursor that is still sending rows. Its client has already received the baton for the stream's
+ * next request, so that request may arrive before the cursor finishes.
+ */
 export interface OpenCursor {
-  readonly opening: Opening;
-  /** The client goes on with the stream: the cursor must not wait for it to read. */
+  readonly opening: SessionTarget;
+  /** Stops applying backpressure to the cursor, because the client wants to continue the stream. */
   hurry(): void;
-  /** The stream waits under the baton by then, unless it is closed. Never rejects. */
+  /** Resolves once the stream has been closed or parked for its next request. Never rejects. */
   readonly ended: Promise<void>;
 }
 
 /**
- * The streams of libSQL's clients. Between two requests a stream waits under a *baton*: a secret name, which the answer tells, and
- * which the next request must bring. A stream without a transaction or temporary tables outlives its session: see `baton.ts`.
+ * Manages the streams of libSQL clients. Between requests, a stream is parked under a *baton*, a
+ * secret token that each response returns and the next request must present. If a stream has no
+ * transaction or temporary tables, its state can be embedded in the baton, so that the stream can
+ * outlive its session. See `baton.ts`.
  */
 export class Streams {
   readonly #sessions: Sessions;
   readonly #serverId: ServerId;
   readonly #memory: ClientMemory;
-  /** All by the ids of their batons, the oldest first. */
+  /**
+   * The idle streams, and the streams that a cursor is still using. Both maps are keyed by baton
+   * id, oldest first.
+   */
   readonly #waiting = new Map<string, Waiting>();
   readonly #cursors = new Map<string, OpenCursor>();
-  /** The waiting streams whose batons have a content. */
+  /** The parked streams that could be rebuilt from their batons alone. */
   readonly #spare = new Set<string>();
-  /** Streams whose batons were given before the content was known, or had no room for the stored texts. */
+  /**
+   * The saved states of idle streams whose sessions have been released and whose batons don't embed
+   * that state. That happens if the baton was issued before the state was known, or had no room for
+   * the stored SQL.
+   */
   readonly #resting = new Map<string, Resting>();
   readonly #used = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
@@ -63,22 +85,28 @@ export class Streams {
     this.#serverId = serverId;
   }
 
-  /** A cursor has the stream that will wait under this id. */
+  /** Records that a cursor is still using the stream that will later be parked under `id`. */
   lend(id: string, cursor: OpenCursor): void {
     this.#cursors.set(id, cursor);
     void cursor.ended.then(() => this.#cursors.delete(id));
   }
 
-  /** Call it before `take`. Resolves when the cursor that has the stream of this baton has ended. Undefined: there is none. */
-  untilReturned(opening: Opening, baton: unknown): Promise<void> | undefined {
+  /**
+   * Returns a promise that resolves when the cursor using this baton's stream has finished, or
+   * undefined if there is no such cursor. Call it before `take`.
+   */
+  untilReturned(opening: SessionTarget, baton: unknown): Promise<void> | undefined {
     const cursor = this.#cursors.size === 0 ? undefined : this.#cursors.get(partsOfBaton(baton).id);
     if (cursor === undefined || !isSame(cursor.opening, opening)) return undefined;
     cursor.hurry();
     return cursor.ended;
   }
 
-  /** The stream of this baton, or a new one for null. @throws HttpError */
-  take(opening: Opening, baton: unknown): Stream {
+  /**
+   * Returns the stream for this baton, or a new stream if the baton is null.
+   * @throws HttpError
+   */
+  take(opening: SessionTarget, baton: unknown): Stream {
     if (baton === null || baton === undefined) return this.#open(opening);
     const { content, id } = partsOfBaton(baton);
     const opener = this.#waiting.get(id)?.stream.session.opening.identity;
@@ -96,9 +124,10 @@ export class Streams {
   }
 
   /**
-   * Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed.
-   * @param known the id, if the stream has one already
-   * @param given the baton, if the client has it already
+   * Parks a stream until its next request. Returns the baton for that request, or null if the
+   * stream is closed.
+   * @param known the baton id under which to park the stream, if one has already been chosen
+   * @param given the complete baton, if it has already been sent to the client
    */
   keep(stream: Stream, known?: string, given?: string): string | null {
     if (stream.closed || stream.session.lost) {
@@ -115,29 +144,31 @@ export class Streams {
     return baton;
   }
 
-  /** A name that nobody can guess, and that tells which server has the stream: see `ownerOf`. */
+  /**
+   * Returns an unguessable id that also identifies the server holding the stream. See `ownerOf`.
+   */
   newId(): string {
     return `${this.#serverId}.${randomBytes(18).toString('base64url')}`;
   }
 
-  /** The baton for the stream as it is now. */
+  /** Returns a baton for the stream's current state. */
   batonOf({ session, texts }: Stream, id: string): string {
     const state = session.portableState;
     const content = state && packContent(session.opening, { state, texts: texts.all });
     return content === undefined ? id : `${id}.${content}`;
   }
 
-  #open(opening: Opening): Stream {
+  #open(opening: SessionTarget): Stream {
     const session = new ClientSession(this.#sessions, opening);
     return { session, texts: new StoredTexts(this.#memory), closed: false };
   }
 
-  #revive(opening: Opening, packed: string | undefined): Stream {
+  #revive(opening: SessionTarget, packed: string | undefined): Stream {
     const content = packed === undefined ? undefined : unpackContent(opening, packed);
     if (content === undefined) throw expired();
     const stream = this.#open(opening);
     try {
-      stream.session.startAgain(content.state);
+      stream.session.resetTo(content.state);
       for (const [id, sql] of content.texts) stream.texts.set(id, sql);
       return stream;
     } catch (error) {
@@ -146,7 +177,10 @@ export class Streams {
     }
   }
 
-  /** Closes the session of a waiting stream. */
+  /**
+   * Closes the session of a parked stream, and saves the stream's state unless it is embedded in
+   * the baton.
+   */
   #release(id: string): void {
     const { stream } = this.#waiting.get(id) as Waiting;
     const { opening, portableState: state } = stream.session;
@@ -161,7 +195,7 @@ export class Streams {
   }
 
   #releaseSilent(): void {
-    const limit = performance.now() - SILENCE_MS;
+    const limit = performance.now() - IDLE_TIMEOUT_MS;
     for (const [id, { since, stream }] of this.#waiting) {
       if (since < limit || isShutOut(stream.session.opening.identity)) this.#release(id);
     }
@@ -176,20 +210,23 @@ function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
   if (remembered.size > MAX_REMEMBERED) remembered.delete(oldest);
 }
 
-/** Rolls back the transaction of a stream, and frees its memory. */
+/** Rolls back the stream's transaction and frees its memory. */
 export function closeStream({ session, texts }: Stream): void {
   session.close();
   texts.clear();
 }
 
-/** The stream of a request does not exist any more. */
+/** Returns the error for a request whose stream no longer exists. */
 export function expired(): HttpError {
-  const message = `the stream has ended: its client was silent for ${SILENCE_MS / 1000} s, or its server has ended; an open transaction was rolled back`;
+  const message = `the stream has ended: its client was silent for ${IDLE_TIMEOUT_MS / 1000} s, or its server has ended; an open transaction was rolled back`;
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 
-/** A baton is of use only to the client that has got it, also in a forwarded request: see `passOn`. */
-function isSame(one: Opening, { database, identity }: Opening): boolean {
+/**
+ * Returns true if both targets have the same client and database. A baton is valid only for the
+ * client that received it, even if another server forwarded the request (see `forwardRequest`).
+ */
+function isSame(one: SessionTarget, { database, identity }: SessionTarget): boolean {
   return (
     holderKey(one.identity) === holderKey(identity) &&
     one.identity.tokenId === identity.tokenId &&

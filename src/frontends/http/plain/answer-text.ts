@@ -1,32 +1,35 @@
 import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
-import { giveWay, STEP_WORK } from '../../../runtime/slices/time-slice.ts';
+import { STEP_WORK, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
-import { untilRead } from '../until-read.ts';
+import { untilDrained } from '../until-read.ts';
 
-/** The work that a printer has done when it writes, beside that for the characters. */
+/** The fixed amount of work that each write counts as, in addition to the cost per character. */
 const WRITE_WORK = 8 * STEP_WORK;
 
-/** Where a result is written. */
+/** The destination of a printed result. */
 export interface ResultTarget extends RowTarget {
-  /** Forgets what was written, because the statement runs again. False: some of it has left. */
+  /**
+   * Discards the output so that the statement can be retried. Returns false if some of it has
+   * already been sent.
+   */
   restart(): boolean;
 }
 
-/** How far a `HeldText` has come. */
+/** A position in a `HeldText`, to which it can be rewound. */
 export interface Mark {
   readonly pieces: number;
   readonly tail: string;
 }
 
-/** Keeps the results of several statements in memory, as bytes outside of the heap. */
+/** Buffers the results of several statements, as bytes outside the JavaScript heap. */
 export class HeldText implements ResultTarget {
   readonly isTerminal = false;
   readonly #size: AnswerSize;
   readonly #pieces: Buffer[] = [];
-  /** The text behind the pieces. */
+  /** The text written after the last of `#pieces`. */
   #tail = '';
   #startOfResult = this.mark;
 
@@ -38,25 +41,28 @@ export class HeldText implements ResultTarget {
     return { pieces: this.#pieces.length, tail: this.#tail };
   }
 
-  /** Forgets all that was written behind the mark. */
+  /** Discards everything written after the mark. */
   rewind({ pieces, tail }: Mark): void {
     this.#pieces.length = pieces;
     this.#tail = tail;
   }
 
-  /** The next result begins. @param separator takes the place of the line feed with which the last result ends */
+  /**
+   * Starts the next result.
+   * @param separator replaces the newline that ends the previous result
+   */
   beginResult(separator: string): void {
     this.#tail = (this.#tail.endsWith('\n') ? this.#tail.slice(0, -1) : this.#tail) + separator;
     this.#startOfResult = this.mark;
   }
 
-  /** The whole answer, with `closing` in place of its last line feed. */
+  /** Returns the whole response, with `closing` in place of its final newline. */
   end(closing: string): Text {
     this.beginResult(closing);
     return this.#pieces.length === 0 ? this.#tail : this.#all();
   }
 
-  /** @throws HttpError when the answer becomes too large */
+  /** @throws HttpError if the response grows too large */
   async write(text: string): Promise<void> {
     if (text === byteOrderMark && this.#tail !== '') return;
     this.#size.add(text.length);
@@ -65,7 +71,7 @@ export class HeldText implements ResultTarget {
       this.#tail = '';
     }
     this.#tail += text;
-    const pause = giveWay(WRITE_WORK + text.length);
+    const pause = yieldIfSliceExpired(WRITE_WORK + text.length);
     if (pause !== undefined) await pause;
   }
 
@@ -84,17 +90,20 @@ export class HeldText implements ResultTarget {
   }
 }
 
-/** A text waits up to this length. Then an error can still be answered as such. */
+/**
+ * Output is buffered up to this length. Until it is flushed, an error can still get a proper error
+ * response.
+ */
 const HELD_LENGTH = 64 * 1024;
 
-/** Sends a result while it is made. */
+/** Streams a result to the client as it is produced. */
 export class SentText implements ResultTarget {
   readonly isTerminal = false;
   readonly #exchange: Exchange;
   readonly #type: string;
   #held = '';
 
-  /** @param type of the content */
+  /** @param type the content type */
   constructor(exchange: Exchange, type: string) {
     this.#exchange = exchange;
     this.#type = type;
@@ -102,8 +111,9 @@ export class SentText implements ResultTarget {
 
   async write(text: string): Promise<void> {
     this.#held += text;
-    if (this.#held.length > HELD_LENGTH && !this.#send()) await untilRead(this.#exchange.response);
-    const pause = giveWay(WRITE_WORK + text.length);
+    if (this.#held.length > HELD_LENGTH && !this.#send())
+      await untilDrained(this.#exchange.response);
+    const pause = yieldIfSliceExpired(WRITE_WORK + text.length);
     if (pause !== undefined) await pause;
   }
 
@@ -113,15 +123,15 @@ export class SentText implements ResultTarget {
 
   restart(): boolean {
     this.#held = '';
-    return !this.#exchange.response.headersSent;
+    return !this.#exchange.trip.headersSent;
   }
 
   end(): void {
-    if (this.#exchange.response.headersSent) this.#exchange.response.end(this.#held);
+    if (this.#exchange.trip.headersSent) this.#exchange.response.end(this.#held);
     else this.#exchange.send(this.#held, this.#type);
   }
 
-  /** False: the client reads too slowly. */
+  /** Flushes the buffer. Returns false on backpressure. */
   #send(): boolean {
     const text = this.#held;
     this.#held = '';

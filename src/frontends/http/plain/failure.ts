@@ -1,18 +1,25 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { partlyCommitted, TransactionLost } from '../../../sessions/outcomes.ts';
-import { placeOf } from '../body/place.ts';
+import { locationOf } from '../body/place.ts';
 import { HttpError } from '../http-error.ts';
-import { shortened, toldError } from '../sql/told-error.ts';
+import { shortened, toClientError } from '../sql/told-error.ts';
 import type { Statements } from './statements.ts';
 
-/** Another attempt may succeed. */
-const passing: ReadonlySet<string> = new Set(['NO_LEADER', 'SQLITE_BUSY', 'TRANSACTION_LOST']);
+/** The codes of transient errors, for which a retry may succeed. */
+const transientCodes: ReadonlySet<string> = new Set([
+  'NO_LEADER',
+  'SQLITE_BUSY',
+  'TRANSACTION_LOST',
+]);
 
-/** The client may not do this. */
+/** The codes that mean that the client lacks permission. */
 const refusals: ReadonlySet<string> = new Set(['SQLITE_AUTH', 'SQLITE_READONLY']);
 
-/** The failure of a statement, with its place. `TransactionLost` stays what it is: see `runSteps`. */
+/**
+ * Converts a statement's error to an `HttpError` that includes its location. `TransactionLost` is
+ * passed through for `runSteps` to handle.
+ */
 export async function failureOfStatement(
   error: unknown,
   statements: Statements,
@@ -24,7 +31,7 @@ export async function failureOfStatement(
   const offset = error instanceof DqliteError ? error.position : undefined;
   const start = script?.startOf(index) ?? 0;
   const text = script?.bytes ?? Buffer.from(sql.slice(0, offset ?? 0));
-  const place = await inSlices(placeOf(text, start + (offset ?? 0)));
+  const place = await inSlices(locationOf(text, start + (offset ?? 0)));
   const { code, message, status } = failureOf(error);
   const told = shortened(sql).trim();
   const hint = (count > 1 ? foreignKeyHint(message) : '') + lineEndHint(message, told);
@@ -35,25 +42,32 @@ export async function failureOfStatement(
   });
 }
 
-/** Foreign keys are on in a server, and off in `sqlite3`. SQLite names the schema of a table that a foreign key refers to. */
+/**
+ * Returns a hint to append to a foreign key error, because the server enforces foreign keys by
+ * default and the `sqlite3` shell does not. "no such table: main.NAME" also gets the hint, because
+ * SQLite includes the schema name when the missing table is the target of a foreign key.
+ */
 function foreignKeyHint(message: string): string {
   if (!/^(no such table: main\.|FOREIGN KEY constraint failed)/.test(message)) return '';
   return '; foreign keys are on: a dump that fills a table before the one that it refers to must begin with PRAGMA foreign_keys=OFF';
 }
 
-/** `curl -d @FILE` glues the last word of each line to the first of the next. */
+/**
+ * Adds a hint if the SQL seems to have lost its newlines. `curl -d @FILE` joins the last word of
+ * each line to the first word of the next.
+ */
 function lineEndHint(message: string, sql: string): string {
   const isGlued = !sql.includes('\n') && /[a-z\d](FROM|WHERE|SET|ORDER|GROUP|LIMIT|AND) /.test(sql);
   if (!isGlued || !/syntax error|no such|unrecognized token/.test(message)) return '';
   return '; `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`';
 }
 
-/** The answer to a request that has failed. An error that nobody expects is thrown again. */
+/** Converts the error of a failed request to an `HttpError`. Unexpected errors are rethrown. */
 export function failureOf(error: unknown, details: HttpError['details'] = {}): HttpError {
   if (error instanceof HttpError) return error;
-  const { code, extended_code, message } = toldError(error, false);
-  // SQLITE_FULL also stands for limits that the request has exceeded, which no later attempt cures.
-  // The server's memory, on the other hand, may be free again a moment later.
+  const { code, extended_code, message } = toClientError(error, false);
+  // SQLITE_FULL is transient only if the server is short of disk space or memory. The same code is
+  // used when the request itself exceeds a limit, and retrying that is pointless.
   const isPassing = [errorTable.diskFull, errorTable.memoryLimit].some(
     (row) => row.message === message,
   );
@@ -61,14 +75,17 @@ export function failureOf(error: unknown, details: HttpError['details'] = {}): H
   return new HttpError(status, extended_code ?? code, message, details);
 }
 
-/** The request has left a transaction open. */
+/** Returns the error for a request that left a transaction open. */
 export function missingCommit(): HttpError {
   const message =
     'COMMIT is missing: a transaction must end in the request in which it begins, so it was rolled back';
   return new HttpError(400, 'MISSING_COMMIT', message);
 }
 
-/** The failure of a script whose first `committed` statements are committed. The client must not send the same script again. */
+/**
+ * Returns the error for a script whose first `committed` statements were committed. The client must
+ * not retry the same script.
+ */
 export function failureAfterCommits(error: unknown, committed: number): HttpError {
   const { code, details, message, status } = failureOf(error);
   const all = { ...details, committed };
@@ -79,5 +96,5 @@ export function failureAfterCommits(error: unknown, committed: number): HttpErro
 function statusOf(code: string): number {
   if (code === 'OUTCOME_UNKNOWN' || code === 'SQLITE_INTERNAL') return 500;
   if (refusals.has(code)) return 403;
-  return passing.has(code) ? 503 : 400;
+  return transientCodes.has(code) ? 503 : 400;
 }

@@ -5,7 +5,7 @@ import { malformed, withErrorField } from '../http-error.ts';
 import { defaultDatabase } from '../libsql/libsql-routes.ts';
 import { namedDatabase, openingFor } from '../named-database.ts';
 import type { Route } from '../route.ts';
-import { acceptedBy, tellSeen } from '../sql/accepted-age.ts';
+import { addSeenHeader, freshnessOf } from '../sql/accepted-age.ts';
 import { AnswerSize } from '../sql/answer-size.ts';
 import { whileConnected } from '../sql/while-connected.ts';
 import { contentTypes, formatOf } from './answer-format.ts';
@@ -15,16 +15,18 @@ import type { ResultFormat } from './result-printers.ts';
 import { runOne, runSeveral } from './run-plain.ts';
 import { statementsFrom } from './statements.ts';
 
-/** The dependencies of the routes for SQL. */
 export interface PlainDependencies {
   readonly sessions: Sessions;
   /** The value of --database-by-host. */
   readonly byHost: boolean;
-  /** The longest answer to several statements. */
+  /** The maximum size of a response to several statements. */
   readonly maxAnswerBytes: number;
 }
 
-/** SQL for scripts: the body of a request has the statements, and the answer has their rows. */
+/**
+ * Returns the routes of the plain SQL API, meant for scripts: the request body holds the
+ * statements, and the response holds their rows.
+ */
 export function plainRoutes(deps: PlainDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => answerSql(exchange, deps);
   return ['/', '/db/:database', '/:database'].map(
@@ -33,9 +35,9 @@ export function plainRoutes(deps: PlainDependencies): readonly Route[] {
 }
 
 async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<void> {
-  const { identity, names, response } = exchange;
+  const { identity, names } = exchange;
   const database = namedDatabase(exchange.request, names, deps.byHost);
-  // A client without a right to the database is refused before its body is read.
+  // Check that the client may access the database before reading the request body.
   const named = database === undefined ? undefined : openingFor(identity, database);
   const rowFormat = formatOf(exchange);
   const statements = await statementsFrom(exchange, deps.sessions.maxStatementBytes);
@@ -45,7 +47,7 @@ async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<v
   const opening = named ?? openingFor(identity, defaultDatabase);
   const format: ResultFormat = statements.isLibsql ? 'libsql' : rowFormat;
   const type = contentTypes[statements.isLibsql ? 'json' : rowFormat];
-  const accepted = acceptedBy(exchange);
+  const accepted = freshnessOf(exchange);
   const session = new ClientSession(deps.sessions, opening);
   session.beginRequest(accepted);
   const size = new AnswerSize(deps.maxAnswerBytes, exchange.memory);
@@ -54,13 +56,13 @@ async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<v
     if (statements.count === 1 && !statements.isLibsql) {
       const answer = new SentText(exchange, type);
       await whileConnected(exchange, session, () => runOne(request, answer));
-      tellSeen(response, session);
+      addSeenHeader(exchange, session);
       answer.end();
       return;
     }
     const text = await whileConnected(exchange, session, () => runSeveral(request));
-    tellSeen(response, session);
-    // A slow reader must not keep the session.
+    addSeenHeader(exchange, session);
+    // Release the session before sending, so that a slow reader doesn't hold on to it.
     session.close();
     await exchange.sendText(text, type);
   } catch (error) {

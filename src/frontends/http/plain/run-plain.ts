@@ -1,7 +1,7 @@
 import { transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
-import { giveWay, inSlices, STEP_WORK } from '../../../runtime/slices/time-slice.ts';
+import { inSlices, STEP_WORK, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import { runBound } from '../../../sessions/bound-statement.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import { runSteps } from '../../../sessions/run-steps.ts';
@@ -13,7 +13,7 @@ import { failureAfterCommits, failureOfStatement, missingCommit } from './failur
 import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
 import { beginOf, type Statements } from './statements.ts';
 
-/** A request for SQL, and how it is answered. */
+/** A request to the plain SQL API, with the format of its response. */
 export interface PlainRequest {
   readonly session: ClientSession;
   readonly statements: Statements;
@@ -21,7 +21,10 @@ export interface PlainRequest {
   readonly size: AnswerSize;
 }
 
-/** Runs the only statement of a request, and writes its rows or what it has changed. @throws HttpError */
+/**
+ * Runs a request's only statement, and writes its rows or change counts.
+ * @throws HttpError
+ */
 export function runOne(request: PlainRequest, target: ResultTarget): Promise<void> {
   return runStatement(request, 0, target);
 }
@@ -59,8 +62,9 @@ async function runStatement(
 }
 
 /**
- * Runs several statements, as one transaction unless they say something else. Returns their results as one text.
- * @throws HttpError when a statement fails: then the transaction is rolled back
+ * Runs several statements in one transaction, unless they manage transactions themselves. Returns
+ * their combined results.
+ * @throws HttpError if a statement fails, in which case the transaction is rolled back
  */
 export async function runSeveral(request: PlainRequest): Promise<Text> {
   const { format, session, size, statements } = request;
@@ -101,9 +105,9 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
 }
 
 /**
- * The end of the request rolls back a transaction that is still open. That is an error only if it
- * loses a write.
- * @param first the first statement that is not committed
+ * Checks for a transaction that is still open at the end of the request. Such a transaction is
+ * rolled back, which is reported as an error only if a write would be lost.
+ * @param first the index of the first uncommitted statement
  * @throws HttpError
  */
 async function checkCommitted({ session, statements }: PlainRequest, first: number): Promise<void> {
@@ -114,7 +118,7 @@ async function checkCommitted({ session, statements }: PlainRequest, first: numb
     const control = transactionControlOf(sql)?.action;
     if (control === 'begin' || control === 'rollback') writes = false;
     else if (control === undefined) writes ||= mayWrite(sql);
-    await giveWay(STEP_WORK + sql.length);
+    await yieldIfSliceExpired(STEP_WORK + sql.length);
   }
   if (writes) throw missingCommit();
 }

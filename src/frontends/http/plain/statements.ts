@@ -1,6 +1,6 @@
 import { firstKeyword, onlyReads } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
-import { atOnceIfShort, STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { STEP_WORK, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type Bound, memoryOf, noNames } from '../../../sessions/bound-statement.ts';
 import { parseJson } from '../body/json.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
@@ -22,13 +22,13 @@ import { checkScript } from './script-checks.ts';
 export interface Statements {
   readonly count: number;
   at(index: number): Bound;
-  /** The text in which they stand. Undefined: they have come one by one, in JSON. */
+  /** The script that contains the statements. Undefined if they were sent individually, as JSON. */
   readonly script: Script | undefined;
-  /** They have come as `{"statements": […]}`, the first HTTP API of libSQL's server. */
+  /** Whether they were sent as `{"statements": […]}`, the original HTTP API of libSQL's server. */
   readonly isLibsql: boolean;
 }
 
-/** What the fields of a statement are called in JSON. */
+/** The JSON keys of a statement's fields. */
 interface FieldNames {
   readonly sql: string;
   readonly args: string;
@@ -45,7 +45,7 @@ export async function statementsFrom(
   maxStatementBytes: number,
 ): Promise<Statements> {
   const body = await exchange.body();
-  const statements = await atOnceIfShort(
+  const statements = await syncOrInSlices(
     isJson(body, exchange)
       ? fromJson(await parseJson(body, exchange.memory), exchange)
       : fromText(body, maxStatementBytes, exchange),
@@ -54,13 +54,16 @@ export async function statementsFrom(
   throw malformed('the request has no SQL statement: send one as its body');
 }
 
-/** `curl -d` declares a form, whatever it sends. No SQL begins with a bracket. */
+/**
+ * Returns true if the body is JSON. The body is sniffed as well, because `curl -d` labels
+ * everything as form data. This is safe because SQL never starts with a bracket or brace.
+ */
 function isJson(body: Buffer, { request }: Exchange): boolean {
   const isDeclared = /^application\/json/i.test(request.headers['content-type'] ?? '');
   return isDeclared || /^\s*[{[]/.test(body.toString('latin1', 0, 16));
 }
 
-/** A text with SQL, and the values of its parameters from the URL. */
+/** Parses a plain SQL body, with parameter values taken from the URL. */
 function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange): Work<Statements> {
   const values = valuesInUrl(exchange);
   const script = yield* Script.split(body, maxStatementBytes, exchange.memory);
@@ -73,10 +76,14 @@ function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange):
   return { count, script, isLibsql: false, at };
 }
 
-/** The texts of `?arg=`. @throws HttpError */
+/**
+ * Returns the values of the `?arg=` parameters, as text.
+ * @throws HttpError
+ */
 export function valuesInUrl({ query, request }: Exchange): Value[] {
   const args = query.getAll('arg');
-  // URLSearchParams puts this character in place of bytes that are no UTF-8.
+  // URLSearchParams silently replaces invalid UTF-8 with U+FFFD. Detect that by checking whether
+  // the values contain more of these characters than the URL explicitly encodes.
   const marks = args.join().split('\ufffd').length - 1;
   if (marks > 0 && marks > (request.url?.match(/%EF%BF%BD/gi)?.length ?? 0)) {
     throw malformed('a parameter in the URL has bytes that are no UTF-8');
@@ -84,7 +91,10 @@ export function valuesInUrl({ query, request }: Exchange): Value[] {
   return args.map(textValue);
 }
 
-/** A text, an object with `sql` and `args`, or an array of these. Or libSQL's list, with `q` and `params`. */
+/**
+ * Parses a JSON body: a string, an object with `sql` and `args`, an array of these, or libSQL's
+ * list with `q` and `params`.
+ */
 function* fromJson(json: unknown, { memory }: Exchange): Work<Statements> {
   const all: Bound[] = [];
   const { sql, statements } = Object(json);
@@ -144,13 +154,15 @@ function numberFrom(literal: NumberLiteral): Value {
   const integer = integerValue(text);
   if (integer !== undefined) return integer;
   const value = Number(text);
-  // JavaScript and Go write the float 1e20 with all its digits.
+  // A number with a decimal point or an exponent is a float. So is a whole number beyond 64 bits if
+  // it is exactly how a double prints, because JavaScript and Go serialize a float such as 1e20 as
+  // 100000000000000000000.
   if (/[.eE]/.test(text) || String(value) === text) return { type: 'float', value };
   throw malformed(`${shown(literal)} is no integer with 64 bits: send it as a text, or as a float`);
 }
 
-/** Words of statements that cannot run inside a transaction, or that begin or end one. */
-const apart: ReadonlySet<string> = new Set([
+/** The first keywords of statements that begin or end a transaction, or cannot run inside one. */
+const nonTransactionalKeywords: ReadonlySet<string> = new Set([
   'BEGIN',
   'COMMIT',
   'END',
@@ -163,13 +175,16 @@ const apart: ReadonlySet<string> = new Set([
   'DETACH',
 ]);
 
-/** The statement that makes several statements one transaction. Undefined: they say something else themselves. */
+/**
+ * Returns the BEGIN statement with which to wrap several statements in one transaction, or
+ * undefined if any of them cannot be wrapped.
+ */
 export function* beginOf({ at, count, script }: Statements): Work<string | undefined> {
   let writes = false;
   for (let i = 0; i < count; i++) {
     const sql = script?.bytes ?? at(i).sql;
     const start = script?.startOf(i) ?? 0;
-    if (apart.has(firstKeyword(sql, start))) return undefined;
+    if (nonTransactionalKeywords.has(firstKeyword(sql, start))) return undefined;
     writes ||= !onlyReads(sql, start);
     yield STEP_WORK + (script?.endOf(i) ?? sql.length) - start;
   }

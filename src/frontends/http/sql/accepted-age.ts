@@ -4,17 +4,19 @@ import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
-import type { SafeResponse } from '../safe-response.ts';
 
-/** An answer names the newest entry that it has seen. The client may send the header back with a later request. */
+/**
+ * The response header that carries the newest Raft log index that the session has seen. A client
+ * can send that index with a later request to ensure that it does not read older data.
+ */
 export const seenHeader = 'dqlited-seen';
 
 /**
- * How new the data must be that a request reads: `?max-staleness=1s` and `?seen=N`, or headers with the same meaning, for clients
- * that cannot change their URL.
+ * Returns the freshness that a request requires, from `?max-staleness=1s` and `?seen=N`, or from
+ * equivalent headers for clients that cannot change their URL.
  * @throws HttpError
  */
-export function acceptedBy({ query, request }: Pick<Exchange, 'query' | 'request'>): Freshness {
+export function freshnessOf({ query, request }: Pick<Exchange, 'query' | 'request'>): Freshness {
   const given = (name: string): string | undefined => {
     const header = request.headers[`dqlited-${name}`];
     return query.get(name) ?? (typeof header === 'string' ? header : undefined);
@@ -28,9 +30,9 @@ export function acceptedBy({ query, request }: Pick<Exchange, 'query' | 'request
   };
 }
 
-/** Tells the client what it has seen, unless some of the answer has left before its end. */
-export function tellSeen(response: SafeResponse, { seen }: ClientSession): void {
-  if (!response.headersSent && seen > 0) response.addHeader(seenHeader, String(seen));
+/** Adds `seenHeader` to the response, unless streaming has already sent the headers. */
+export function addSeenHeader({ trip }: Exchange, { seen }: ClientSession): void {
+  if (!trip.headersSent && seen > 0) trip.addHeader(seenHeader, String(seen));
 }
 
 function durationMs(text: string): number {

@@ -2,13 +2,16 @@ import { noParameters } from '../../../protocol/parameters.ts';
 import { utf8Of } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
-import { invitesRepetition, partlyCommitted } from '../../../sessions/outcomes.ts';
+import { isRetryableError, partlyCommitted } from '../../../sessions/outcomes.ts';
 import { runSteps } from '../../../sessions/run-steps.ts';
 import { noReader } from '../../../sessions/wire-session.ts';
 import { Script } from '../body/script.ts';
 import type { HeldMemory } from '../held-memory.ts';
 
-/** Runs all statements of a text, one after the other, until one fails. Their rows are dropped. @throws as `ClientSession.run` */
+/**
+ * Runs the statements of a script in order until one fails, discarding their rows.
+ * @throws the same errors as `ClientSession.run`
+ */
 export async function runScript(
   session: ClientSession,
   sql: string,
@@ -26,7 +29,7 @@ export async function runScript(
   try {
     await runSteps(session, { count: script.count, run, rewind: () => true });
   } catch (error) {
-    throw committed > 0 && invitesRepetition(error)
+    throw committed > 0 && isRetryableError(error)
       ? partlyCommitted(committed, error.message)
       : error;
   } finally {

@@ -3,15 +3,15 @@ import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
 import { MissingValue, OutcomeUnknown, TransactionLost } from '../../../sessions/outcomes.ts';
 import { HttpError } from '../http-error.ts';
 
-/** An error as clients get it. */
-export interface ToldError {
+/** An error in the form that clients receive. */
+export interface ClientErrorBody {
   readonly message: string;
   readonly code: string;
   /** The name of SQLite's extended result code. */
   readonly extended_code?: string;
 }
 
-/** Codes of libSQL servers for errors that SQLite itself does not have. */
+/** The codes that libSQL servers use for errors that don't come from SQLite. */
 const codes = new Map<string, string>(
   Object.entries({
     emptyStatement: 'SQL_NO_STATEMENT',
@@ -27,19 +27,22 @@ const codes = new Map<string, string>(
   ]),
 );
 
-/** SQLite quotes tokens of any length in its messages, and a statement may have megabytes. */
+/**
+ * The maximum length of an error message that is sent to a client. A limit is needed because
+ * SQLite's messages quote tokens of any length, and a statement can be megabytes long.
+ */
 const MAX_TOLD_LENGTH = 10_000;
 
-/** A text for the answer to a failed request. */
+/** Truncates a string for use in an error response. */
 export function shortened(text: string): string {
   return text.length <= MAX_TOLD_LENGTH ? text : `${text.slice(0, MAX_TOLD_LENGTH)}…`;
 }
 
 /**
- * The error as a client of libSQL is told it. An error that nobody expects is thrown again.
- * @param isExtended `code` is the extended code, too
+ * Converts an error to the form that libSQL clients receive. Unexpected errors are rethrown.
+ * @param isExtended whether `code` should also hold the extended result code
  */
-export function toldError(error: unknown, isExtended: boolean): ToldError {
+export function toClientError(error: unknown, isExtended: boolean): ClientErrorBody {
   if (
     error instanceof HttpError ||
     error instanceof MissingValue ||

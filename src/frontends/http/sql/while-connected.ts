@@ -1,18 +1,20 @@
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 
-/** Stops what `run` does when the client leaves. From now on the connection is closed when other clients need its memory. */
+/**
+ * Calls `run`, and aborts the session if the client disconnects. From now on, the connection is
+ * also closed if the request is evicted to free memory.
+ */
 export async function whileConnected<T>(
-  { memory, response }: Exchange,
+  { memory, trip }: Exchange,
   session: ClientSession,
   run: () => Promise<T>,
 ): Promise<T> {
-  memory.onEviction = () => response.destroy();
-  const abort = (): void => session.abort();
-  response.once('close', abort);
+  memory.onEviction = () => trip.destroy();
+  trip.onClose = () => session.abort();
   try {
     return await run();
   } finally {
-    response.off('close', abort);
+    trip.onClose = undefined;
   }
 }

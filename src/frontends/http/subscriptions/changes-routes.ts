@@ -15,15 +15,14 @@ import type { Route } from '../route.ts';
 import { type Stream, subscribe } from './subscribe.ts';
 import { leaderCheck, untilCurrent } from './until-current.ts';
 
-/** The dependencies of the routes for change feeds. */
 export interface ChangesRoutesDependencies {
   readonly feeds: Feeds;
   readonly shared: Shared;
   readonly subscriptions: Subscriptions;
 }
 
-/** What a reader asks for. */
-interface Wish {
+/** The parsed parameters of a change feed request. */
+interface FeedRequest {
   readonly database: string;
   readonly after: Cursor | undefined;
   readonly initial: 'rows' | 'all' | undefined;
@@ -34,10 +33,10 @@ interface Wish {
 
 const parameters = ['after', 'format', 'initial', 'tables'];
 
-/** The change feed of a database. */
+/** Returns the routes that serve a database's change feed. */
 export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => {
-    const wish = wishOf(exchange);
+    const wish = parseFeedRequest(exchange);
     const subject = { kind: 'changes', database: wish.database } as const;
     return subscribe(exchange, deps.subscriptions, subject, (stream) =>
       follow(wish, stream, deps).catch((error: unknown) => {
@@ -49,7 +48,11 @@ export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[]
   return paths.map((path) => ({ method: 'GET', path, needs: 'login', handle }));
 }
 
-async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencies): Promise<void> {
+async function follow(
+  wish: FeedRequest,
+  stream: Stream,
+  deps: ChangesRoutesDependencies,
+): Promise<void> {
   const { feeds, shared } = deps;
   const { machine } = shared;
   const { after, initial, tables, values } = wish;
@@ -64,7 +67,8 @@ async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencie
       'format=typed begins once every member of the cluster is known to run release 0.3.0 or later';
     throw new HttpError(503, 'BUSY', message);
   }
-  // No await may come between the last look at the state machine and the choice of the version.
+  // There must be no `await` between the last check of this condition and pinning the database
+  // version, or the state machine could change in between.
   while (machine.restoring || machine.appliedIndex < (after?.index ?? 0)) {
     const isProven = await untilCurrent(shared, after?.index ?? 0, signal);
     if (isProven && machine.appliedIndex < (after?.index ?? 0)) throw new FeedEnd('foreign');
@@ -88,14 +92,18 @@ async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencie
     },
     after ?? { history, index: machine.appliedIndex, mark: 0 },
   );
-  // A browser that connects again sends its cursor with the first URL.
+  // The cursor overrides `initial`, because a reconnecting browser sends its cursor along with the
+  // original URL.
   const image = after === undefined && initial !== undefined ? database?.pinCommitted() : undefined;
   await reader.run(image && { image, withSchema: initial === 'all' });
 }
 
-/** A name that matches nothing is no error, because the table may be created later. */
+/**
+ * Returns warnings about the requested tables. A name that matches no table is not an error,
+ * because the table may be created later.
+ */
 async function warningsOf(
-  tables: Wish['tables'],
+  tables: FeedRequest['tables'],
   database: Pinnable | undefined,
 ): Promise<string[]> {
   if (tables === undefined || database === undefined) return [];
@@ -104,7 +112,7 @@ async function warningsOf(
 }
 
 /** @throws FeedEnd, or an HttpError */
-function feedFor({ after, database }: Wish, feed: Feed | undefined, exists: boolean): Feed {
+function feedFor({ after, database }: FeedRequest, feed: Feed | undefined, exists: boolean): Feed {
   if (feed?.isOn === true) return feed;
   if (after !== undefined && feed?.log.wasDropped === true && !exists) return feed;
   if (after !== undefined) throw new FeedEnd(exists ? 'off' : 'dropped');
@@ -113,8 +121,8 @@ function feedFor({ after, database }: Wish, feed: Feed | undefined, exists: bool
 }
 
 /** @throws HttpError */
-function wishOf({ names, query, request }: Exchange): Wish {
-  // A misspelled `after` would lose changes in silence.
+function parseFeedRequest({ names, query, request }: Exchange): FeedRequest {
+  // Reject unknown parameters, because a misspelled `after` would silently lose changes.
   for (const name of query.keys()) {
     if (!parameters.includes(name)) {
       throw malformed(`a feed takes ${parameters.join(', ')}, and not ${shown(name)}`);
@@ -141,7 +149,11 @@ function wishOf({ names, query, request }: Exchange): Wish {
   return { database: checkedName(names.database ?? ''), after, initial, tables, values };
 }
 
-function failureOf({ reason }: FeedEnd, { after, database }: Wish, hasBegun: boolean): HttpError {
+function failureOf(
+  { reason }: FeedEnd,
+  { after, database }: FeedRequest,
+  hasBegun: boolean,
+): HttpError {
   const gone = (why: string): HttpError =>
     new HttpError(410, 'CURSOR_GONE', `${why}: begin again with ?initial=rows or ?initial=all`);
   switch (reason) {

@@ -1,12 +1,13 @@
-import type { IncomingMessage } from 'node:http';
 import type { Exchange } from '../exchange.ts';
 import { HttpError } from '../http-error.ts';
+import type { RequestHead } from '../request-head.ts';
 import type { Route } from '../route.ts';
 import { acceptsEvents, errorJsonOf, eventStreamHeaders } from './line-format.ts';
 
 /**
- * Makes a route send retryable errors to an `EventSource` as an event, with status 200. The HTML
- * standard closes an `EventSource` for good on any other status, but reconnects after a stream ends.
+ * Makes a route send retryable errors to an `EventSource` as an event, with status 200. Under the
+ * HTML standard, any other status closes an `EventSource` permanently, whereas the end of a stream
+ * makes it reconnect.
  */
 export function withRetryableErrorsAsEvents(route: Route): Route {
   const handle = async (exchange: Exchange): Promise<void> => {
@@ -24,8 +25,12 @@ export function withRetryableErrorsAsEvents(route: Route): Route {
   return { ...route, handle };
 }
 
-/** By the standard, a stream's first event without an id makes the client forget its cursor. */
-function idFieldOf({ headersDistinct }: IncomingMessage): string {
+/**
+ * Returns an `id:` field that repeats the `Last-Event-ID` of the client's request. Under the HTML
+ * standard, a first event without an id would make an `EventSource` forget that id, which is its
+ * position in the stream.
+ */
+function idFieldOf({ headersDistinct }: RequestHead): string {
   const id = headersDistinct['last-event-id']?.[0];
   return id ? `id: ${id}\n` : '';
 }

@@ -1,8 +1,8 @@
-import type { IncomingMessage } from 'node:http';
 import { escapedBreaks } from '../../../base/json.ts';
 import type { HttpError } from '../http-error.ts';
+import type { RequestHead } from '../request-head.ts';
 
-/** Without this header, nginx keeps the lines until its buffer is full. */
+/** Without this header, nginx holds back lines until its buffer is full. */
 const unbuffered = { 'x-accel-buffering': 'no' } as const;
 
 /** The response headers for server-sent events. */
@@ -11,12 +11,12 @@ export const eventStreamHeaders = { 'content-type': 'text/event-stream', ...unbu
 /** The response headers for JSON lines. */
 export const jsonLinesHeaders = { 'content-type': 'application/x-ndjson', ...unbuffered } as const;
 
-/** Whether the client asks for server-sent events instead of JSON lines. */
-export function acceptsEvents({ headers }: IncomingMessage): boolean {
+/** Returns true if the client asks for server-sent events instead of JSON lines. */
+export function acceptsEvents({ headers }: RequestHead): boolean {
   return /text\/event-stream(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(headers.accept ?? '');
 }
 
-/** The last line of a subscription that has failed. */
+/** Returns the final line of a failed subscription. */
 export function errorJsonOf({ code, message }: HttpError): string {
   return escapedBreaks(JSON.stringify({ error: { code, message } }));
 }

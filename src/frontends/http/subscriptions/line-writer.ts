@@ -1,26 +1,32 @@
 import type { ServerResponse } from 'node:http';
 import type { Subscriptions } from '../../../live/subscriptions.ts';
-import { giveWay } from '../../../runtime/slices/time-slice.ts';
+import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
 import { HeldMemory } from '../held-memory.ts';
 import type { HttpError } from '../http-error.ts';
-import { untilRead } from '../until-read.ts';
+import { untilDrained } from '../until-read.ts';
 import { acceptsEvents, errorJsonOf, eventStreamHeaders, jsonLinesHeaders } from './line-format.ts';
 
-/** A longer line leaves in pieces, as fast as the client reads. TLS would copy all of it for each client. */
+/**
+ * Longer lines are written in chunks, with backpressure. Otherwise TLS would copy the whole line
+ * for each client.
+ */
 const PIECE_BYTES = 64 * 1024;
-/** The work of a write to a socket, beside that for its bytes. */
+/** The fixed amount of work that each socket write counts as, in addition to the cost per byte. */
 const WRITE_WORK = 2048;
 
-/** The long lines that are on their way, and who sends them. A line counts once, however many clients get it. */
+/**
+ * The long lines in flight, with the responses that are sending them. A line is accounted for once,
+ * however many clients receive it.
+ */
 const longLines = new WeakMap<Buffer, { memory: HeldMemory; responses: Set<ServerResponse> }>();
 
-/** The text before and behind a JSON value. */
+/** The text that goes before and after a JSON value. */
 export type Frame = readonly [opening: string, closing: string];
 
-/** Writes JSON values as lines, or as server-sent events when the client has asked for those. */
+/** Writes JSON values as lines, or as server-sent events if the client asked for them. */
 export class LineWriter {
-  /** Since when the client has read nothing, although there is something. Undefined: it keeps up. */
+  /** When the client stopped reading pending output. Undefined while it keeps up. */
   stalledSince: number | undefined;
   readonly #response: ServerResponse;
   readonly #shared: Subscriptions['shared'];
@@ -39,10 +45,14 @@ export class LineWriter {
     return this.#sendsEvents ? [`${field}data: `, '\n\n'] : ['', '\n'];
   }
 
-  /** Writes one value, whose memory the caller accounts for. Resolves when `json` is no longer needed, and there is room for the next line. */
+  /**
+   * Writes one value, whose memory the caller accounts for. Resolves when `json` is no longer
+   * needed and there is room for the next line.
+   */
   async writeValue(json: Buffer, ended: AbortSignal): Promise<void> {
     const [opening, closing] = this.frame(undefined);
-    // The end of the line may wait in the socket after this call. As a copy, it does not keep all of `json` alive.
+    // The tail of the line may stay in the socket's buffer after this call. Copy it, so that it
+    // doesn't keep all of `json` alive.
     const endStart = json.length - (json.length % PIECE_BYTES);
     const end = (...pieces: Buffer[]): Buffer =>
       Buffer.concat([...pieces, json.subarray(endStart), Buffer.from(closing)]);
@@ -52,7 +62,10 @@ export class LineWriter {
     await this.#write(end(), ended);
   }
 
-  /** Writes values that have their frames. Resolves when there is room for more. @throws HttpError when the memory for clients is used up */
+  /**
+   * Writes values that are already framed. Resolves when there is room for more.
+   * @throws HttpError if client memory is exhausted
+   */
   async writeLines(lines: Buffer, ended: AbortSignal): Promise<void> {
     if (lines.length <= PIECE_BYTES) return this.#write(lines, ended);
     const release = this.#hold(lines);
@@ -64,14 +77,17 @@ export class LineWriter {
     }
   }
 
-  /** Writes what readers skip: an empty line, or a comment. */
+  /** Writes an empty line or an SSE comment, which readers ignore. */
   heartbeat(): void {
     if (this.#isInsideLine || this.stalledSince !== undefined) return;
     this.begin();
     this.#response.write(this.#sendsEvents ? ':\n\n' : '\n');
   }
 
-  /** Ends an answer that has begun, with the error as its last line. A client that is behind only loses its connection. */
+  /**
+   * Ends a response that has already started, with the error as its last line. A client that has
+   * fallen behind is simply disconnected.
+   */
   end(error: HttpError | undefined): void {
     const response = this.#response;
     if (this.#isInsideLine || this.stalledSince !== undefined) {
@@ -84,7 +100,7 @@ export class LineWriter {
     }
   }
 
-  /** Sends the head of the answer, if it has not left. */
+  /** Sends the response headers, unless they have been sent already. */
   begin(): void {
     if (this.#response.headersSent) return;
     this.#response.writeHead(200, this.#sendsEvents ? eventStreamHeaders : jsonLinesHeaders);
@@ -103,13 +119,13 @@ export class LineWriter {
     this.begin();
     if (!this.#response.write(piece)) {
       this.stalledSince = this.#shared.clock.now();
-      await untilRead(this.#response, ended);
+      await untilDrained(this.#response, ended);
       this.stalledSince = undefined;
     }
-    await giveWay(WRITE_WORK + piece.length);
+    await yieldIfSliceExpired(WRITE_WORK + piece.length);
   }
 
-  /** Counts a line against the memory for clients, until the result is called. */
+  /** Charges a line to client memory, and returns a function that releases it. */
   #hold(line: Buffer): () => void {
     const held = longLines.get(line) ?? {
       memory: new HeldMemory(this.#shared.clientMemory),

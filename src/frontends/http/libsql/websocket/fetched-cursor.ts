@@ -8,14 +8,17 @@ import type { Step } from '../batch.ts';
 import { CursorLines } from '../cursor.ts';
 import type { LibsqlDependencies } from '../libsql-routes.ts';
 
-/** A cursor of a WebSocket. The batch writes the lines of a cursor over HTTP, and runs as fast as the client fetches them. */
+/**
+ * A cursor on a WebSocket. The batch produces the same lines as an HTTP cursor, and runs only as
+ * fast as the client fetches them.
+ */
 export class FetchedCursor {
   readonly #pipe = new PassThrough({ encoding: 'utf8' });
   readonly #pieces: AsyncIterator<string> = this.#pipe[Symbol.asyncIterator]();
   readonly #lines: CursorLines;
-  /** Whole entries that were not fetched yet. */
+  /** The complete entries that have not been fetched yet. */
   #entries: string[] = [];
-  /** The beginning of the next entry. */
+  /** The incomplete start of the next entry. */
   #rest = '';
   #hasEnded = false;
   #lastFetch: Promise<unknown> = Promise.resolve();
@@ -39,21 +42,24 @@ export class FetchedCursor {
     this.#lines.end();
   }
 
-  /** The response with the next entries, after those of earlier calls. @param memory of the response */
+  /**
+   * Returns a response with the next entries. Concurrent calls are served in order.
+   * @param memory accounts for the response
+   */
   fetch(maxCount: number, memory: HeldMemory): Promise<Text> {
     const response = this.#lastFetch.then(() => this.#next(maxCount, memory));
-    this.#lastFetch = response.catch(() => this.cut());
+    this.#lastFetch = response.catch(() => this.abort());
     return response;
   }
 
-  /** After the fetches that were asked for, the batch runs to its end without its reads. */
+  /** Waits for pending fetches, and then lets the rest of the batch run, skipping its reads. */
   async close(): Promise<void> {
     await this.#lastFetch;
-    this.cut();
+    this.abort();
   }
 
-  /** The same at once. Later fetches fail. */
-  cut(): void {
+  /** Like `close`, but takes effect immediately. Later fetches fail. */
+  abort(): void {
     this.#pipe.destroy();
   }
 
@@ -70,7 +76,8 @@ export class FetchedCursor {
       try {
         memory.take(value.length);
       } catch {
-        // The batch may have committed, so the error must not invite another attempt.
+        // The cursor's output was cut off. The batch may nevertheless have committed, so throw an
+        // error that clients do not retry.
         throw wasCut();
       }
       this.#entries = value.split('\n');

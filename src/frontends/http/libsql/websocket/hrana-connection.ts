@@ -12,7 +12,7 @@ import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError, malformed } from '../../http-error.ts';
 import { openingFor } from '../../named-database.ts';
 import { AnswerSize } from '../../sql/answer-size.ts';
-import { toldError } from '../../sql/told-error.ts';
+import { toClientError } from '../../sql/told-error.ts';
 import type { Upgrade } from '../../upgrade.ts';
 import { stepsFrom } from '../batch.ts';
 import { type Fields, fieldsOf, textOf } from '../input.ts';
@@ -23,24 +23,33 @@ import { FetchedCursor } from './fetched-cursor.ts';
 import { closeCode, type MessageSocket, type MessageUser } from './message-socket.ts';
 import { QueuedStream } from './queued-stream.ts';
 
-/** The streams of one WebSocket. Each has at most one cursor. docs/http.md states the limit. */
+/**
+ * The maximum number of streams per WebSocket, as documented in docs/http.md. Each stream has at
+ * most one cursor.
+ */
 const MAX_STREAMS = 1024;
-/** The memory of a stream beside its session. */
+/** The memory overhead of a stream, excluding its session. */
 const STREAM_BYTES = 1024;
 
-/** The values from the request that has opened the WebSocket. */
+/** The parameters taken from the request that opened the WebSocket. */
 export interface HranaTarget {
   readonly database: string;
   readonly accepted: Freshness;
   readonly logIn: Upgrade['logIn'];
 }
 
-/** The response to a request, as JSON. In an object, so that nobody waits for it by mistake. */
+/**
+ * The JSON response to a request. It is wrapped in an object so that an async function can return
+ * the promise without waiting for it to resolve.
+ */
 interface Answer {
   readonly answer: Promise<Text> | Text;
 }
 
-/** libSQL's protocol on one WebSocket: the login, the streams, their cursors, and the SQL texts that all streams share. */
+/**
+ * Implements the libSQL protocol on one WebSocket: the login, the streams, their cursors, and the
+ * stored SQL that all streams share.
+ */
 export class HranaConnection implements MessageUser {
   readonly #socket: MessageSocket;
   readonly #target: HranaTarget;
@@ -48,12 +57,18 @@ export class HranaConnection implements MessageUser {
   readonly #memory: HeldMemory;
   readonly #texts: StoredTexts;
   readonly #streams = new Map<number, QueuedStream>();
-  /** The client has closed these streams, and their last requests still run. */
+  /** Streams that the client has closed, but whose last requests are still running. */
   readonly #closing = new Set<QueuedStream>();
   readonly #cursors = new Map<number, QueuedStream>();
-  /** From the latest `hello`. The connection ends with it. */
+  /**
+   * The identity from the client's latest `hello` message, which is how it logs in. The connection
+   * is closed when this identity expires.
+   */
   #login: Identity | undefined;
-  /** What the streams run as: the rights of `#login`, which a renewed token leaves as they are. */
+  /**
+   * The identity under which the streams run. It has the same permissions as `#login`, but stays
+   * the same object when the token is renewed.
+   */
   #identity: Identity | undefined;
   #isClosed = false;
 
@@ -96,7 +111,10 @@ export class HranaConnection implements MessageUser {
     for (const stream of this.#streams.values()) stream.followLogin(identity);
   }
 
-  /** Closing aborts all streams, so no request runs afterwards. Returns whether the login has ended. */
+  /**
+   * Closes the connection if the login is no longer valid, and returns true if so. Closing aborts
+   * all streams, so no further request runs.
+   */
   #closeIfShutOut(): boolean {
     const login = this.#login;
     if (login === undefined || !isShutOut(login)) return false;
@@ -126,7 +144,10 @@ export class HranaConnection implements MessageUser {
     }
   }
 
-  /** Reads a request, and puts it behind the earlier ones of its stream. Stored texts count as they are at this moment. */
+  /**
+   * Parses a request and queues it on its stream. References to stored SQL are resolved now, not
+   * when the request runs.
+   */
   async #begin(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
     const { type } = request;
     const done = `{"type":"${type}"}`;
@@ -202,7 +223,8 @@ export class HranaConnection implements MessageUser {
     const id = idIn(request, 'cursor_id');
     if (this.#cursors.has(id)) throw malformed(`the cursor ${id} is open already`);
     const stream = this.#freeStream(request);
-    // The steps outlive the message.
+    // The cursor keeps the batch's steps after the message that opened it has been answered and its
+    // memory freed, so the steps need their own memory account.
     const memory = this.#socket.newMemory();
     try {
       const steps = await inSlices(stepsFrom(request.batch, this.#texts, memory));
@@ -230,7 +252,7 @@ export class HranaConnection implements MessageUser {
   }
 
   #told(error: unknown): string {
-    return JSON.stringify(toldError(error, this.#deps.extendedCodes));
+    return JSON.stringify(toClientError(error, this.#deps.extendedCodes));
   }
 }
 

@@ -3,13 +3,13 @@ import type { WebSocket } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
-import { giveWay, STEP_WORK } from '../../../../runtime/slices/time-slice.ts';
+import { STEP_WORK, yieldIfSliceExpired } from '../../../../runtime/slices/time-slice.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
 import { startTogether } from '../../together.ts';
 import type { Upgraded } from '../../upgrade.ts';
 
-/** Why a WebSocket is closed. */
+/** The WebSocket close codes. */
 export const closeCode = {
   goingAway: 1001,
   protocol: 1002,
@@ -20,34 +20,37 @@ export const closeCode = {
   later: 1013,
 } as const;
 
-/** The socket is not read while this many messages have no answer. */
+/** Reading is paused while this many messages are awaiting a response. */
 const MAX_PENDING = 1024;
-/** The memory of a message without an answer, beside its bytes. */
+/** The memory overhead of a pending message, excluding its bytes. */
 const MESSAGE_BYTES = 1024;
-/** A client has this time, and this many bytes, to log in. */
+/** A client must log in within `ms` of connecting, and may send at most `bytes` until then. */
 const LOGIN = { ms: 20_000, bytes: 128 * 1024 } as const;
-/** Proxies close connections that are silent for a minute. */
+/**
+ * The ping interval. It is well under a minute, because proxies close connections that are idle for
+ * that long.
+ */
 const PING_MS = 25_000;
-/** The head of a frame from a client, with its mask. */
+/** The size of a client frame's header, including its mask. */
 const FRAME_HEAD_BYTES = 6;
 const MAX_REASON_BYTES = 123;
 
-/** Gives meaning to the messages. */
+/** The protocol layer that interprets the messages. */
 export interface MessageUser {
   readonly isAdmitted: boolean;
   /**
-   * Reads a message. The next one is read when this promise is resolved, and does not wait for the answer.
-   * @param memory is freed when the answer is sent
-   * @throws HttpError closes the connection
+   * Handles a message. The next message is read as soon as the returned promise resolves, without
+   * waiting for the response.
+   * @param memory freed once the response has been sent
+   * @throws HttpError to close the connection
    */
   read(message: Buffer, memory: HeldMemory): Promise<{ readonly answer: Promise<Text> | Text }>;
   /** Called every second. */
   tick(): void;
-  /** No answer can be sent any more. */
+  /** Called when no more responses can be sent. */
   closed(): void;
 }
 
-/** The arguments of the constructor of `MessageSocket`. */
 export interface MessageSocketDependencies {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
@@ -55,18 +58,21 @@ export interface MessageSocketDependencies {
   readonly logger: Logger;
 }
 
-/** A WebSocket on which each message gets one answer. Keeps the limits on memory, and slows down a client that does not read. */
+/**
+ * A WebSocket on which each message gets exactly one response. It enforces the memory limits, and
+ * applies backpressure to a client that doesn't read.
+ */
 export class MessageSocket implements Upgraded {
   readonly #deps: MessageSocketDependencies;
   readonly #user: MessageUser;
-  /** The message that is not complete yet, which the library holds. */
+  /** Accounts for the partial message that the WebSocket library is buffering. */
   readonly #arriving: HeldMemory;
   readonly #openedAt = performance.now();
   #pingedAt = this.#openedAt;
   #receivedBytes = 0;
   #pending = 0;
   #reading: Promise<void> = Promise.resolve();
-  /** The frames of two answers must not be mixed. */
+  /** Serializes sends, so that the frames of two responses are never interleaved. */
   #sending: Promise<void> = Promise.resolve();
   #isOpen = true;
   #isFinishing = false;
@@ -77,15 +83,15 @@ export class MessageSocket implements Upgraded {
     this.#user = userOf(this);
     const { socket, webSocket } = deps;
     socket.prependListener('data', ({ length }: Buffer) => this.#count(length));
-    socket.on('drain', () => this.#regulate());
+    socket.on('drain', () => this.#applyBackpressure());
     webSocket.on('message', (message: Buffer, isBinary) => this.#receive(message, isBinary));
     for (const control of ['ping', 'pong']) {
       webSocket.on(control, ({ length }: Buffer) => {
         this.#arriving.free(FRAME_HEAD_BYTES + length);
-        this.#regulate();
+        this.#applyBackpressure();
       });
     }
-    // The library closes the connection, and tells the client why.
+    // On an error, the library closes the connection and sends the reason to the client.
     webSocket.on('error', () => this.#end());
     webSocket.on('close', () => {
       this.#end();
@@ -101,7 +107,7 @@ export class MessageSocket implements Upgraded {
     return this.#isOpen && this.#pending > 0;
   }
 
-  /** Memory for this client. The connection is cut when other clients need it. */
+  /** Creates a memory account for this client. If it is evicted, the connection is terminated. */
   newMemory(): HeldMemory {
     const memory = new HeldMemory(this.#deps.memory);
     memory.onEviction = () => this.#deps.webSocket.terminate();
@@ -122,10 +128,10 @@ export class MessageSocket implements Upgraded {
 
   finish(): void {
     this.#isFinishing = true;
-    this.#regulate();
+    this.#applyBackpressure();
   }
 
-  /** Resolves when the text has left, or cannot any more. */
+  /** Resolves when the text has been sent, or can no longer be sent. */
   send(text: Text): Promise<void> {
     const sent = this.#sending.then(() => this.#sendFrames(text));
     this.#sending = sent.catch(() => {});
@@ -140,7 +146,7 @@ export class MessageSocket implements Upgraded {
     webSocket.resume();
   }
 
-  /** Closes the connection after an error that belongs to no request. */
+  /** Closes the connection after an error that cannot be attributed to a request. */
   fail(error: unknown): void {
     if (error instanceof HttpError) {
       const codes: Record<number, number> = { 413: closeCode.tooLarge, 503: closeCode.later };
@@ -174,15 +180,16 @@ export class MessageSocket implements Upgraded {
       this.fail(error);
       return;
     }
-    // Only a message without others before it waits for those of other clients.
+    // Delay this message so that it is processed in a batch with other clients' requests (see
+    // `startTogether`). If earlier messages are pending, it simply follows them instead.
     if (this.#pending === 0) this.#reading = new Promise(startTogether);
     this.#pending++;
-    this.#regulate();
+    this.#applyBackpressure();
     const read = this.#reading
-      .then(() => giveWay(STEP_WORK + message.length))
+      .then(() => yieldIfSliceExpired(STEP_WORK + message.length))
       .then(() => (this.#isOpen ? this.#user.read(message, memory) : { answer: '' }));
     this.#reading = read.then(
-      () => this.#regulate(),
+      () => this.#applyBackpressure(),
       (error) => this.fail(error),
     );
     void read
@@ -191,7 +198,7 @@ export class MessageSocket implements Upgraded {
       .finally(() => {
         memory.free();
         this.#pending--;
-        this.#regulate();
+        this.#applyBackpressure();
       });
   }
 
@@ -204,10 +211,10 @@ export class MessageSocket implements Upgraded {
   async #sendFrame(piece: string, fin: boolean): Promise<void> {
     if (!this.#isOpen) return;
     await new Promise((resolve) => this.#deps.webSocket.send(piece, { fin }, resolve));
-    await giveWay(piece.length);
+    await yieldIfSliceExpired(piece.length);
   }
 
-  #regulate(): void {
+  #applyBackpressure(): void {
     if (this.#isFinishing && this.#pending === 0)
       this.close(closeCode.goingAway, 'the server stops');
     if (!this.#isOpen) return;

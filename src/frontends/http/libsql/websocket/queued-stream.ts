@@ -4,18 +4,21 @@ import { nameOfText } from '../../../../protocol/kinds.ts';
 import type { ClientSession } from '../../../../sessions/client-session.ts';
 import type { FetchedCursor } from './fetched-cursor.ts';
 
-/** A stream of a WebSocket. Its client may send requests without waiting for answers, and they run in order. */
+/** A stream on a WebSocket. The client may pipeline requests, which run in order. */
 export class QueuedStream {
   readonly session: ClientSession;
   readonly #accepted: Freshness;
   readonly #checkLogin: () => void;
   #cursor: FetchedCursor | undefined;
-  /** Also the cursors that are being closed. */
+  /** All cursors, including those that are still closing. */
   readonly #cursors = new Set<FetchedCursor>();
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
 
-  /** @param checkLogin called before each request, and aborts the stream if the login has ended */
+  /**
+   * @param checkLogin called before each request. It aborts the stream if the login is no longer
+   * valid
+   */
   constructor(session: ClientSession, accepted: Freshness, checkLogin: () => void) {
     this.#checkLogin = checkLogin;
     this.session = session;
@@ -26,9 +29,14 @@ export class QueuedStream {
     return this.#cursor;
   }
 
-  /** Runs `work` after all earlier requests. @param identity the latest login of the client */
+  /**
+   * Runs `work` after all earlier requests.
+   * @param identity the client's latest login
+   */
   run<T>(identity: Identity, work: () => Promise<T> | T): Promise<T> {
-    // Requests that were sent without waiting are like one pipeline: after a BEGIN that found no leader, none of them may run.
+    // Begin a new request on the session only if the client has received all earlier responses, so
+    // that pipelined requests are treated as a single one. Otherwise, if a BEGIN failed for lack of
+    // a leader, the statements pipelined behind it would run outside the transaction.
     const hasHeardAll = this.#queued === 0;
     return this.#enqueue(() => {
       this.#checkLogin();
@@ -38,9 +46,12 @@ export class QueuedStream {
     });
   }
 
-  /** Applies a new login, or the end of an old one, to a stream that gets no request. */
+  /**
+   * Updates the stream after the client's login has been renewed or has expired, even if the stream
+   * is idle.
+   */
   followLogin(identity: Identity): void {
-    if (isShutOut(this.session.opening.identity)) this.#cursor?.cut();
+    if (isShutOut(this.session.opening.identity)) this.#cursor?.abort();
     if (this.#queued === 0) this.#changeTo(identity);
   }
 
@@ -50,7 +61,7 @@ export class QueuedStream {
     return cursor;
   }
 
-  /** Resolves when the batch of the cursor has ended. */
+  /** Closes the cursor, and resolves when its batch has finished. */
   async closeCursor(): Promise<void> {
     const cursor = this.#cursor;
     this.#cursor = undefined;
@@ -61,21 +72,23 @@ export class QueuedStream {
     this.#cursors.delete(cursor);
   }
 
-  /** Rolls back an open transaction, after all earlier requests. */
+  /** Closes the stream after all earlier requests. An open transaction is rolled back. */
   close(): Promise<void> {
     void this.closeCursor();
     return this.#enqueue(() => this.session.close());
   }
 
-  /** The client has left. */
+  /** Aborts the stream and its cursors, because the client has disconnected. */
   abort(): void {
     this.session.abort();
-    for (const cursor of this.#cursors) cursor.cut();
+    for (const cursor of this.#cursors) cursor.abort();
   }
 
   /**
-   * A transaction, or temporary tables, cannot move to a session of the new login. They stay in the
-   * old session, unless that would allow more than the new login does.
+   * Switches the stream to a new login, which normally means a new session. An open transaction or
+   * temporary tables cannot move to a new session, so a stream that has either keeps its old
+   * session. The exception is an old session with more permissions than the new login, which is
+   * never kept.
    */
   #changeTo(identity: Identity): void {
     const { session } = this;
@@ -87,7 +100,7 @@ export class QueuedStream {
       const kept = rightOf(old);
       if (kept !== undefined && (kept === rightOf(identity) || rightOf(identity) === 'write'))
         return;
-      session.giveUp();
+      session.markTransactionLost();
     }
     session.changeIdentity(identity);
   }

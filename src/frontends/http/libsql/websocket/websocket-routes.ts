@@ -1,16 +1,19 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { malformed } from '../../http-error.ts';
-import { acceptedBy } from '../../sql/accepted-age.ts';
+import { freshnessOf } from '../../sql/accepted-age.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
-import { belowDatabases, type LibsqlDependencies } from '../libsql-routes.ts';
+import { type LibsqlDependencies, mountUnderDatabases } from '../libsql-routes.ts';
 import { HranaConnection } from './hrana-connection.ts';
 import { MessageSocket } from './message-socket.ts';
 
-/** The best one first. Each has all messages of the later ones. */
+/**
+ * The supported subprotocols, in order of preference. Each version is a superset of the ones after
+ * it.
+ */
 const protocols = ['hrana3', 'hrana2', 'hrana1'];
 
-/** libSQL's protocol over WebSockets, with JSON, at the URL of each database. */
+/** Serves the libSQL protocol over WebSockets, with JSON encoding, at each database's URL. */
 export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): readonly UpgradeRoute[] {
   const server = new WebSocketServer({
     noServer: true,
@@ -25,12 +28,12 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
       throw malformed(`this server speaks the protocols ${protocols.join(', ')}`);
     }
     const database = deps.databaseOf(upgrade);
-    const accepted = acceptedBy({
+    const accepted = freshnessOf({
       request,
       query: new URLSearchParams(request.url?.split('?')[1]),
     });
     let messages: MessageSocket | undefined;
-    // The library calls back at once.
+    // The library invokes the callback synchronously.
     server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
       const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
@@ -40,5 +43,5 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
     });
     return messages;
   };
-  return belowDatabases([{ method: 'GET', path: '/', accept }]);
+  return mountUnderDatabases([{ method: 'GET', path: '/', accept }]);
 }

@@ -1,0 +1,122 @@
+import t from 'tap';
+import { Archive } from '../../src/archive/archive.ts';
+import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
+import { restore } from '../../src/archive/restore.ts';
+import type { Index, ServerId } from '../../src/base/ids.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { takeTurns } from '../sim/turns.ts';
+import { VirtualClock } from '../sim/virtual-clock.ts';
+import { SimulatedBucket } from './simulated-bucket.ts';
+import { SimulatedDatabases, SimulatedLog, SimulatedMember } from './simulated-cluster.ts';
+
+/**
+ * Creates one simulated bucket and a `start` function. Each server that `start` creates is a leader
+ * that tries to archive its log to that bucket. It has a log of its own unless it is given one.
+ */
+function world() {
+  const clock = new VirtualClock();
+  const random = seededRandom(1);
+  const bucket = new SimulatedBucket(clock, random, true);
+  const newLog = () => {
+    const log = new SimulatedLog(clock, random);
+    const write = () => void log.grow().then(() => clock.after(500, write));
+    write();
+    return log;
+  };
+  const start = (id: bigint, members: bigint[], log = newLog()) => {
+    const source = new SimulatedMember(log, clock, 10);
+    source.isLeader = true;
+    source.members = members as ServerId[];
+    const client = { isAlive: true };
+    const writer = new ArchiveWriter({
+      archive: new Archive(bucket.seenBy(client), 'cluster', undefined),
+      source,
+      newestEntry: async () => log.entries.length as Index,
+      self: { server: String(id), address: `server ${id}` },
+      clock,
+      wallClockMs: () => log.wallMs,
+      startedAt: clock.now(),
+      membersKnowFormat: async () => true,
+      digestDatabases: () => source.digestDatabases(),
+      onTimeline() {},
+      intervalMs: 1000,
+      keepMs: 3_600_000,
+      latencyMs: 50,
+    });
+    const lagMs = () => clock.now() - (writer.progress.completeAt ?? Number.NEGATIVE_INFINITY);
+    return { client, log, source, writer, lagMs };
+  };
+  const run = (ms: number) => {
+    const end = clock.now() + ms;
+    return takeTurns(() => clock.runNext(end));
+  };
+  const restoreTo = async (beforeMs: number) => {
+    const archive = new Archive(bucket.seenBy({ isAlive: true }), 'cluster', undefined);
+    const outcome = restore(archive, { beforeMs }, new SimulatedDatabases(), clock).then(
+      ({ timeline }) => `timeline ${timeline}`,
+      (error) => error.message,
+    );
+    await run(20_000);
+    return outcome;
+  };
+  return { start, run, restoreTo };
+}
+
+t.test('a server that was left out of a recovery holds the lease', async (t) => {
+  const { restoreTo, run, start } = world();
+  const old = start(1n, [0n, 1n, 2n]);
+  await run(15_000);
+  const recoveredMs = old.log.wallMs;
+  const recovered = start(0n, [0n]);
+  await run(30_000);
+  t.match(
+    recovered.writer.progress.problem,
+    /^server 1 is writing to the archive but is not a member/,
+  );
+  t.ok(recovered.lagMs() >= 30_000, "the other cluster's progress does not count");
+
+  old.client.isAlive = false;
+  await run(40_000);
+  t.match(recovered.writer.progress, { writer: 'server 0', problem: undefined });
+  t.ok(recovered.lagMs() < 5000, 'archiving resumes once it stops');
+
+  const laterMs = old.log.wallMs - 10_000;
+  t.equal(await restoreTo(recoveredMs - 5000), 'timeline 1');
+  t.match(await restoreTo(recoveredMs + 10_000), /^two clusters .* --timeline 2 .* --timeline 1 /);
+  t.equal(await restoreTo(laterMs), 'timeline 2');
+});
+
+t.test('a holder that died before the recovery is no problem', async (t) => {
+  const { run, start } = world();
+  const old = start(1n, [0n, 1n, 2n]);
+  await run(15_000);
+  old.client.isAlive = false;
+  const recovered = start(0n, [0n]);
+  for (let second = 0; second < 40; second++) {
+    await run(1000);
+    if (recovered.writer.progress.problem !== undefined) t.fail(recovered.writer.progress.problem);
+  }
+  t.equal(recovered.writer.progress.writer, 'server 0');
+});
+
+t.test(
+  'a takeover after the log has been compacted leaves a gap, which a restore names',
+  async (t) => {
+    const { restoreTo, run, start } = world();
+    const { client, log } = start(1n, [0n, 1n, 2n]);
+    await run(15_000);
+    const beforeMs = log.wallMs - 5000;
+    client.isAlive = false;
+    const next = start(0n, [0n, 1n, 2n], log);
+    await run(5000);
+    const withinMs = log.wallMs;
+    await run(10_000);
+    next.source.takeSnapshot();
+    await run(30_000);
+    const afterMs = log.wallMs - 5000;
+
+    t.equal(await restoreTo(beforeMs), 'timeline 1');
+    t.match(await restoreTo(withinMs), /^the archive is missing the writes between \S+ and \S+: /);
+    t.equal(await restoreTo(afterMs), 'timeline 2');
+  },
+);

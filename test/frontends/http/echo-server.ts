@@ -1,0 +1,248 @@
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { IncomingMessage } from 'node:http';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { connect as connectSecurely, createServer as createTlsServer } from 'node:tls';
+import type { Test } from 'tap';
+import { nullLogger } from '../../../src/base/logger.ts';
+import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
+import type { HttpClient } from '../../../src/frontends/dqlite/http-client.ts';
+import type { Exchange } from '../../../src/frontends/http/exchange.ts';
+import { HttpError } from '../../../src/frontends/http/http-error.ts';
+import { HttpServer } from '../../../src/frontends/http/http-server.ts';
+import { HttpLogin } from '../../../src/frontends/http/login.ts';
+import type { Route } from '../../../src/frontends/http/route.ts';
+import type { UpgradeRoute } from '../../../src/frontends/http/upgrade.ts';
+import { ClientMemory } from '../../../src/gateway/sessions/client-memory.ts';
+import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
+import { handleOf } from '../../../src/runtime/sockets/stream-binding.ts';
+import { ClientAccess } from '../../../src/security/access/client-access.ts';
+import { VirtualClock } from '../../sim/virtual-clock.ts';
+import type { TestCertificate } from '../../support/certificates.ts';
+
+/** How an `EchoServer` reads its connections. */
+export interface Transport {
+  /**
+   * `node` passes ordinary sockets to `node:http`. The others use the fast path. `stream` imitates
+   * a Node.js release whose sockets can be read only through their streams.
+   */
+  readonly reader: 'node' | 'addon' | 'no addon' | 'stream';
+  readonly tls?: { readonly version: 'TLSv1.2' | 'TLSv1.3' } & TestCertificate['texts'];
+}
+
+export const MAX_BODY_BYTES = 64 * 1024 * 1024;
+export const STALL_MS = 30_000;
+/** The size of each piece of the response to `/stream`. */
+export const PIECE_BYTES = 50_000;
+
+const readers = {
+  addon: clientReading(loadNativeAddon().addon),
+  'no addon': clientReading(undefined),
+  stream: clientReading(undefined),
+};
+const access = await ClientAccess.open({ access: undefined, maxWrongPasswords: 10 }, nullLogger);
+
+/** An in-process HTTP server whose routes describe the requests that they get. */
+export class EchoServer {
+  readonly http: HttpServer;
+  /** The server's side of each connection that began on the fast path. */
+  readonly clients: HttpClient[] = [];
+  /** One line for each request that reached a route. */
+  readonly seen: string[] = [];
+  /** For each of those requests, whether it began on the fast path. */
+  readonly wasFast: boolean[] = [];
+  /** The errors that the server has logged. */
+  readonly errors: unknown[] = [];
+  /** The warnings that the server has logged. */
+  readonly warnings: unknown[] = [];
+  /** The number of requests to `/wait` whose client disconnected first. */
+  abortCount = 0;
+  /** The number of pieces that `/stream` has produced. */
+  pieceCount = 0;
+  readonly #transport: Transport;
+  readonly #waiting: (() => void)[] = [];
+  #port = 0;
+  /** The server's periodic check, which runs only when a test calls it. */
+  readonly check: () => void;
+
+  static async start(t: Test, transport: Transport): Promise<EchoServer> {
+    const server = new EchoServer(t, transport);
+    const { tls } = transport;
+    const accept = (socket: Socket): void => server.#accept(socket);
+    const listener =
+      tls === undefined
+        ? createServer({ pauseOnConnect: true, noDelay: true }, accept)
+        : createTlsServer({ cert: tls.cert, key: tls.key, noDelay: true }, accept);
+    await once(listener.listen(0, '127.0.0.1'), 'listening');
+    server.#port = (listener.address() as AddressInfo).port;
+    t.teardown(async () => {
+      listener.close();
+      await server.http.finishRequests(0);
+    });
+    return server;
+  }
+
+  private constructor(t: Test, transport: Transport) {
+    this.#transport = transport;
+    const logger = {
+      ...nullLogger,
+      error: (fields: unknown) => void this.errors.push(fields),
+      warn: (_: unknown, message?: unknown) => void this.warnings.push(message),
+    };
+    const intervals = t.capture(globalThis, 'setInterval', () => setTimeout(() => {}));
+    this.http = new HttpServer({
+      routes: this.#routes(),
+      upgrades: [rawEcho],
+      login: new HttpLogin(access),
+      limits: { maxStalledQueryMs: STALL_MS },
+      maxBodyBytes: MAX_BODY_BYTES,
+      memory: new ClientMemory(2 * MAX_BODY_BYTES, new VirtualClock(), [], () => {}),
+      site: { hosts: [], origins: ['http://listed'] },
+      logger,
+    });
+    this.check = intervals().find(({ args }) => args[1] === 1000)?.args[0] as () => void;
+    intervals.restore();
+  }
+
+  /** Lets the requests to `/wait` and `/late` continue. */
+  release(): void {
+    for (const resume of this.#waiting.splice(0)) resume();
+  }
+
+  /** Opens a connection that the server has accepted by the time this resolves. */
+  async connect(t: Test): Promise<RawClient> {
+    const { tls } = this.#transport;
+    const options = { port: this.#port, host: '127.0.0.1', allowHalfOpen: true };
+    const socket = tls
+      ? connectSecurely({ ...options, ca: tls.ca, maxVersion: tls.version })
+      : connect(options);
+    t.teardown(() => void socket.destroy());
+    await once(socket, tls ? 'secureConnect' : 'connect');
+    await settle();
+    return new RawClient(socket.setNoDelay());
+  }
+
+  #accept(socket: Socket): void {
+    const { reader } = this.#transport;
+    const origin = originOf(socket);
+    if (reader === 'node') {
+      this.http.accept(socket, origin);
+      return;
+    }
+    if (reader === 'stream') Object.assign(handleOf(socket) ?? {}, { useUserBuffer: undefined });
+    const reading = readers[reader](socket, (bytes) => client.receive(bytes));
+    reading.socket.on('error', () => {});
+    const client: HttpClient = this.http.connect({ reading, origin, moved: () => {} });
+    this.clients.push(client);
+  }
+
+  #routes(): Route[] {
+    const released = () => new Promise<void>((resolve) => this.#waiting.push(resolve));
+    const read = async (exchange: Exchange): Promise<string> => {
+      const { headers, headersDistinct, method, url } = exchange.request;
+      const body = await exchange.body();
+      const digest = createHash('sha1').update(body).digest('hex');
+      const line = JSON.stringify([method, url, headers, headersDistinct, body.length, digest]);
+      this.seen.push(line);
+      this.wasFast.push(!(exchange.request instanceof IncomingMessage));
+      return line;
+    };
+    const echo = async (exchange: Exchange) => exchange.send(await read(exchange), 'text/plain');
+    const handlers: Record<string, Route['handle']> = {
+      '/echo': echo,
+      '/other': echo,
+      '/late': (exchange) => released().then(() => echo(exchange)),
+      '/wait': async (exchange) => {
+        const line = await read(exchange);
+        exchange.trip.onClose = () => this.abortCount++;
+        await released();
+        exchange.trip.onClose = undefined;
+        exchange.trip.addHeader('x-added', 'yes');
+        exchange.send(line, 'text/plain');
+      },
+      '/sized/:bytes': async (exchange) => {
+        await read(exchange);
+        exchange.trip.addHeader('x-added', 'yes');
+        exchange.send(Buffer.alloc(Number(exchange.names.bytes), 'ab'), 'text/plain');
+      },
+      '/stream/:count': async (exchange) => {
+        await read(exchange);
+        await exchange.sendText(this.#pieces(Number(exchange.names.count)), 'text/plain');
+      },
+      '/fail': async (exchange) => {
+        await read(exchange);
+        throw new HttpError(409, 'BUSY', 'größer');
+      },
+    };
+    return Object.entries(handlers).flatMap(([path, handle]) =>
+      (['GET', 'POST', 'PUT'] as const).map(
+        (method): Route => ({ method, path, handle, needs: 'nothing', isFast: path !== '/other' }),
+      ),
+    );
+  }
+
+  *#pieces(count: number): Generator<string> {
+    for (let i = 0; i < count; i++) {
+      this.pieceCount++;
+      yield String(i % 10).repeat(PIECE_BYTES);
+    }
+  }
+}
+
+/** After the upgrade, sends back every byte. */
+const rawEcho: UpgradeRoute = {
+  method: 'GET',
+  path: '/echo',
+  accept({ head, socket }) {
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\n\r\n${head.toString('latin1')}`, 'latin1');
+    socket.on('data', (bytes) => socket.write(bytes)).resume();
+    return { isAdmitted: true, isBusy: false, tick: () => {}, finish: () => {} };
+  },
+};
+
+/** A client that sends exactly the given bytes, and records what it receives. */
+export class RawClient {
+  readonly socket: Socket;
+  /** Everything received so far, as Latin-1. */
+  received = '';
+  /** Whether the server has closed its end. */
+  hasEnded = false;
+
+  constructor(socket: Socket) {
+    this.socket = socket;
+    const ended = (): void => {
+      this.hasEnded = true;
+    };
+    socket.on('error', ended).on('end', ended).on('close', ended);
+    socket.on('data', (bytes: Buffer) => {
+      this.received += bytes.toString('latin1');
+    });
+  }
+
+  /** Sends Latin-1 text, and waits until the server has done what it can with it. */
+  async send(text: string): Promise<void> {
+    if (!this.hasEnded) this.socket.write(text, 'latin1');
+    await this.settle();
+  }
+
+  /** Waits until nothing more arrives. */
+  async settle(): Promise<void> {
+    for (let length = -1; length !== this.received.length; await settle()) {
+      length = this.received.length;
+    }
+  }
+}
+
+/**
+ * Lets both ends react to what has been sent. Loopback delivers during the write, so this takes a
+ * fixed number of event loop iterations on any machine.
+ */
+export async function settle(): Promise<void> {
+  for (let turn = 0; turn < 12; turn++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+/** Formats a request with a `Content-Length`. Each of `headers` ends with CRLF. */
+export function post(path: string, body = 'hello', headers = ''): string {
+  return `POST ${path} HTTP/1.1\r\nHost: h\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`;
+}
