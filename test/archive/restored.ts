@@ -23,10 +23,11 @@ export async function restoredFiles(
   t: Test,
   place: ArchivePlace,
   beforeMs?: number,
+  clock = hurriedClock,
 ): Promise<Map<string, string>> {
   const files = new DatabaseFiles(join(await temporaryDirectory(t), 'restored'));
   try {
-    await restore(await findArchive(place, undefined), { beforeMs }, files, hurriedClock);
+    await restore(await findArchive(place, undefined), { beforeMs }, files, clock);
     return new Map([...files.existing].map(([name, { path }]) => [name, path]));
   } catch (error) {
     // If no time was requested, treat an empty archive as having no databases, because tests poll

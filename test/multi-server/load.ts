@@ -7,6 +7,11 @@ import { Acknowledgements } from './acknowledgements.ts';
  * write that is executed twice leaves a duplicate.
  */
 export class Load extends Acknowledgements {
+  /**
+   * The wall-clock time at which each value was acknowledged. It is read directly, because a
+   * conversion from the monotonic clock is skewed by any preemption between the two readings.
+   */
+  readonly acknowledgedAtMs = new Map<number, number>();
   readonly #databases: Database[];
   readonly #table: string;
   readonly #workers: Promise<void>[];
@@ -62,6 +67,7 @@ export class Load extends Acknowledgements {
       try {
         await database.exec(`INSERT INTO ${this.#table} VALUES (?)`, [value]);
         this.acknowledged.push({ value, begunAt, endedAt: performance.now() });
+        this.acknowledgedAtMs.set(value, Date.now());
       } catch (error) {
         this.failed.push({ value, error: error as Error });
       }
