@@ -210,3 +210,12 @@ groups:
         annotations:
           summary: The main thread of {{ $labels.instance }} has no time left
           description: Requests wait for it. `dqlited top` shows what the clients do.
+
+      - alert: DqlitedMemoryExhausted
+        expr: dqlited_condition{name="memory_exhausted"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The server {{ $labels.instance }} is close to its memory limit
+          description: It delays or rejects SQL requests. Reduce the load, or restart it with a higher --memory-limit.

@@ -1,10 +1,10 @@
-import { loadHashing } from '../base/hashing.ts';
 import { timeAt } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import { withoutTime } from './chain.ts';
 import type { LogSource } from './log-source.ts';
 import type { SnapshotName } from './names.ts';
-import { partsOf, type Timeline, type TimelineEnd } from './timeline.ts';
+import { packedParts } from './snapshot-parts.ts';
+import type { Timeline, TimelineEnd } from './timeline.ts';
 
 /**
  * Whether this server's log continues an archived timeline and, if not, why:
@@ -66,9 +66,8 @@ async function hasSnapshot(
   const own = await source.openSnapshot();
   try {
     if (own?.meta.index !== archived.index || digests === undefined) return false;
-    const { h64Raw } = await loadHashing();
     const found: string[] = [];
-    for await (const part of partsOf(own.data.chunks())) found.push(h64Raw(part).toString(16));
+    for await (const { digest } of packedParts(own.data.chunks(), undefined)) found.push(digest);
     return found.join() === digests.join();
   } finally {
     own?.data.release();

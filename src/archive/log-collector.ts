@@ -3,6 +3,7 @@ import type { Index, Instant } from '../base/ids.ts';
 import { addTime, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import type { CommittedRange } from '../raft/committed-log.ts';
+import type { BufferSizes } from './buffer-sizes.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import { JumpDetector } from './clock-jumps.ts';
 import type { LogSource } from './log-source.ts';
@@ -13,6 +14,8 @@ import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
 /** A piece of the log that is ready for upload. */
 export interface PackedPiece extends LogName {
   readonly bytes: Buffer;
+  /** The size of the entries before compression. */
+  readonly contentBytes: number;
   /** The clock jumps detected among the entries in this piece. */
   readonly jumps: readonly ClockJump[];
 }
@@ -24,11 +27,6 @@ export interface CollectorPace {
   readonly waitMs: number;
 }
 
-/**
- * A piece (a batch of log entries stored as one object) is closed and uploaded when its entries
- * reach this size, or earlier if `--backup-interval` requires it.
- */
-const pieceBytes = 8 * 1024 ** 2;
 /** The maximum size of one read. The Raft thread is blocked while it copies the entries. */
 const readBytes = 1024 ** 2;
 
@@ -46,6 +44,7 @@ export class LogCollector {
   readonly #clock: Clock;
   readonly #wallClockMs: () => number;
   readonly #pace: CollectorPace;
+  readonly #pieceBytes: number;
   #next: Index;
   /**
    * The running hash of all entries up to the end of the last piece. Undefined if the timeline uses
@@ -66,6 +65,7 @@ export class LogCollector {
   constructor(
     deps: {
       readonly source: LogSource;
+      readonly sizes: BufferSizes;
       readonly clock: Clock;
       readonly wallClockMs: () => number;
     },
@@ -77,6 +77,7 @@ export class LogCollector {
     this.#clock = deps.clock;
     this.#wallClockMs = deps.wallClockMs;
     this.#pace = pace;
+    this.#pieceBytes = deps.sizes.pieceBytes;
     this.#next = (start.after.index + 1) as Index;
     this.#chain = start.chain;
     this.#detector = new JumpDetector(
@@ -118,7 +119,7 @@ export class LogCollector {
   }
 
   #isFull(): boolean {
-    return this.#bytes >= pieceBytes || this.#entries.length >= maxEntriesOfPiece / 2;
+    return this.#bytes >= this.#pieceBytes || this.#entries.length >= maxEntriesOfPiece / 2;
   }
 
   #add(entry: Entry): void {
@@ -144,7 +145,7 @@ export class LogCollector {
     const [first] = entries;
     const last = entries.at(-1);
     if (first === undefined || last === undefined) return otherwise;
-    const [before, jumps] = [this.#chain, this.#jumps];
+    const [before, jumps, contentBytes] = [this.#chain, this.#jumps, this.#bytes];
     const chain =
       before === undefined ? undefined : { before, after: await chainAfter(before, entries) };
     const bytes = await this.#timeline.packLog({ entries, chain });
@@ -153,6 +154,6 @@ export class LogCollector {
     this.#bytes = 0;
     this.#chain = chain?.after;
     const timeMs = this.#detector.newestMs || this.#wallClockMs();
-    return { first: first.index, last: last.index, timeMs, jumps, bytes };
+    return { first: first.index, last: last.index, timeMs, jumps, bytes, contentBytes };
   }
 }

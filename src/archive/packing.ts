@@ -1,4 +1,5 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import type { XXHashAPI } from 'xxhash-wasm';
 import { Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import {
@@ -7,6 +8,7 @@ import {
   FrameDecoder,
   FrameEncoder,
   type FrameStyle,
+  frameHeaderBytes,
 } from '../storage/snapshot/lz4-frame.ts';
 
 /**
@@ -20,6 +22,7 @@ import {
  */
 const encryptedMark = Buffer.from('dqlited1');
 const nonceBytes = 12;
+const nonceEnd = encryptedMark.length + nonceBytes;
 const tagBytes = 16;
 const cipher = 'aes-256-gcm';
 
@@ -38,19 +41,64 @@ export class Damage extends Failure {
  * Checksum only the compressed blocks, which are much smaller than the input.
  */
 const style: FrameStyle = { blockBytes: 262_144, checksums: 'blocks' };
+/** The amount of content that is compressed at a time. */
+export const { blockBytes } = style;
+/** Each block has a length and a checksum. An incompressible block is stored as it is. */
+const blockOverheadBytes = 8;
 
 /** Compresses the concatenation of `parts`, and encrypts it if there is a key. */
 export async function pack(parts: readonly Uint8Array[], key: ArchiveKey): Promise<Buffer> {
-  const encoder = new FrameEncoder(await loadHashing(), style);
-  const blocks: Buffer[] = [];
-  for (const block of blocksOf(parts)) blocks.push(...encoder.block(block));
-  const end = encoder.end();
-  const frame = Buffer.concat([encoder.header(), ...blocks, end]);
-  if (key === undefined) return frame;
-  const nonce = randomBytes(nonceBytes);
-  const encryption = createCipheriv(cipher, key, nonce);
-  const encrypted = [encryption.update(frame), encryption.final()];
-  return Buffer.concat([encryptedMark, nonce, ...encrypted, encryption.getAuthTag()]);
+  const contentBytes = parts.reduce((sum, { length }) => sum + length, 0);
+  const packer = new Packer(await loadHashing(), contentBytes);
+  for (const block of blocksOf(parts)) packer.add(block);
+  // Copy the result, so that an object that waits for upload does not retain the unused space.
+  return Buffer.from(packer.finish(key));
+}
+
+/** Builds one object block by block, in a single buffer that is large enough for the worst case. */
+export class Packer {
+  readonly #encoder: FrameEncoder;
+  readonly #buffer: Buffer;
+  #end = nonceEnd + frameHeaderBytes;
+
+  constructor(hashing: XXHashAPI, mostContentBytes: number) {
+    this.#encoder = new FrameEncoder(hashing, style);
+    // The extra block leaves room for the frame's end mark.
+    const framingBytes = (Math.ceil(mostContentBytes / blockBytes) + 1) * blockOverheadBytes;
+    this.#buffer = Buffer.allocUnsafe(this.#end + mostContentBytes + framingBytes + tagBytes);
+  }
+
+  get contentBytes(): number {
+    return this.#encoder.contentSize;
+  }
+
+  /** Compresses the next block. Every block but the last must be `blockBytes` long. */
+  add(block: Buffer): void {
+    for (const bytes of this.#encoder.transientBlock(block)) this.#append(bytes);
+  }
+
+  /** Returns the object, which is encrypted in place if there is a key. */
+  finish(key: ArchiveKey): Buffer {
+    this.#append(this.#encoder.end());
+    const frame = this.#buffer.subarray(nonceEnd, this.#end);
+    frame.set(this.#encoder.header());
+    if (key === undefined) return frame;
+    const nonce = randomBytes(nonceBytes);
+    const encryption = createCipheriv(cipher, key, nonce);
+    // GCM is a stream mode, so each call returns exactly as many bytes as it is given.
+    for (let at = 0; at < frame.length; at += blockBytes) {
+      frame.set(encryption.update(frame.subarray(at, at + blockBytes)), at);
+    }
+    encryption.final();
+    this.#append(encryption.getAuthTag());
+    this.#buffer.set(Buffer.concat([encryptedMark, nonce]));
+    return this.#buffer.subarray(0, this.#end);
+  }
+
+  #append(bytes: Buffer): void {
+    this.#buffer.set(bytes, this.#end);
+    this.#end += bytes.length;
+  }
 }
 
 /** Merges parts that are contiguous in memory, as log entries typically are. */
@@ -111,7 +159,6 @@ export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Prom
 }
 
 function decrypt(name: string, bytes: Buffer, key: Buffer): Buffer {
-  const nonceEnd = encryptedMark.length + nonceBytes;
   try {
     const decryption = createDecipheriv(
       cipher,

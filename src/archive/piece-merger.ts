@@ -6,12 +6,8 @@ import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
  * above this size would cost as much CPU time as creating them did.
  */
 const smallBytes = 64 * 1024;
-/**
- * Small pieces are held in memory and merged once there are this many, or once their total size
- * reaches `mostBytes`.
- */
+/** Small pieces are held in memory, and merged at the latest once there are this many. */
 const mostPieces = 256;
-const mostBytes = 8 * 1024 ** 2;
 const removalsAtOnce = 8;
 
 /**
@@ -23,12 +19,18 @@ const removalsAtOnce = 8;
  */
 export class PieceMerger {
   readonly #timeline: Timeline;
+  readonly #mostBytes: number;
   /** The current run of consecutive small pieces. */
   #run: PackedPiece[] = [];
   #runBytes = 0;
   readonly #complete: PackedPiece[][] = [];
 
-  constructor(timeline: Timeline) {
+  /**
+   * @param mostBytes the maximum uncompressed size of a merged piece. The compressed size would not
+   * bound the memory of a merge, because database pages can compress a hundredfold.
+   */
+  constructor(timeline: Timeline, mostBytes: number) {
+    this.#mostBytes = mostBytes;
     this.#timeline = timeline;
   }
 
@@ -36,12 +38,14 @@ export class PieceMerger {
   stored(piece: PackedPiece): void {
     const isSmall = piece.bytes.length < smallBytes;
     const follows = piece.first === (this.#run.at(-1)?.last ?? Number.NaN) + 1;
-    const fits = piece.last - (this.#run[0]?.first ?? piece.first) < maxEntriesOfPiece;
+    const fits =
+      piece.last - (this.#run[0]?.first ?? piece.first) < maxEntriesOfPiece &&
+      this.#runBytes + piece.contentBytes <= this.#mostBytes;
     if (!(isSmall && follows && fits)) this.#endRun();
     if (!isSmall) return;
     this.#run.push(piece);
-    this.#runBytes += piece.bytes.length;
-    if (this.#run.length >= mostPieces || this.#runBytes >= mostBytes) this.#endRun();
+    this.#runBytes += piece.contentBytes;
+    if (this.#run.length >= mostPieces) this.#endRun();
   }
 
   async merge(): Promise<void> {

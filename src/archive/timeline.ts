@@ -9,6 +9,7 @@ import * as names from './names.ts';
 import type { ObjectStore } from './object-store.ts';
 import { type ArchiveKey, Damage, pack, unpack } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
+import { packedParts } from './snapshot-parts.ts';
 
 /**
  * The maximum number of entries in one archived log object (a piece). Pieces are listed by their
@@ -17,8 +18,6 @@ import type { ServerDigests } from './page-digests.ts';
  */
 export const maxEntriesOfPiece = 65_536;
 
-/** The uncompressed size of a snapshot part. */
-const partBytes = 16 * 1024 ** 2;
 /** The number of parts to download concurrently. Each is held in memory. */
 const partsAtOnce = 3;
 
@@ -223,16 +222,14 @@ export class Timeline {
     nowMs: number,
     persist: (upload: () => Promise<void>) => Promise<void>,
   ): Promise<number> {
-    const { h64Raw } = await loadHashing();
     // Include a timestamp in the id, so that the age of orphaned parts can be determined later.
     const id = `${nowMs}_${randomBytes(4).toString('hex')}`;
     const digests: string[] = [];
     let sizeBytes = 0;
     let storedBytes = 0;
-    for await (const part of partsOf(chunks)) {
-      digests.push(h64Raw(part).toString(16));
-      sizeBytes += part.length;
-      const bytes = await pack([part], this.#key);
+    for await (const { bytes, contentBytes, digest } of packedParts(chunks, this.#key)) {
+      digests.push(digest);
+      sizeBytes += contentBytes;
       storedBytes += bytes.length;
       await persist(() => this.#store.put(names.partName(this.#folder, id, digests.length), bytes));
     }
@@ -364,23 +361,4 @@ export class Timeline {
     if (object === undefined) throw new Failure(`${name} is missing in the archive`);
     return unpack(name, object.bytes, this.#key);
   }
-}
-
-/** Regroups a snapshot's chunks into fixed-size parts. The last part may be shorter. */
-export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  let part = Buffer.allocUnsafe(partBytes);
-  let filled = 0;
-  for await (const chunk of chunks) {
-    for (let from = 0; from < chunk.length; ) {
-      const piece = chunk.subarray(from, from + partBytes - filled);
-      part.set(piece, filled);
-      filled += piece.length;
-      from += piece.length;
-      if (filled < partBytes) continue;
-      yield part;
-      part = Buffer.allocUnsafe(partBytes);
-      filled = 0;
-    }
-  }
-  if (filled > 0) yield part.subarray(0, filled);
 }

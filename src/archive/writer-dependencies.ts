@@ -1,4 +1,5 @@
 import type { Index, Instant } from '../base/ids.ts';
+import type { BufferSizes } from './buffer-sizes.ts';
 import type { DigestUploadDependencies } from './digest-upload.ts';
 import type { LogSource } from './log-source.ts';
 import type { TimelineCause } from './timeline.ts';
@@ -6,6 +7,7 @@ import type { LeaseDependencies } from './writer-lease.ts';
 
 export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
   readonly source: LogSource;
+  readonly sizes: BufferSizes;
   /**
    * Asks the leader for its latest index, which covers every write acknowledged before the request.
    * Rejects if the leader does not respond or does not support the request.

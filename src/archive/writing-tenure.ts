@@ -9,11 +9,6 @@ import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 
 /**
- * The memory limit for packed log entries that are awaiting upload. Above this limit, reading from
- * the log pauses.
- */
-const maxWaitingBytes = 64 * 1024 ** 2;
-/**
  * The archive writer periodically asks the leader for its latest log index, and queues each
  * response until the archive has reached that index. This is the maximum length of that queue.
  */
@@ -85,7 +80,7 @@ export class WritingTenure {
     this.#snapshots = snapshots;
     this.#digests = new DigestUpload(deps, plan.timeline);
     this.#collector = new LogCollector(deps, pace, plan);
-    this.#merger = new PieceMerger(plan.timeline);
+    this.#merger = new PieceMerger(plan.timeline, deps.sizes.mergedBytes);
   }
 
   /** How far the timeline is known to be complete, or undefined if that is not yet known. */
@@ -137,7 +132,7 @@ export class WritingTenure {
    */
   async collect(last: boolean): Promise<void> {
     do {
-      if (this.#isOver || this.#hasGap || this.#waitingBytes >= maxWaitingBytes) return;
+      if (this.#isOver || this.#hasGap || this.#waitingBytes >= this.#deps.sizes.queueBytes) return;
       const piece = await this.#collector.collect(last);
       if (piece === 'gap') {
         // In archive format 1, a timeline has no running hash that missing entries would break, so

@@ -162,6 +162,7 @@ export class Daemon {
       subscriptions,
       settings,
       slowStatements,
+      memoryGuard: this.#memoryGuard,
       archive: () => this.#archive?.status,
     });
     this.#operations = operations;

@@ -34,6 +34,7 @@ import {
 } from '../operations/observe/status-report.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
+import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { ProcessMeter } from '../runtime/process/process-sample.ts';
 import { watchTurns } from '../runtime/process/turn-watch.ts';
@@ -67,6 +68,7 @@ interface ObservedModules {
   readonly settings: LiveSettings;
   readonly slowStatements: SlowStatements;
   readonly subscriptions: Subscriptions;
+  readonly memoryGuard: MemoryGuard | undefined;
   /** Returns undefined if the cluster has no archive. */
   readonly archive: () => ArchiveStatus | undefined;
 }
@@ -111,6 +113,7 @@ export class ServerOperations implements Operations {
       address: identity.address,
       nowMs: Date.now(),
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
+      lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
       space: freeSpaceOf(directory.path),
       damagedPlaces: this.#modules.replication.scrub.status.damaged,
       archive: this.#modules.archive(),

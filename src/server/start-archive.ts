@@ -1,6 +1,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
+import { bufferSizes } from '../archive/buffer-sizes.ts';
 import { readKey } from '../archive/place.ts';
 import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
@@ -9,11 +10,12 @@ import type { Consensus } from '../gateway/ports/consensus.ts';
 import type { ArchiveThreadData } from '../operations/backup/archive-messages.ts';
 import { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { DatabaseDigests } from '../operations/backup/database-digests.ts';
-import type { Config } from '../operations/settings/config.ts';
+import { type Config, memoryBudget } from '../operations/settings/config.ts';
 import { knownArchiveFormat } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
+import { garbageBytes } from './daemon-options.ts';
 
 /** The timeout for asking a member which archive format it supports. */
 const reportTimeoutMs = 2000;
@@ -103,6 +105,8 @@ function threadData({
     intervalMs: backupInterval,
     keepMs: backupKeep,
     latencyMs: config.networkLatency,
+    sizes: bufferSizes(memoryBudget(config)?.archiveBytes),
+    garbageBytes: garbageBytes(config),
     log,
   };
 }

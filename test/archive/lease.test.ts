@@ -1,6 +1,7 @@
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
 import { restore } from '../../src/archive/restore.ts';
 import type { Index, ServerId } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
@@ -29,6 +30,7 @@ function world() {
     source.members = members as ServerId[];
     const client = { isAlive: true };
     const writer = new ArchiveWriter({
+      sizes: bufferSizes(),
       archive: new Archive(bucket.seenBy(client), 'cluster', undefined),
       source,
       newestEntry: async () => log.entries.length as Index,

@@ -1,5 +1,6 @@
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
 import { decodeHolder } from '../../src/archive/holder.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index } from '../../src/base/ids.ts';
@@ -301,6 +302,7 @@ export class SimulatedWorld {
     const life: Life = Object.assign(self, {
       frozenUntil: 0,
       writer: new ArchiveWriter({
+        sizes: bufferSizes(),
         archive: new Archive(store, 'cluster', undefined),
         source: member,
         newestEntry: () => this.#newestEntry(),

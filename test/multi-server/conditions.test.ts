@@ -164,3 +164,19 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   process.kill(daemon.processId, 'SIGUSR2');
   await shows(t, server, ['archive_failing', 'archive_lagging']);
 });
+
+t.test('a server that stays close to its memory limit', async (t) => {
+  const directory = join(await temporaryDirectory(t), 'data');
+  const daemon = await startDaemon({
+    directory,
+    flags: ['--memory-limit', '320MiB'],
+    preload: join(import.meta.dirname, 'ballast-on-signal.mjs'),
+  });
+  t.teardown(() => daemon.kill());
+  const server = { address: daemon.address, directory };
+  await shows(t, server, []);
+  process.kill(daemon.processId, 'SIGUSR2');
+  t.match(await shows(t, server, ['memory_exhausted']), /^next: .*--memory-limit/m);
+  process.kill(daemon.processId, 'SIGUSR2');
+  await shows(t, server, []);
+});

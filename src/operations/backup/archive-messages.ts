@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
+import type { BufferSizes } from '../../archive/buffer-sizes.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
@@ -15,6 +16,9 @@ export interface ArchiveThreadData {
   readonly intervalMs: number;
   readonly keepMs: number;
   readonly latencyMs: number;
+  readonly sizes: BufferSizes;
+  /** The growth in buffer memory that forces a garbage collection. If undefined, V8 decides. */
+  readonly garbageBytes: number | undefined;
   /** The port for reading the log from the Raft thread. */
   readonly log: MessagePort;
 }

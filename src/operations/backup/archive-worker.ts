@@ -6,7 +6,9 @@ import { timelineCauses } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/log-feed.ts';
 import { system } from '../../native/system.ts';
+import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { Channel } from '../../threads/channel.ts';
 import { type ArchiveThreadData, services } from './archive-messages.ts';
 
@@ -22,6 +24,8 @@ const progressMs = 500;
  */
 async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   system.setThreadPriority(priority);
+  collectWhenIdle();
+  if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
   const store = await openPlace(data.place);
   const channel = new Channel(port, nodeClock);
   const main = channel.remote(services.mainThread);

@@ -12,6 +12,7 @@ export const conditionTable = {
   disk_full: { severity: 'critical', title: 'Disk full' },
   no_leader: { severity: 'critical', title: 'No leader' },
   data_set_aside: { severity: 'critical', title: 'Data set aside' },
+  memory_exhausted: { severity: 'critical', title: 'Memory exhausted' },
   no_spare_voter: { severity: 'warning', title: 'One failure from a stop' },
   disk_damaged: { severity: 'warning', title: 'Disk damaged' },
   disk_nearly_full: { severity: 'warning', title: 'Disk nearly full' },

@@ -15,6 +15,8 @@ export interface OwnFacts {
   readonly address: string;
   readonly nowMs: number;
   readonly lacksSpace: boolean;
+  /** Whether the server has been throttling requests for some time to stay within --memory-limit. */
+  readonly lacksMemory: boolean;
   /** Undefined if the file system doesn't report it. */
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The number of corrupt regions found in the server's files since it started. */
@@ -64,6 +66,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
   return [
     ...certificateConditions(facts),
     ...diskConditions(facts),
+    ...memoryConditions(facts),
     ...damageConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
     ...archiveConditions(facts),
@@ -121,6 +124,13 @@ function diskConditions({ address, lacksSpace, space }: OwnFacts): Condition[] {
   const cause = `only ${Math.floor(freeBytes / MIB)} of ${Math.floor(totalBytes / MIB)} MiB are free on its disk`;
   const next = `free space on the disk of ${address}, or enlarge it, before writes fail`;
   return [condition('disk_nearly_full', { address, cause, next })];
+}
+
+function memoryConditions({ address, lacksMemory }: OwnFacts): Condition[] {
+  if (!lacksMemory) return [];
+  const cause = 'it is close to its --memory-limit, so it delays or rejects SQL requests';
+  const next = `reduce the load on ${address}, or restart it with a higher --memory-limit`;
+  return [condition('memory_exhausted', { address, cause, next })];
 }
 
 function damageConditions({ address, damagedPlaces }: OwnFacts): Condition[] {

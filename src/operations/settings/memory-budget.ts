@@ -44,6 +44,8 @@ export interface MemoryBudget {
    * for each follower.
    */
   readonly logBytes: number;
+  /** How much of the log may be queued for upload to the archive. */
+  readonly archiveBytes: number;
   /**
    * How many bytes of unreachable buffers a thread may accumulate before it forces a garbage
    * collection.
@@ -88,6 +90,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
     limitBytes,
     cacheBytes: memory ?? Math.floor(cacheBytes / MIB) * MIB,
     logBytes: Math.min(64 * MIB, share(32)),
+    archiveBytes: share(16),
     garbageBytes: share(20),
     engineBytes: share(3),
     hasSmallHeaps: bytes < 768 * MIB,

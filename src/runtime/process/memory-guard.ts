@@ -12,6 +12,8 @@ const reclaimPauseMs = { usual: 1000, urgent: 100 } as const;
  * the memory usage.
  */
 const releasedTogether = 64;
+/** Brief throttling is normal in a burst of work. After this long, it needs an operator. */
+const exhaustedAfterMs = 3000;
 
 /** The fractions of the memory limit at which each measure takes effect. */
 export const memoryMarks = {
@@ -63,6 +65,7 @@ export class MemoryGuard {
   #reclaimedAt = Number.NEGATIVE_INFINITY;
   #readAt = Number.NEGATIVE_INFINITY;
   #lastBytes = 0;
+  #throttlingSince: number | undefined;
 
   constructor(deps: MemoryGuardDependencies) {
     this.#deps = deps;
@@ -74,6 +77,12 @@ export class MemoryGuard {
       deps.queue.reserve = (bytes) => reservations.reserve(bytes);
     }
     this.#timer = deps.clock.after(guardIntervalMs, () => this.#check());
+  }
+
+  /** Whether requests have been throttled continuously for at least `exhaustedAfterMs`. */
+  get isExhausted(): boolean {
+    const since = this.#throttlingSince;
+    return since !== undefined && this.#deps.clock.now() - since >= exhaustedAfterMs;
   }
 
   stop(): void {
@@ -101,9 +110,11 @@ export class MemoryGuard {
     if (share >= memoryMarks.reclaim && isDue) void this.#reclaim();
     if (queue === undefined) return;
     if (share < memoryMarks.throttle) {
+      this.#throttlingSince = undefined;
       queue.release(releasedTogether);
       return;
     }
+    this.#throttlingSince ??= clock.now();
     onThrottle(bytes);
     queue.hold(share < memoryMarks.stop ? 1 : 0);
   }

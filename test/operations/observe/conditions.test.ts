@@ -26,6 +26,7 @@ const healthy = {
   address: 'a:1',
   nowMs: 1e12,
   lacksSpace: false,
+  lacksMemory: false,
   space: undefined,
   damagedPlaces: 0,
   archive: undefined,

@@ -39,10 +39,13 @@ t.test('near the limit requests slow down, then stop and fail, and then go on', 
   wait('gone').cancel();
   for (const name of ['a', 'b']) wait(name);
   t.same(await runAt(85), ['a']);
+  t.notOk(guard.isExhausted, 'brief throttling is not reported');
   t.same(await runAt(95, memoryWaitMs), ['b: memoryLimit']);
+  t.ok(guard.isExhausted);
   for (const name of ['c', 'd']) wait(name);
   t.same(await runAt(60), ['c', 'd']);
   t.notOk(queue.isHolding);
+  t.notOk(guard.isExhausted);
 });
 
 t.test('only small steps of a small heap may pass the throttle mark', async (t) => {

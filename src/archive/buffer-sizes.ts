@@ -1,0 +1,25 @@
+/** The sizes that bound the archive writer's memory. */
+export interface BufferSizes {
+  /** Reading from the log pauses while this much compressed data is awaiting upload. */
+  readonly queueBytes: number;
+  /** A piece of the log is closed and uploaded once its entries reach this size. */
+  readonly pieceBytes: number;
+  /** The maximum uncompressed size of a piece that is merged from small ones. */
+  readonly mergedBytes: number;
+}
+
+const largestQueueBytes = 64 * 1024 ** 2;
+
+/**
+ * Returns the buffer sizes for a server. Readers of the archive accept pieces of any size, so
+ * servers with different memory limits can take turns writing it.
+ * @param budgetBytes the archive's share of the server's memory limit, if there is one
+ */
+export function bufferSizes(budgetBytes = largestQueueBytes): BufferSizes {
+  const queueBytes = Math.min(budgetBytes, largestQueueBytes);
+  return {
+    queueBytes,
+    pieceBytes: queueBytes / 8,
+    mergedBytes: queueBytes / 2,
+  };
+}
