@@ -26,8 +26,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: db, instance: b }
             exp_annotations:
-              summary: The next failure stops the cluster db
-              description: Too many voters are gone or do not follow. `dqlited cluster list` shows which.
+              summary: Cluster db will lose its quorum if another voter fails
+              description: The cluster has only just enough healthy voters. Run `dqlited cluster list` to see whether any are down or not replicating.
       - eval_time: 5m
         alertname: DqlitedNoLeader
       - eval_time: 5m
@@ -37,15 +37,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: db, instance: b }
             exp_annotations:
-              summary: The server b does not answer
-              description: Look at its log, and start it again.
+              summary: Server b is unreachable
+              description: Prometheus cannot scrape the server. Check its log, and restart it if it has stopped.
       - eval_time: 10m
         alertname: DqlitedNoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: db }
             exp_annotations:
-              summary: The cluster db has no leader
-              description: Neither reads nor writes are answered. `dqlited status` on each server says why there is no leader.
+              summary: Cluster db has no leader
+              description: The cluster cannot serve writes or linearizable reads. Run `dqlited status` on each server to find out why.
   # A server stays down for hours. A target that is not dqlited is also down.
   - interval: 1m
     input_series:
@@ -61,8 +61,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: db, instance: a }
             exp_annotations:
-              summary: The server a does not answer
-              description: Look at its log, and start it again.
+              summary: Server a is unreachable
+              description: Prometheus cannot scrape the server. Check its log, and restart it if it has stopped.
   # The disk takes a second to respond.
   - interval: 1m
     input_series:
@@ -80,8 +80,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: db, instance: a }
             exp_annotations:
-              summary: Writes to the disk of a take 991ms
-              description: Each write of a client waits for the disks of a majority. Look for other programs that use this disk.
+              summary: The p99 disk write latency on a is 991ms
+              description: Every write waits until a majority of the voters have flushed it to disk. Check whether another program is using this disk.
 
   # An active condition fires its alert, and one with the value 0 does not.
   - interval: 15s
@@ -100,12 +100,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: db, instance: a, name: certificate_expired }
             exp_annotations:
-              summary: A certificate of a has expired
-              description: Clients and servers refuse it. Renew it with `dqlited cert renew`.
+              summary: A certificate on a has expired
+              description: Clients and other servers reject the certificate. Renew it with `dqlited cert renew`.
       - eval_time: 2m
         alertname: DqlitedDiskFull
         exp_alerts:
           - exp_labels: { severity: critical, job: db, instance: a }
             exp_annotations:
-              summary: The disk of a is full
-              description: The server takes no writes until there is space.
+              summary: The disk on a is full
+              description: The server cannot store writes. Free up space or enlarge the disk.

@@ -19,8 +19,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The cluster {{ $labels.job }} has no leader
-          description: Neither reads nor writes are answered. `dqlited status` on each server says why there is no leader.
+          summary: Cluster {{ $labels.job }} has no leader
+          description: The cluster cannot serve writes or linearizable reads. Run `dqlited status` on each server to find out why.
 
       - alert: DqlitedDown
         expr: up == 0 and on (job, instance) instance:dqlited:seen
@@ -28,8 +28,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The server {{ $labels.instance }} does not answer
-          description: Look at its log, and start it again.
+          summary: Server {{ $labels.instance }} is unreachable
+          description: Prometheus cannot scrape the server. Check its log, and restart it if it has stopped.
 
       - alert: DqlitedNotReady
         expr: dqlited_ready == 0
@@ -37,8 +37,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The server {{ $labels.instance }} is not ready
-          description: It knows no leader, or it does not keep up. `dqlited health` on this server names the reason.
+          summary: Server {{ $labels.instance }} is not ready
+          description: The server has no leader or is falling behind. Run `dqlited health` on it to see which check fails.
 
       - alert: DqlitedNoFailureTolerated
         expr: >-
@@ -49,8 +49,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The next failure stops the cluster {{ $labels.job }}
-          description: Too many voters are gone or do not follow. `dqlited cluster list` shows which.
+          summary: Cluster {{ $labels.job }} will lose its quorum if another voter fails
+          description: The cluster has only just enough healthy voters. Run `dqlited cluster list` to see whether any are down or not replicating.
 
       - alert: DqlitedMemberBehind
         expr: dqlited_raft_member_lag_entries{role!="spare"} > 10000
@@ -58,16 +58,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The server {{ $labels.address }} is {{ $value | humanize }} entries behind its leader
-          description: It does not help to commit writes. Check its disk and its network.
+          summary: Server {{ $labels.address }} is {{ $value | humanize }} entries behind the leader
+          description: A lagging server does not contribute to commits. Check its disk and its network connection.
 
       - alert: DqlitedDiskFull
         expr: dqlited_disk_full == 1 or max without (name) (dqlited_condition{name="disk_full"}) == 1
         labels:
           severity: critical
         annotations:
-          summary: The disk of {{ $labels.instance }} is full
-          description: The server takes no writes until there is space.
+          summary: The disk on {{ $labels.instance }} is full
+          description: The server cannot store writes. Free up space or enlarge the disk.
 
       - alert: DqlitedDiskNearlyFull
         expr: dqlited_condition{name="disk_nearly_full"} == 1
@@ -75,8 +75,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The disk of {{ $labels.instance }} is nearly full
-          description: Free space, or enlarge the disk, before writes fail.
+          summary: The disk on {{ $labels.instance }} is nearly full
+          description: Free up space or enlarge the disk before writes start to fail.
 
       - alert: DqlitedDiskFillsUp
         expr: >-
@@ -86,16 +86,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full within a day
-          description: '{{ $value | humanize1024 }}B are left in a day if it goes on like this.'
+          summary: The disk on {{ $labels.instance }} will be full within a day
+          description: At the current rate, the projected free space in 24 hours is {{ $value | humanize1024 }}B. Free up space or enlarge the disk.
 
       - alert: DqlitedDiskDamage
         expr: max without (name) (dqlited_condition{name="disk_damaged"} == 1) or increase(dqlited_disk_damage_total[1d]) > 0
         labels:
           severity: warning
         annotations:
-          summary: The disk of {{ $labels.instance }} has damaged files
-          description: The server repairs them while it runs. But such a disk often fails soon, so replace it.
+          summary: The disk on {{ $labels.instance }} has corrupt data
+          description: The server repairs the damage automatically, but corruption often precedes a disk failure. Replace the disk.
 
       - alert: DqlitedArchiveLags
         expr: max by (job) (dqlited_archive_lags or dqlited_condition{name="archive_lagging"}) > 0
@@ -103,8 +103,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The archive of the cluster {{ $labels.job }} lags behind
-          description: The newest writes are not in it. `dqlited status` says which server writes it, and why it cannot.
+          summary: The backup archive of cluster {{ $labels.job }} is lagging
+          description: Recent writes have not been backed up. Run `dqlited status` to see which server is writing the archive and why it is behind.
 
       - alert: DqlitedArchiveFailing
         expr: dqlited_condition{name="archive_failing"} == 1
@@ -112,40 +112,40 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The server {{ $labels.instance }} cannot use the archive
-          description: The newest writes may not be backed up. `dqlited status` names the error.
+          summary: Server {{ $labels.instance }} cannot use the backup archive
+          description: Recent writes may not have been backed up. Run `dqlited status` to see the error.
 
       - alert: DqlitedCertificateExpiring
         expr: dqlited_condition{name="certificate_expiring"} == 1
         labels:
           severity: warning
         annotations:
-          summary: A certificate of {{ $labels.instance }} expires soon
-          description: Renew it with `dqlited cert renew`. `dqlited status` says which one it is.
+          summary: A certificate on {{ $labels.instance }} expires soon
+          description: Run `dqlited status` to see which certificate is expiring, and renew it with `dqlited cert renew`.
 
       - alert: DqlitedCertificateExpired
         expr: dqlited_condition{name="certificate_expired"} == 1
         labels:
           severity: critical
         annotations:
-          summary: A certificate of {{ $labels.instance }} has expired
-          description: Clients and servers refuse it. Renew it with `dqlited cert renew`.
+          summary: A certificate on {{ $labels.instance }} has expired
+          description: Clients and other servers reject the certificate. Renew it with `dqlited cert renew`.
 
       - alert: DqlitedCaExpiring
         expr: dqlited_condition{name="ca_expiring"} == 1
         labels:
           severity: warning
         annotations:
-          summary: The CA of {{ $labels.instance }} expires soon
-          description: Replace it with `dqlited cert rotate`.
+          summary: The CA certificate on {{ $labels.instance }} expires soon
+          description: Replace the CA with `dqlited cert rotate`.
 
       - alert: DqlitedCaExpired
         expr: dqlited_condition{name="ca_expired"} == 1
         labels:
           severity: critical
         annotations:
-          summary: The CA of {{ $labels.instance }} has expired
-          description: Clients and servers refuse each other. Replace it with `dqlited cert rotate`.
+          summary: The CA certificate on {{ $labels.instance }} has expired
+          description: New TLS connections are failing. Replace the CA with `dqlited cert rotate`.
 
       - alert: DqlitedClusterSplit
         expr: max by (job) (dqlited_condition{name="cluster_split"}) == 1
@@ -153,15 +153,15 @@ groups:
           severity: critical
         annotations:
           summary: A member of {{ $labels.job }} belongs to a different cluster
-          description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`. `dqlited status` on them says what to do.
+          description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`. Run `dqlited status` on the old servers for instructions.
 
       - alert: DqlitedDataSetAside
         expr: dqlited_condition{name="data_set_aside"} == 1
         labels:
           severity: critical
         annotations:
-          summary: The server {{ $labels.instance }} has set data aside
-          description: It may be the only copy of acknowledged writes. `dqlited status` on this server says how to read it.
+          summary: Server {{ $labels.instance }} has set data aside
+          description: These files may hold the only copy of some acknowledged writes. Run `dqlited status` on this server to see how to extract the data.
 
       - alert: DqlitedSettingsDiffer
         expr: max by (job) (dqlited_condition{name="settings_differ"}) == 1
@@ -169,8 +169,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The servers of the cluster {{ $labels.job }} have different settings
-          description: The cluster behaves differently after a failover. `dqlited status` names the settings.
+          summary: The servers in cluster {{ $labels.job }} have different settings
+          description: The cluster may behave differently after a failover. Run `dqlited status` to see which settings differ.
 
       - alert: DqlitedSlowDisk
         expr: >-
@@ -180,16 +180,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Writes to the disk of {{ $labels.instance }} take {{ $value | humanizeDuration }}
-          description: Each write of a client waits for the disks of a majority. Look for other programs that use this disk.
+          summary: The p99 disk write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: Every write waits until a majority of the voters have flushed it to disk. Check whether another program is using this disk.
 
       - alert: DqlitedLeaderChanges
         expr: increase(dqlited_raft_leader_changes_total[15m]) > 3
         labels:
           severity: warning
         annotations:
-          summary: The cluster {{ $labels.job }} often changes its leader
-          description: Writes wait during each change. The usual reasons are a slow network, and a --network-latency that is too small for it.
+          summary: Cluster {{ $labels.job }} has frequent leader changes
+          description: Writes stall during each leader change. The usual cause is a network that is slower than --network-latency assumes.
 
       - alert: DqlitedSlowWrites
         expr: >-
@@ -199,8 +199,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: One of a hundred writes on {{ $labels.instance }} takes {{ $value | humanizeDuration }}
-          description: dqlited_request_phase_seconds_total tells whether they wait for the write lock or for other servers.
+          summary: The p99 write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: Check dqlited_request_phase_seconds_total to see whether writes are waiting for the write lock or for replication.
 
       - alert: DqlitedBusy
         expr: rate(dqlited_event_loop_busy_seconds_total[5m]) > 0.9
@@ -208,8 +208,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The main thread of {{ $labels.instance }} has no time left
-          description: Requests wait for it. `dqlited top` shows what the clients do.
+          summary: The main thread of {{ $labels.instance }} is saturated
+          description: Requests are queuing for the main thread. Run `dqlited top` to see what clients are running.
 
       - alert: DqlitedMemoryExhausted
         expr: dqlited_condition{name="memory_exhausted"} == 1
