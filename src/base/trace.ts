@@ -2,9 +2,9 @@
  * The trace categories and their descriptions, used by the `--trace` setting and docs/tracing.md.
  */
 export const traceParts = {
-  requests: 'Every request of a client: its SQL, what it waited for, and its answer',
+  requests: 'Every client request: its SQL, what it waited for, and its response',
   sql: 'Every statement that SQLite has executed, and every transaction from the log that was applied to a database',
-  raft: 'The decisions of Raft: the log entry of each write, commits, votes, changes of the leader',
+  raft: 'Raft events: the log entry for each write, commits, votes and leadership changes',
   peers: 'Every message between servers',
   disk: 'Every durable write of the log, the term and the vote',
   snapshots: 'Snapshots that are written, sent and received',

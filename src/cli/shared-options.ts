@@ -56,7 +56,7 @@ function withTls(command: Command): Command {
     new Option('--tls-ca <FILE[,FILE…]>', 'the CA certificates to trust').argParser(
       parserOf(paths),
     ),
-    new Option('--tls <required|optional>', 'optional: also connect to servers without TLS')
+    new Option('--tls <required|optional>', 'whether servers must use TLS')
       .choices(['required', 'optional'])
       .argParser(parserOf(choice(['required', 'optional'])))
       .default('required'),

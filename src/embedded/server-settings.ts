@@ -228,7 +228,7 @@ export interface ServerSettings {
   readonly slowDiskHandover?: number | string;
   /**
    * Number of log entries after which the server takes a snapshot.
-   * A lower value makes restarts faster, at the cost of more disk writes.
+   * The log must also have grown by a quarter of the size of the last snapshot. A lower value makes restarts faster, at the cost of more disk writes.
    * Default: `4096`
    */
   readonly snapshotThreshold?: number;
@@ -415,7 +415,7 @@ export interface ServerSettings {
   /**
    * Maximum number of 4096-byte pages that one transaction may change.
    * See also [large transactions](operations.md#large-transactions).
-   * Default: limited only by --memory
+   * Default: limited only by disk space and memory
    */
   readonly maxTransactionPages?: number;
   /**

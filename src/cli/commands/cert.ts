@@ -50,7 +50,7 @@ export function addCertCommands(program: Command, terminal: Terminal): void {
 function withFolder(command: Command): Command {
   return command.option(
     '--dir <DIR>',
-    'the folder with the CA and its certificates',
+    'the directory with the CA and its certificates',
     parsePath,
     defaultFolder,
   );

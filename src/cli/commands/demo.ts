@@ -30,7 +30,7 @@ export function addDemoCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The demo starts three servers on free local ports, along with clients that write to them. The data
-lives in a temporary folder, which is removed on exit. The exit code is 0 if no acknowledged write
+lives in a temporary directory, which is removed on exit. The exit code is 0 if no acknowledged write
 was lost.
 
 The servers run with --network-latency 50, so an election starts about 0.25 s after the leader's

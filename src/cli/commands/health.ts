@@ -19,7 +19,9 @@ const TIMEOUT_MS = 5000;
 export function addHealthCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('health')
-    .description('check whether the local server is ready: it is the leader or knows the leader')
+    .description(
+      'check whether the local server is ready: it knows the leader, has applied the committed log, and serves its databases',
+    )
     .option('--live', 'check only that the server responds, like /livez')
     .addHelpText(
       'after',

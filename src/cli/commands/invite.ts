@@ -32,11 +32,11 @@ export function addInviteCommand(cluster: Command, terminal: Terminal): void {
       `print one token per server, valid only for that server; each is ${hostForm}`,
       addServer,
     )
-    .option('--dir <DIR>', `the folder with the CA (default: "${defaultFolder}")`, parsePath)
+    .option('--dir <DIR>', `the directory with the CA (default: "${defaultFolder}")`, parsePath)
     .addHelpText(
       'after',
       `
-Run it on a machine that has a running server and the folder created by \`dqlited cert init\`. A token can be
+Run it on a machine that has a running server and the directory created by \`dqlited cert init\`. A token can be
 used once. It expires after an hour, or when that server restarts.
 
 Example:

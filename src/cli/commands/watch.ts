@@ -44,7 +44,7 @@ export function addWatchCommand(program: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         '--format <json|typed>',
-        'typed is lossless, and distinguishes blobs from text',
+        'the output format; typed is lossless, and distinguishes blobs from text',
       ).choices(['json', 'typed']),
     )
     .addHelpText(

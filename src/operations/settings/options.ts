@@ -99,7 +99,7 @@ export const settings = {
     fallback: 4096,
     group: 'storage',
     doc: 'Number of log entries after which the server takes a snapshot',
-    note: 'A lower value makes restarts faster, at the cost of more disk writes.',
+    note: 'The log must also have grown by a quarter of the size of the last snapshot. A lower value makes restarts faster, at the cost of more disk writes.',
   }),
   snapshotTrailing: setting({
     kind: integer('N', 4, 1_000_000_000),
@@ -282,7 +282,7 @@ export const settings = {
   }),
   maxTransactionPages: optional({
     kind: integer('N', 16, 2 ** 31),
-    unset: 'limited only by --memory',
+    unset: 'limited only by disk space and memory',
     group: 'limits',
     doc: 'Maximum number of 4096-byte pages that one transaction may change',
     note: 'See also [large transactions](operations.md#large-transactions).',
