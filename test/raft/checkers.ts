@@ -29,7 +29,7 @@ export class Checkers {
 
   /**
    * "Log Matching: if two logs contain an entry with the same index and term, then the logs are
-   * identical".
+   * identical in all entries up through the given index".
    */
   stepped(on: TestServer, { persist }: Effects): void {
     for (const entry of persist?.append ?? []) {

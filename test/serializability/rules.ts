@@ -107,8 +107,8 @@ export const rules: Readonly<Record<string, Rule>> = {
     schema: `CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, owner);
       CREATE TABLE IF NOT EXISTS lines (id INTEGER PRIMARY KEY AUTOINCREMENT, parent, owner)`,
     async run(sql, random, id) {
-      // With reserved ids, the SELECT may take an id that another transaction holds. OR REPLACE
-      // would then overwrite its row, if the server let it.
+      // REPLACE … SELECT bypasses id reservation, so SQLite may choose a rowid that another
+      // transaction has reserved. Neither transaction must overwrite the other's row.
       const source = random.int(0, 3) === 0 ? `SELECT ${id}` : `VALUES (${id})`;
       const [order] = await sql.numbers(`REPLACE INTO orders (owner) ${source} RETURNING id`);
       const line = `(NULL, ${order}, ${id})`;

@@ -49,8 +49,8 @@ export class LeadershipScenarios {
   }
 
   /**
-   * Transfers leadership in the same turn as a write, often while the leader's disk is slower than
-   * the others.
+   * Transfers leadership in the same event loop iteration as a write, often while the leader's disk
+   * is slower than the others.
    */
   transferWithWrite(): void {
     const [leader] = this.#deps.operators.leaders;

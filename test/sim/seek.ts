@@ -13,8 +13,8 @@ export interface Found {
 export interface Search {
   readonly found: Found | undefined;
   /**
-   * The seeds that failed by violating an invariant that the bug does not list. They do not count
-   * as finding the bug.
+   * Failures other than the violations that the planted bug is expected to cause, one per seed.
+   * They do not count as finding the bug.
    */
   readonly otherFailures: readonly string[];
   readonly cpuSeconds: number;

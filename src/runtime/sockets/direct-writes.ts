@@ -59,7 +59,7 @@ export class SocketWriter implements ConnectionWriter {
 
   /**
    * Sends bytes. Returns true if the kernel accepted all of them. Otherwise they are still pending,
-   * and the caller must not modify them. Does nothing if the socket is closing.
+   * and the caller must not modify them. Bytes sent to a closing socket are discarded.
    */
   write(bytes: Uint8Array): boolean {
     if (!this.#direct) {

@@ -72,7 +72,7 @@ interface Pool {
   readonly fill: (slot: number, page: Uint8Array) => void;
 }
 
-/** The main thread's access to the pages in the checkpoint. */
+/** Gives the main thread access to the pages in the checkpoint. */
 export class CheckpointSource implements PageSource {
   readonly #file: PageFile;
   readonly #pool: Pool;
