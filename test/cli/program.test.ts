@@ -329,6 +329,11 @@ t.test('with one server', async (t) => {
     });
   });
 
+  await t.test('assigning the role that a server already has succeeds', async (t) => {
+    const ended = await dqlited(['cluster', 'assign', ...servers, '1', 'voter']);
+    t.match(ended, { code: 0, err: /is already a voter/ });
+  });
+
   await t.test('the only voter can be neither removed nor demoted', async (t) => {
     for (const change of [
       ['remove', '1'],

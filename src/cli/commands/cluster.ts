@@ -148,6 +148,11 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     .action(async (server: string, wanted: Role, options: ChangeOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const member = await memberOf(server, options, signal);
+      // The protocol reports this case as an invalid role, which would mislead the operator.
+      if (member.role === wanted) {
+        say(terminal, `server ${member.id} at ${member.address} is already a ${wanted}`);
+        return;
+      }
       await new Cluster(options.servers, options.dial).assign(
         member.id,
         wanted,
