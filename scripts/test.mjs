@@ -12,6 +12,7 @@ import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } fr
 import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { installedProgram } from './installed-program.mjs';
 import { childCpuSeconds, runInParallel } from './parallel.mjs';
 import { Progress } from './progress.mjs';
 import { setUpOrExit } from './setup.mjs';
@@ -69,6 +70,7 @@ await setUpOrExit();
 // Imported dynamically, because the compiler is not installed until setup has run.
 const { compiledPath, compileTests } = await import('./compile-tests.mjs');
 await compileTests();
+const program = installedProgram(root);
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
 // and compilation are not charged to the first task.
 childCpuSeconds();
@@ -241,7 +243,13 @@ function failures(lines) {
  * threads of another file's servers.
  */
 function run(args, environment) {
-  const env = { ...inherited, ...noTelemetry, ...environment, TAP_TIMEOUT: '300' };
+  const env = {
+    ...inherited,
+    ...noTelemetry,
+    ...environment,
+    TAP_TIMEOUT: '300',
+    TEST_PROGRAM: program,
+  };
   const stdio = ['ignore', 'pipe', 'pipe'];
   const child = spawn(process.execPath, args, { cwd: root, stdio, env, detached: true });
   running.add(child);

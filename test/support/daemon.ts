@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { freePort, type ServerCommand, type ServerProcess, startServer } from './server-process.ts';
+import { textSetting } from './settings.ts';
 
 export interface DaemonOptions {
   /** The port to listen on. Defaults to a free port. */
@@ -21,8 +22,8 @@ export interface DaemonOptions {
   readonly command?: string;
 }
 
-/** The path of the `dqlited` program. */
-export const program = join(import.meta.dirname, '../../bin/dqlited');
+/** The path of the `dqlited` program. The test runner provides one that skips the setup check. */
+export const program = textSetting('TEST_PROGRAM', join(import.meta.dirname, '../../bin/dqlited'));
 
 /** Builds the command line for `dqlited start`. */
 export function daemonCommand(options: DaemonOptions & { readonly port: number }): ServerCommand {

@@ -1,0 +1,21 @@
+/**
+ * In a checkout, bin/dqlited checks on every start whether the build is up to date, which takes
+ * about a quarter of a short command's time. The test runner has already run the setup, so it gives
+ * the tests the same executable in a directory without sources, like that of an installed package.
+ */
+import { copyFileSync, mkdirSync, renameSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** Returns the path of a `dqlited` executable that runs the build in `root` without any setup. */
+export function installedProgram(root) {
+  const folder = join(root, 'node_modules/.cache/installed');
+  mkdirSync(join(folder, 'bin'), { recursive: true });
+  const entries = { dist: symlinkSync, 'package.json': copyFileSync, 'bin/dqlited': copyFileSync };
+  for (const [name, create] of Object.entries(entries)) {
+    // Replace each entry atomically, because the tests of another run may be using it.
+    const temporary = join(folder, `${name}.${process.pid}`);
+    create(join(root, name), temporary);
+    renameSync(temporary, join(folder, name));
+  }
+  return join(folder, 'bin/dqlited');
+}
