@@ -21,6 +21,7 @@ import { nodeRelease } from '../interop/tools.ts';
 import { daemonFor, directoryUntilExit, startDaemon } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, launchServer } from '../support/server-process.ts';
+import { removeTestTools } from '../support/test-tools.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(1_100_000);
@@ -147,13 +148,17 @@ t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
   t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
 });
 
-/** Creates a repository from this checkout's files, including uncommitted changes. */
+/**
+ * Creates a repository from this checkout's files, including uncommitted changes, but without the
+ * tests and their tools.
+ */
 async function commitWorkingFiles() {
   const list = ['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   for (const name of (await run(root, list)).stdout.split('\0').filter(Boolean)) {
     const isNeeded = !name.startsWith('test/') && existsSync(join(root, name));
     if (isNeeded) cpSync(join(root, name), join(source, name));
   }
+  removeTestTools(source);
   const git = ['git', '-c', 'user.name=test', '-c', 'user.email=test@example.invalid'];
   for (const args of ['init --quiet', 'add --all', 'commit --quiet --no-gpg-sign -m all']) {
     await run(source, [...git, ...args.split(' ')]);
@@ -162,12 +167,13 @@ async function commitWorkingFiles() {
 
 /**
  * Returns a directory with a cargo wrapper that reuses the checkout's compiled crates, so that only
- * the addon itself is recompiled.
+ * the addon itself is recompiled, and without optimization.
  */
 function cargoWithCrates() {
   const tools = folder('tools');
   const target = join(root, 'native-aio/target');
-  const script = `#!/bin/sh\nmkdir -p '${target}' && ln -sfn '${target}' target && exec '${cargo}' "$@"\n`;
+  const flags = '--config profile.release.package.native-aio.opt-level=0';
+  const script = `#!/bin/sh\nmkdir -p '${target}' && ln -sfn '${target}' target && exec '${cargo}' "$@" ${flags}\n`;
   writeFileSync(join(tools, 'cargo'), script, { mode: 0o755 });
   return tools;
 }

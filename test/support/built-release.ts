@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { outside } from './outside.ts';
+import { removeTestTools } from './test-tools.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -53,7 +54,8 @@ function build(commit: string, checkout: string): void {
     run(process.execPath, join(checkout, 'scripts/build.mjs'));
   } else {
     // The release needs different packages, so run it once to make it install its own.
-    run(program, '--version');
+    removeTestTools(checkout);
+    run('env', 'npm_config_prefer_offline=true', program, '--version');
   }
   // Without its sources, the release behaves as if installed, and skips the build check at startup.
   renameSync(join(checkout, 'src'), join(checkout, 'compiled-src'));
