@@ -17,6 +17,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { SourceMap } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, transform, version } from 'esbuild';
@@ -86,6 +87,20 @@ export async function compileVariant(path, source) {
   return tree;
 }
 
+/** Rewrites the stack frames in `text` that refer to compiled files to refer to their sources. */
+export function withSourcePositions(text) {
+  if (!text.includes('.cache/compiled/')) return text;
+  const frames = /(?<![^\s(])[^\s(]*\.cache\/compiled\/([\w./-]+)\.mjs:(\d+):(\d+)/g;
+  return text.replace(frames, (frame, name, line, column) => {
+    const mapPath = join(compiledRoot, `${name}.mjs.map`);
+    if (!existsSync(mapPath)) return frame;
+    const map = new SourceMap(JSON.parse(readFileSync(mapPath, 'utf8')));
+    const { originalLine, originalColumn } = map.findEntry(line - 1, column - 1);
+    if (originalLine === undefined) return frame;
+    return `${name}.ts:${originalLine + 1}:${originalColumn + 1}`;
+  });
+}
+
 function readManifest() {
   return existsSync(manifestPath) ? JSON.parse(readFileSync(manifestPath, 'utf8')) : {};
 }
@@ -93,12 +108,14 @@ function readManifest() {
 /** Compiles `source` as the content of the file at `path`, and writes the result into `tree`. */
 async function compileFile(path, source, tree = compiledRoot) {
   const file = join(root, path);
-  const { code } = await transform(source, {
+  const { code, map } = await transform(source, {
     loader: 'ts',
     format: 'esm',
     target: 'node20.19',
     sourcefile: file,
-    sourcemap: 'inline',
+    // Node parses a linked source map in every process and thread that loads the module. Link only
+    // those of the tests, whose source tap quotes. `withSourcePositions` reads the others on demand.
+    sourcemap: path.startsWith('test/') ? 'inline' : 'external',
     sourcesContent: false,
     tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
     define: {
@@ -110,6 +127,7 @@ async function compileFile(path, source, tree = compiledRoot) {
     // A syntax error should fail only the tests that import this file.
     return { code: `throw new SyntaxError(${JSON.stringify(error.message)});` };
   });
+  if (map) replaceFile(`${compiledPath(path, tree)}.map`, map);
   replaceFile(compiledPath(path, tree), withCompiledImports(code, file));
 }
 

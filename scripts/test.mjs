@@ -68,7 +68,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 
 await setUpOrExit();
 // Imported dynamically, because the compiler is not installed until setup has run.
-const { compiledPath, compileTests } = await import('./compile-tests.mjs');
+const { compiledPath, compileTests, withSourcePositions } = await import('./compile-tests.mjs');
 await compileTests();
 const program = installedProgram(root);
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
@@ -256,7 +256,7 @@ function run(args, environment) {
   const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), FILE_TIMEOUT_MS);
   const lines = [];
   for (const stream of [child.stdout, child.stderr]) {
-    createInterface({ input: stream }).on('line', (line) => lines.push(line));
+    createInterface({ input: stream }).on('line', (line) => lines.push(withSourcePositions(line)));
   }
   let cpuSeconds = 0;
   child.on('exit', () => {

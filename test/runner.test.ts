@@ -52,6 +52,16 @@ t.test('a file that ends before its first test fails the run', async (t) => {
   t.match(await run(t, 'process.exit(0);', ''), { status: 1, total: /^0 passed, 1 failed$/ });
 });
 
+t.test('a stack trace refers to the TypeScript source', async (t) => {
+  const root = join(import.meta.dirname, '..');
+  const body = `import { assert } from '${root}/node_modules/.cache/compiled/src/base/assert.mjs';
+    t.test('throws', async () => assert(false, 'a bug'));`;
+  const { stdout } = await run(t, body, '');
+  const line = Number(/\(src\/base\/assert\.ts:(\d+):\d+\)/.exec(stdout)?.[1]);
+  const source = readFileSync(join(root, 'src/base/assert.ts'), 'utf8').split('\n');
+  t.match(source[line - 1], 'throw', 'the frame is the line that throws', { stdout });
+});
+
 t.test('an interrupt ends the files that run', async (t) => {
   const cwd = await temporaryDirectory(t);
   const file = join(cwd, 'one.test.mjs');
