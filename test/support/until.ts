@@ -1,5 +1,11 @@
+const MIN_PAUSE_MS = 10;
+const MAX_PAUSE_MS = 100;
+/** The pause between two polls, as a fraction of the time waited so far. */
+const BACKOFF = 0.05;
+
 /**
- * Waits until `condition` is true.
+ * Waits until `condition` is true. Polling slows down during a long wait, because many conditions
+ * query servers, which takes CPU time from the work that is being waited for.
  * @throws Error after `minutes`, with the description that `what` returns
  */
 export async function until(
@@ -7,9 +13,11 @@ export async function until(
   what: () => string,
   minutes = 1,
 ): Promise<void> {
-  const end = performance.now() + minutes * 60_000;
+  const startedAt = performance.now();
   while (!(await condition())) {
-    if (performance.now() > end) throw new Error(`did not happen in ${minutes} min: ${what()}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    const waitedMs = performance.now() - startedAt;
+    if (waitedMs > minutes * 60_000) throw new Error(`did not happen in ${minutes} min: ${what()}`);
+    const pauseMs = Math.min(Math.max(BACKOFF * waitedMs, MIN_PAUSE_MS), MAX_PAUSE_MS);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
