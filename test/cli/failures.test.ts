@@ -12,11 +12,10 @@ import { responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { bufferedText } from '../support/buffered-text.ts';
-import { temporaryDirectory } from '../support/daemon.ts';
+import { program as executable, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { withTimerWaits } from '../support/timer-waits.ts';
 
-const executable = join(import.meta.dirname, '../../bin/dqlited');
 const TIMEOUT_MS = 300;
 /**
  * A command must fail within this time. The limit is generous compared with the TIMEOUT_MS that the

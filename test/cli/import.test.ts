@@ -9,6 +9,7 @@ import { loadFile } from '../../src/admin/load.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
 import { findDamage } from '../../src/sqlite-file/find-damage.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
+import { dqlited as inThisProcess } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
@@ -57,7 +58,7 @@ const targetOf = (database: string, signal?: AbortSignal) => ({
 /** Returns the database's entire content as SQL, dumped by native SQLite. */
 async function contentOf(database: string, address = daemon.address): Promise<string> {
   const copy = file(`${database}-copy.db`);
-  const { code, err } = await dqlited(['dump', '--from', address, database, copy]);
+  const { code, err } = await inThisProcess(['dump', '--from', address, database, copy]);
   if (code !== 0) throw new Error(err);
   t.equal(sqlite(copy, 'PRAGMA integrity_check'), 'ok\n');
   return contentOfFile(copy);

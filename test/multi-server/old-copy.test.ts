@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
+import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, startServer } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
@@ -40,10 +41,8 @@ async function write(servers: readonly string[], sql: string, times = 1): Promis
 /** Returns the rows of both tables on one server, or undefined if it does not respond. */
 async function rowsOn(t: Test, address: string): Promise<string | undefined> {
   const file = join(await temporaryDirectory(t), 'app.db');
-  return run(program, ['dump', '--from', address, 'app', file]).then(
-    () => rowsIn(file),
-    () => undefined,
-  );
+  const { code } = await dqlited(['dump', '--from', address, 'app', file]);
+  return code === 0 ? rowsIn(file) : undefined;
 }
 
 async function rowsIn(file: string): Promise<string> {
