@@ -5,6 +5,7 @@ import {
   existsSync,
   mkdirSync,
   readFileSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -130,15 +131,17 @@ t.test('a failed step of the set-up is reported in one line, with exit code 1', 
 
 /**
  * Creates a checkout with a fake native addon. Building the addon takes a moment, and appends a
- * line to the file `builds` so that tests can count the builds.
+ * line to the file `builds` so that tests can count the builds. It does not finish while the file
+ * `hold` exists.
  */
 function checkoutWithAddon(t: Test, exitCode = 0): string {
   const directory = checkout(t);
   cpSync(join(root, 'native-aio/package.json'), join(directory, 'native-aio/package.json'));
   const build = `
-    import { appendFileSync, writeFileSync } from 'node:fs';
+    import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
     appendFileSync('builds', 'begun\\n');
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    do await new Promise((resolve) => setTimeout(resolve, 300));
+    while (existsSync('hold'));
     if (${exitCode} === 0) writeFileSync('native-aio.test.node', '');
     process.exit(${exitCode});`;
   writeFileSync(join(directory, 'native-aio/build.mjs'), build);
@@ -165,9 +168,12 @@ t.test('a server does not wait for the addon, which is built once beside it', as
   t.equal(builds(directory), 0, 'only a server needs the addon');
 
   writeFileSync(join(directory, 'native-aio/native-aio.test.node'), 'of other sources');
+  const hold = join(directory, 'native-aio/hold');
+  writeFileSync(hold, '');
   const both = await Promise.all([run(directory, ['start']), run(directory, ['start'])]);
 
   t.notOk(existsSync(join(directory, 'native-aio/native-aio.test.node')));
+  rmSync(hold);
   const news =
     'dqlited: building the addon in the background: this server runs without it, and the next start will use it\n';
   // If the two starts did not succeed as expected, no background build is running, so return

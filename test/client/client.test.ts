@@ -4,6 +4,7 @@ import { connect, type Database, type ReservedSession } from '../../packages/cli
 import { Cluster } from '../../src/admin/cluster.ts';
 import { dumpFiles } from '../../src/admin/dump.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { until } from '../support/until.ts';
 import { clientErrorOf } from './client-error.ts';
 
 /** A query that returns 1, 2, 3… and never ends. */
@@ -337,10 +338,17 @@ t.test(
     }).listen(21492, '127.0.0.1');
     t.teardown(() => nonsense.close());
 
-    const error = await clientErrorOf(
-      connect({ servers: ['127.0.0.1:21492'], database: 'app', timeoutMs: 300 }),
+    // The error describes the last attempt, which the deadline may interrupt before any bytes arrive.
+    let message = '';
+    await until(
+      async () => {
+        const calling = connect({ servers: ['127.0.0.1:21492'], database: 'app', timeoutMs: 300 });
+        ({ message } = await clientErrorOf(calling));
+        return !message.includes('no answer');
+      },
+      () => `the client receives the bytes: ${message}`,
     );
-    t.match(error.message, /127\.0\.0\.1:21492 (sent|closed)/);
+    t.match(message, /127\.0\.0\.1:21492 (sent|closed)/);
   },
 );
 

@@ -42,7 +42,8 @@ t.test('no write is doubled or lost, and none stays in doubt, when leaders are l
   };
   const writing = Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(writer)));
   writing.catch(() => {});
-  for (let round = 0; round < rounds; round++) {
+  // A fault can miss every COMMIT, so add rounds until one has left a write in doubt.
+  for (let round = 0; round < (doubts > 0 ? rounds : 5 * rounds); round++) {
     await new Promise((resolve) => setTimeout(resolve, 300));
     const leader = await cluster.leader();
     if (round % 2 === 0) {
