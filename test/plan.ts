@@ -143,6 +143,7 @@ const nightlyFiles = [
   'packaging/container',
   'packaging/kubernetes',
   'archive/failing-bucket',
+  'interop/failed-transactions',
   'interop/libsql-clients',
   'interop/libsql-sql',
   'interop/migrations',
@@ -186,7 +187,7 @@ const filesWithOwnProcess = ['cluster/raft-thread/shared-memory-account'];
 const filesThatDownload = [
   'interop/',
   'packaging/',
-  'docs/',
+  'mixed/reserved-ids',
   'feed/upgrade',
   'multi-server/node-releases',
   'multi-server/rolling-upgrade',
