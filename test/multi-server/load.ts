@@ -1,6 +1,12 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type Database } from '../../packages/client/src/database.ts';
 import type { TlsOptions } from '../../packages/client/src/options.ts';
 import { Acknowledgements } from './acknowledgements.ts';
+
+/** How long the clients stay at full speed after `more`, so that the next fault interrupts writes. */
+const BURST_MS = 300;
+/** Each client's pause between writes while the test waits for something else, such as a restart. */
+const PAUSE_MS = 25;
 
 /**
  * Clients that insert numbered rows and record the outcomes. The table has no unique index, so a
@@ -12,11 +18,14 @@ export class Load extends Acknowledgements {
    * conversion from the monotonic clock is skewed by any preemption between the two readings.
    */
   readonly acknowledgedAtMs = new Map<number, number>();
+  /** Whether the clients slow down outside of `more`. Benchmarks turn this off. */
+  isPaced = true;
   readonly #databases: Database[];
   readonly #table: string;
   readonly #workers: Promise<void>[];
   #next = 0;
   #stopped = false;
+  #fullSpeedUntilMs = performance.now() + BURST_MS;
 
   /** Creates the table and starts the clients. */
   static async start(
@@ -40,6 +49,13 @@ export class Load extends Acknowledgements {
     this.#databases = databases;
     this.#table = table;
     this.#workers = databases.map((database) => this.#work(database));
+  }
+
+  /** Writes at full speed until `count` more writes are acknowledged, and for a moment longer. */
+  override async more(count: number): Promise<void> {
+    this.#fullSpeedUntilMs = Number.POSITIVE_INFINITY;
+    await super.more(count);
+    this.#fullSpeedUntilMs = performance.now() + BURST_MS;
   }
 
   /** Stops the clients after their current writes. */
@@ -71,6 +87,7 @@ export class Load extends Acknowledgements {
       } catch (error) {
         this.failed.push({ value, error: error as Error });
       }
+      if (this.isPaced && performance.now() > this.#fullSpeedUntilMs) await pause(PAUSE_MS);
     }
   }
 }

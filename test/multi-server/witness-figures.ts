@@ -67,6 +67,7 @@ say(
 );
 
 const load = await Load.start(addresses);
+load.isPaced = false;
 let isWriting = true;
 const changing = (async () => {
   while (isWriting) {
