@@ -160,13 +160,22 @@ const workloads: Readonly<Record<string, () => Buffer>> = {
     count % 10 === 0 ? request.exec(3, [id()]) : request.query(0, [id()]),
   'insert by 64 sessions, prepared': () => request.exec(1, [text, 1n]),
   'range of 1000 rows by 64 sessions, prepared': () => request.query(2, [id() % 9000n]),
-  // BEGIN, ten inserts and COMMIT. The reported time is the average over these twelve requests.
-  'transaction, prepared': () => {
-    const step = count++ % 12;
-    if (step === 0 || step === 11) return request.exec(step === 0 ? 4 : 5, []);
-    return request.exec(1, [text, 1n]);
-  },
+  'transaction, prepared': inTransaction(() => request.exec(1, [text, 1n])),
+  'updates in a transaction, prepared': inTransaction(() => request.exec(3, [id()])),
+  'reads in a transaction, prepared': inTransaction(() => request.query(0, [id()])),
 };
+
+/**
+ * Returns a workload of BEGIN, ten requests from `make`, and COMMIT. The reported time is the
+ * average over these twelve requests.
+ */
+function inTransaction(make: () => Buffer): () => Buffer {
+  let made = 0;
+  return () => {
+    const step = made++ % 12;
+    return step === 0 || step === 11 ? request.exec(step === 0 ? 4 : 5, []) : make();
+  };
+}
 
 for (const [name, make] of Object.entries(workloads)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue;
@@ -178,7 +187,8 @@ for (const [name, make] of Object.entries(workloads)) {
     const end = performance.now() + forMs;
     for (;;) {
       for (const one of requests) {
-        if (performance.now() >= end) return done;
+        // Stop only between transactions, so that the next run does not begin inside one.
+        if (done % 12 === 0 && performance.now() >= end) return done;
         const next = sessions[done % sessions.length] ?? session;
         next.receive(one);
         if (consensus.waiting.length > 0) {
