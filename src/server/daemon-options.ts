@@ -136,6 +136,7 @@ export function raftThreadOptions(
       disk: config.diskBackend,
       trailingEntries: config.snapshotTrailing,
       trailingBytes: config.maxLogSize,
+      isArchived: config.backupTo !== undefined,
       checkpointFromBytes: Math.min(checkpointFromBytes, memory / 4),
       earlyCheckpoints: earlyCheckpoints(config),
       nonResidentFromBytes: memory / 2,

@@ -20,6 +20,11 @@ export interface DiskRaftStoreOptions {
    */
   readonly trailingBytes?: number;
   /**
+   * Whether the log is copied to an archive. A start from a snapshot then loads all retained
+   * entries, because the archive may still need them.
+   */
+  readonly isArchived?: boolean;
+  /**
    * Makes `load` repair a corrupt log that it would otherwise reject, moving the corrupt segments
    * aside. This may lose acknowledged writes.
    */

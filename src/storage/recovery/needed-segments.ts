@@ -6,10 +6,10 @@ import type { Disk } from '../disk/disk.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
 /**
- * The maximum amount of log before the checkpoint that is read at startup. Reading more would
- * dominate the startup time.
+ * The maximum amount of log before the checkpoint or snapshot that is read at startup. Reading more
+ * would dominate the startup time.
  */
-const mostBytesBefore = 16 * 1024 * 1024;
+export const mostBytesBefore = 16 * 1024 * 1024;
 
 /**
  * Returns how many bytes of the log before the checkpoint to read at startup. These entries are
@@ -23,15 +23,15 @@ export function bytesBefore({ configuration }: SnapshotMeta, wanted = mostBytesB
 }
 
 /**
- * The part of the log needed to start from a checkpoint: everything after the checkpoint, and some
+ * The part of the log needed to start from a checkpoint or snapshot: everything after it, and some
  * of what precedes it.
  */
 export interface NeededLog {
-  /** The checkpoint's last entry. */
-  readonly checkpoint: Index;
+  /** The last entry that the checkpoint or snapshot includes. */
+  readonly covered: Index;
   /** Entries before this one are not needed. */
   readonly keepFrom: number;
-  /** The maximum total size of the needed segments that end before the checkpoint. */
+  /** The maximum total size of the needed segments that end before `covered`. */
   readonly keepBytes: number;
 }
 
@@ -43,11 +43,11 @@ export async function firstNeeded(
   disk: Disk,
   directory: string,
   run: readonly ClosedSegment[],
-  { checkpoint, keepBytes, keepFrom }: NeededLog,
+  { covered, keepBytes, keepFrom }: NeededLog,
 ): Promise<Index> {
   let bytes = 0;
   for (const { first, last } of run.toReversed()) {
-    if (last >= checkpoint) continue;
+    if (last >= covered) continue;
     const file = await disk.openForReading(join(directory, closedSegmentName(first, last)));
     await file.close();
     bytes += file.sizeBytes;

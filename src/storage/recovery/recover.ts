@@ -4,7 +4,7 @@ import { syncMetadata } from '../directory/metadata.ts';
 import { StorageError } from '../errors.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
-import { bytesBefore } from './needed-segments.ts';
+import { bytesBefore, mostBytesBefore } from './needed-segments.ts';
 import { applyRepairs, nanosecondsOf } from './repair.ts';
 import { type Scan, type ScanOptions, scan } from './scan.ts';
 
@@ -38,7 +38,7 @@ export async function recover(
   const data = onSnapshot && meta && checkpoint.read(meta);
   if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
   const behindCheckpoint = await (quick ?? scanQuickly(store, meta));
-  const found = (meta && behindCheckpoint) ?? (await scanCompletely(store));
+  const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store));
   for (const finding of found.findings) logFinding(logger, finding);
   await applyRepairs(disk, directory, found.repairs, nanosecondsOf(clock));
   if (!found.fromCheckpoint) await checkpoint.drop();
@@ -74,14 +74,16 @@ async function scanQuickly(
 }
 
 /**
- * Scans the whole directory, in order to start without a checkpoint. If the scan finds an error and
- * `autoRecovery` is set, the repairs suggested for the first error are applied and the scan is
- * repeated once.
+ * Verifies the newest snapshot and the log that it needs, in order to start without a checkpoint.
+ * If the scan finds an error and `autoRecovery` is set, the repairs suggested for the first error
+ * are applied and the scan is repeated once.
  * @throws StorageError if the directory is corrupt
  */
-async function scanCompletely(store: DiskRaftStoreOptions): Promise<Scan> {
+async function scanFromSnapshot(store: DiskRaftStoreOptions): Promise<Scan> {
   const { disk, directory, autoRecovery, clock, logger } = store;
-  const options = optionsOf(store);
+  const { trailingBytes: retainedBytes = Number.POSITIVE_INFINITY } = store;
+  const trailingBytes = store.isArchived ? retainedBytes : Math.min(retainedBytes, mostBytesBefore);
+  const options = { ...optionsOf(store), trailingBytes };
   let found = await scan(options);
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
   if (autoRecovery && remedy !== undefined) {

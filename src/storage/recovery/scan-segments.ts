@@ -3,7 +3,6 @@ import type { Index, Term } from '../../base/ids.ts';
 import type { ReleasedEntry } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName, parseFileName } from '../directory/file-names.ts';
-import { readingAhead } from '../disk/read-ahead.ts';
 import { type EntryPlace, visitPlaces } from '../log/entry-place.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 import {
@@ -71,16 +70,19 @@ class LogScan implements LogScanResult {
     this.#unwritten.catch(() => {});
     const { checkpoint, directory, disk, keepBytes = Number.POSITIVE_INFINITY } = this.#options;
     if (checkpoint !== undefined) {
-      const needed = { checkpoint: checkpoint.index, keepFrom: this.#options.keepFrom, keepBytes };
+      const needed = { covered: checkpoint.index, keepFrom: this.#options.keepFrom, keepBytes };
       this.#needed = await firstNeeded(disk, directory, run, needed);
       const wanted = run.filter(({ last }) => last >= this.#needed);
       this.#heads = new HeadsAhead(disk, directory, checkpoint.index, wanted);
+    } else if (Number.isFinite(keepBytes)) {
+      const needed = { covered: this.#snapshotIndex, keepFrom: 0, keepBytes };
+      this.#needed = await firstNeeded(disk, directory, run, needed);
     }
     if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
       this.#checkSnapshotConflict();
     }
     await this.#unwritten;
-    if (checkpoint === undefined) await this.#reportOthers();
+    if (checkpoint === undefined && this.#needed === 0) await this.#reportOthers();
   }
 
   /** Reads the closed segments. Returns false if the log cannot be read any further. */
@@ -318,7 +320,7 @@ class LogScan implements LogScanResult {
   ): Promise<SegmentScan> {
     const { disk } = this.#options;
     const segment = { path: this.#path(name) };
-    const file = readingAhead(await disk.openForReading(segment.path));
+    const file = await disk.openForReading(segment.path);
     const visitAll = (batch: Batch): void => visitPlaces(batch, segment, visit);
     try {
       const scan = await scanSegment(file, first ?? (1 as Index), visitAll, disk.crc);

@@ -55,7 +55,7 @@ export interface ScanOptions extends KeptData {
    * from that checkpoint, and reports in `fromCheckpoint` whether this is possible.
    */
   readonly checkpoint?: SnapshotMeta | undefined;
-  /** The maximum amount of log before the checkpoint to include in the result. */
+  /** The maximum amount of log before the checkpoint or snapshot to read. Unlimited by default. */
   readonly trailingBytes?: number | undefined;
 }
 

@@ -1,0 +1,28 @@
+import t from 'tap';
+import { MemoryDisk } from './memory-disk.ts';
+import { append, content, entry, metaAt, storeOn, vote } from './store-support.ts';
+
+const MIB = 1024 ** 2;
+const options = { segmentBytes: 2 * MIB, trailingBytes: 128 * MIB };
+
+t.test('a start from a snapshot reads a bounded part of the log before it', async (t) => {
+  const disk = new MemoryDisk(['/data']);
+  const first = storeOn(disk, '/data', options);
+  await first.load();
+  await first.persist(vote(1, 1n));
+  // These entries fill four segments of 15 MiB each.
+  for (let index = 1; index <= 60; index++) await first.persist(append(entry(index, 1, MIB)));
+  await first.writeSnapshot({ meta: metaAt(58, 1), data: content(Buffer.alloc(100)) });
+  await first.close();
+  const opened = t.capture(disk, 'openForReading', disk.openForReading);
+
+  const restart = async (isArchived: boolean) => {
+    const store = storeOn(disk, '/data', { ...options, isArchived });
+    const { entries } = await store.load();
+    await store.close();
+    const readsOldest = opened().some(({ args }) => args[0].includes('0000000000000001-'));
+    return { from: entries[0].index, to: entries.at(-1).index, readsOldest };
+  };
+  t.strictSame(await restart(false), { from: 31, to: 60, readsOldest: false });
+  t.strictSame(await restart(true), { from: 1, to: 60, readsOldest: true }, 'for the archive');
+});
