@@ -101,6 +101,8 @@ export class HttpServer {
     // Keep serving a client that has half-closed its connection after sending its request. By
     // default, Node drops the requests of such a client. See `RequestQueue`.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
+    // By default, Node silently ignores headers beyond a certain count. Their total size is limited.
+    this.#server.maxHeadersCount = 0;
     this.#server.on('request', (_request, response) => this.#onRequest(response, true));
     this.#server.on('checkExpectation', (_request, response) => this.#onRequest(response, false));
     this.#server.on('upgrade', (request, _socket, head) => this.#onUpgrade(request, head));
@@ -133,6 +135,8 @@ export class HttpServer {
     socket.once('close', () => this.#connections.delete(socket));
     this.#server.emit('connection', socket);
     socket.allowHalfOpen = true;
+    // Node calls this method after a response with `Connection: close`.
+    socket.destroySoon = () => requests.close();
     socket.once('end', () => requests.endInput());
     onDroppedInput(socket, () => requests.addEnd());
     socket.resume();

@@ -9,6 +9,9 @@ import type { RequestWatch } from './request-watch.ts';
  */
 export const MAX_WAITING_REQUESTS = 16;
 
+/** How long a closing connection waits for the client to close its end. */
+const CLOSE_WAIT_MS = 10_000;
+
 /** Something that the client has sent, and that has to wait for the earlier responses. */
 interface Turn {
   /** Undefined for a turn that ends the use of HTTP on the connection. */
@@ -77,7 +80,7 @@ export class RequestQueue {
       this.#isUpgradeWaiting = false;
       this.#hasPaused = false;
       if (socket.readableEnded) {
-        socket.destroySoon();
+        this.close();
         return;
       }
       // The empty chunk restarts a socket that was paused while Node's parser read it directly.
@@ -103,7 +106,7 @@ export class RequestQueue {
     if (this.#waiting.at(-1)?.response?.req.complete === false) this.#waiting.pop();
     const start = (): void => {
       refuseMalformed(socket, code);
-      socket.destroySoon();
+      this.close();
     };
     this.#take({ start });
   }
@@ -112,7 +115,21 @@ export class RequestQueue {
   addEnd(): void {
     const last = this.#waiting.at(-1)?.response ?? this.current?.response;
     if (last !== undefined) announceClose(last);
-    this.#take({ start: () => this.#socket.destroySoon() });
+    this.#take({ start: () => this.close() });
+  }
+
+  /**
+   * Closes the connection in stages (RFC 9112, section 9.6). If the socket were closed at once, a
+   * pipelined request would make the kernel reset it and discard the rest of the last response.
+   */
+  close(): void {
+    const socket = this.#socket;
+    // A client whose upload was rejected has already been given time to read the response.
+    const waitMs = this.current?.response.req.complete === false ? 0 : CLOSE_WAIT_MS;
+    socket.end(() => {
+      const timer = setTimeout(() => socket.destroy(), waitMs).unref();
+      socket.once('close', () => clearTimeout(timer));
+    });
   }
 
   #take(turn: Turn): void {

@@ -51,7 +51,7 @@ export class HttpTls {
     const secure = new TLSSocket(socket, {
       isServer: true,
       secureContext: this.#loaded.context,
-      ALPNProtocols: ['http/1.1'],
+      ALPNProtocols: ['http/1.1', 'http/1.0'],
     });
     return awaitHandshake(secure, () => secured(secure), failed);
   }

@@ -147,7 +147,7 @@ export class TlsAcceptor {
       secureContext: tickets.context,
       requestCert: true,
       rejectUnauthorized: false,
-      ALPNProtocols: [peerProtocol, 'http/1.1'],
+      ALPNProtocols: [peerProtocol, 'http/1.1', 'http/1.0'],
     });
     return awaitHandshake(secure, () => secured(secure, this.#identify(secure, tickets)), failed);
   }

@@ -124,6 +124,26 @@ for (const [name, transport] of Object.entries(cases)) {
       }
     });
 
+    await t.test('a late request does not cut off the last response', async (t) => {
+      const server = await start();
+      const client = await server.connect(t);
+      client.socket.pause();
+      await client.send(post('/sized/1000000', 'a', 'Connection: close\r\n'));
+      await untilTrue(() => server.seen.length > 0);
+      for (let i = 0; i < 5; i++) await client.send(post('/echo'));
+      client.socket.resume();
+      await untilTrue(() => client.hasEnded);
+      t.equal(client.received.split('\r\n\r\n')[1].length, 1_000_000);
+      t.strictSame(ran(server), ['/sized/1000000']);
+    });
+
+    await t.test('no header is ignored, however many precede it', async (t) => {
+      const client = await (await start()).connect(t);
+      await client.send(post('/echo', 'a', `${'a:b\r\n'.repeat(2500)}Origin: http://other\r\n`));
+      await untilTrue(() => responses(client).length > 0);
+      t.match(responses(client), [/^403/]);
+    });
+
     await t.test('a stop answers the request in flight, and runs no other', async (t) => {
       const server = await start();
       const client = await pipeline(server, wait, post('/echo').repeat(2));

@@ -90,12 +90,6 @@ export class RelaySocket extends Duplex {
     this.destroy();
   }
 
-  /** `node:http` calls this after a response with `Connection: close`. */
-  destroySoon(): void {
-    if (this.writableFinished) this.destroy();
-    else this.end().once('finish', () => this.destroy());
-  }
-
   override _read(): void {
     if (!this.#isReadingPaused) return;
     this.#isReadingPaused = false;
