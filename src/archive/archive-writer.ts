@@ -214,6 +214,7 @@ export class ArchiveWriter {
     const keepsUp = leads || !lacksSpace;
     const canWrite = hasData && keepsUp && clock.now() - knownAt < staleMs;
     this.#lease.proof = this.#tenure()?.proof ?? this.#lease.proof;
-    return { canWrite, leads, alone: others === 0, members: members.map(String) };
+    const mayLeaveGap = () => this.#planner.mayLeaveGap();
+    return { canWrite, leads, alone: others === 0, members: members.map(String), mayLeaveGap };
   }
 }

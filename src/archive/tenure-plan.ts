@@ -97,6 +97,17 @@ export class TenurePlanner {
   }
 
   /**
+   * Returns true if this server's log does not contain the end of the archive. A server that is
+   * merely behind counts too, because it may catch up by snapshot and never receive those entries.
+   */
+  async mayLeaveGap(): Promise<boolean> {
+    const { archive, source } = this.#deps;
+    const timeline = await archive.newestTimeline();
+    const { index } = await timeline.end();
+    return index > 0 && (await source.read(index, 0)).entries?.[0] === undefined;
+  }
+
+  /**
    * Checks whether this server's log continues the timeline. If it does, returns the running hash
    * of the archived entries, from which writing resumes. If not, returns the reason for starting a
    * new timeline. Returns undefined if it is too early to tell.

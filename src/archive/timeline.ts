@@ -37,7 +37,7 @@ interface SnapshotManifest {
 export const timelineCauses = {
   first: 'the archive was empty',
   upgrade: 'all members support the format with digests',
-  gap: 'the previous timeline is missing entries that no server could supply',
+  gap: 'the previous timeline is missing entries that the archiving server could not supply',
   diverged:
     "the cluster's history has diverged, for example because it was recovered, or its directories were restored from a copy",
 } as const;

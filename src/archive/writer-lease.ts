@@ -9,6 +9,13 @@ import { firstTimeline, type TimelineName, writerName } from './names.ts';
 export const renewalMs = 3000;
 /** Another server takes over if the lease has not been renewed for this long. */
 const expiryMs = 10_000;
+/** The leader waits this much longer before it takes the lease, to give followers the first chance. */
+const leaderDelayMs = 2 * renewalMs;
+/**
+ * A server whose log does not reach the end of the archive waits this much longer, so that any
+ * server that can continue without a gap goes first, even the leader.
+ */
+const gapDelayMs = leaderDelayMs + 2 * renewalMs;
 /**
  * How long a server that is not a member of this cluster may keep renewing the writer lease before
  * it is assumed to follow a different leader. A server that has merely been removed from the
@@ -45,6 +52,8 @@ export interface Applicant {
   readonly alone: boolean;
   /** The ids of the cluster's members, in the form that the lease object uses. */
   readonly members: readonly string[];
+  /** Checks whether the server's log lacks the entries at the end of the archive. */
+  readonly mayLeaveGap: () => Promise<boolean>;
 }
 
 /** A holder of the lease that is not a member of this server's cluster. */
@@ -172,7 +181,10 @@ export class WriterLease {
       this.proof = this.hasTwin ? undefined : this.#proofIn(holder);
       this.begun = holder?.begun;
     }
-    if (!this.#isFree(applicant, clock.now() - this.#seen.at)) return;
+    const unchangedMs = clock.now() - this.#seen.at;
+    if (!applicant.canWrite || unchangedMs < this.#waitMs(applicant)) return;
+    const freeForMs = holder?.released === false ? unchangedMs - expiryMs : unchangedMs;
+    if (freeForMs < gapDelayMs && !applicant.alone && (await applicant.mayLeaveGap())) return;
     if (await this.#write(applicant, found?.tag, false)) this.#leaseNumber++;
   }
 
@@ -221,19 +233,16 @@ export class WriterLease {
     return { ...end, completeMs, completeAt: completeAt as Instant };
   }
 
-  /** @param unchangedMs the time since the lease was last renewed */
-  #isFree({ alone, canWrite, leads }: Applicant, unchangedMs: number): boolean {
-    if (!canWrite) return false;
+  /** Returns how long the lease must have gone without a renewal before this server may take it. */
+  #waitMs({ alone, leads }: Applicant): number {
     const holder = this.#holder;
-    if (holder === undefined || holder.released) {
-      // The leader waits, to give followers the first chance.
-      return !leads || alone || unchangedMs >= 2 * renewalMs;
-    }
-    if (this.hasTwin) return unchangedMs >= expiryMs;
-    if (holder.leads && !leads) return true;
+    const delayMs = leads && !alone ? leaderDelayMs : 0;
+    if (holder === undefined || holder.released) return delayMs;
+    if (this.hasTwin) return expiryMs;
+    if (holder.leads && !leads) return 0;
     // This server itself held the lease before it restarted.
-    if (holder.server === this.#deps.self.server) return true;
-    return unchangedMs >= (leads ? 2 * expiryMs : expiryMs);
+    if (holder.server === this.#deps.self.server) return 0;
+    return expiryMs + delayMs;
   }
 
   /** Conditionally writes the lease object. Returns false if its tag is not `expected`. */

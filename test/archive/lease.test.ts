@@ -122,3 +122,26 @@ t.test(
     t.equal(await restoreTo(afterMs), 'timeline 2');
   },
 );
+
+t.test('a leader that has the log takes over before a follower that lacks it', async (t) => {
+  const { restoreTo, run, start } = world();
+  const members = [0n, 1n, 2n];
+  const { client, log } = start(1n, members);
+  await run(15_000);
+  client.isAlive = false;
+  await run(10_000);
+  const withinMs = log.wallMs;
+  const leader = start(0n, members, log);
+  const joined = start(2n, members, log);
+  const read = joined.source.read.bind(joined.source);
+  joined.source.read = async (from, maxBytes) => ({
+    ...(await read(from, maxBytes)),
+    leads: false,
+  });
+  joined.source.hear(log.entries.length);
+  joined.source.takeSnapshot();
+  await run(60_000);
+
+  t.match(leader.writer.progress, { writer: 'server 2', timeline: 1 }, 'the follower writes later');
+  t.equal(await restoreTo(withinMs), 'timeline 1');
+});

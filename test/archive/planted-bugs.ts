@@ -55,7 +55,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'what was written while the answer was on its way counts as archived',
     test: 'simulation',
     seed: 6,
-    fails: /is not one that the cluster had after/,
+    fails: /is in the archive, but entry \d+ is not/,
   },
   'the log is removed up to the newest snapshot': {
     file: 'src/archive/expiry.ts',
