@@ -144,7 +144,9 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   setDays(3640);
   await shows(t, server, ['certificate_expired', 'ca_expiring']);
   setDays(3660);
-  t.match(await shows(t, server, ['certificate_expired', 'ca_expired']), /^next: .*cert rotate/m);
+  const expired = await shows(t, server, ['certificate_expired', 'ca_expired']);
+  t.match(expired, /^next: .*cert rotate/m);
+  t.notMatch(expired, /cert renew/);
   setDays(0);
   await until(
     () => {

@@ -20,9 +20,10 @@ const CHECK_INTERVAL_MS = 2000;
 const RETRY_AFTER_MS = 10_000;
 
 /**
- * Transfers leadership away from a leader whose certificate has expired. Such a leader keeps its
- * established connections to the followers, so they never elect another, but no new client can
- * connect to it. It remains the leader if the certificates of all other voters have expired too.
+ * Transfers leadership away from a leader whose certificate has expired. The followers usually
+ * disconnect it and elect another, but not if it connected with a different certificate that is
+ * still valid. It would then stay the leader although no new client can connect to it. No transfer
+ * is attempted if the certificates of all other voters have expired too.
  */
 export class ExpiredLeader {
   readonly #deps: ExpiredLeaderDependencies;

@@ -102,7 +102,11 @@ export function isLockedOut({ ca, server }: CertificateEnds, nowMs: number): boo
 }
 
 function certificateConditions({ address, certificateEnds, nowMs }: OwnFacts): Condition[] {
-  return Object.entries(certificates).flatMap(([kind, { names, next, warningDays, what }]) => {
+  const hasCaExpired = certificateEnds.ca !== undefined && certificateEnds.ca < nowMs;
+  return Object.entries(certificates).flatMap(([kind, certificate]) => {
+    const { names, warningDays, what } = certificate;
+    // An expired CA cannot renew the server's certificate.
+    const { next } = kind === 'server' && hasCaExpired ? certificates.ca : certificate;
     const endMs = certificateEnds[kind as keyof CertificateEnds];
     if (endMs === undefined || endMs - nowMs >= warningDays * DAY_MS) return [];
     const hasExpired = endMs < nowMs;
