@@ -126,7 +126,7 @@ async function allEntrants(folder: string, rows: readonly string[]): Promise<Ent
     { ...ours('with TLS', { certificates }), importFile },
     ...others,
     { ...ours('without TLS', {}), ...door },
-    { ...ours('by HTTP', {}), ...door, load: httpLoad },
+    { ...ours('over HTTP', {}), ...door, load: httpLoad },
   ].filter(isAsked);
 }
 
