@@ -40,9 +40,26 @@ export async function continuityOf(
       return snapshot && (await hasSnapshot(source, timeline, snapshot)) ? 'continues' : 'gap';
     }
     if (!areEqual(own, theirs)) return 'diverged';
-    if (own.type === 'command' && timeAt(own.data) !== undefined) return 'continues';
+    if (isTransaction(own)) return 'continues';
   }
   return 'continues';
+}
+
+/**
+ * Returns true if this server's log has the entries that `continuityOf` compares: those from the
+ * timeline's last transaction to its end.
+ */
+export async function canCompare(end: TimelineEnd, source: LogSource): Promise<boolean> {
+  for (let index = end.index; index > 0; index--) {
+    const own = (await source.read(index, 0)).entries?.[0];
+    if (own === undefined) return false;
+    if (isTransaction(own)) break;
+  }
+  return true;
+}
+
+function isTransaction({ data, type }: Entry): boolean {
+  return type === 'command' && timeAt(data) !== undefined;
 }
 
 function areEqual(own: Entry, archived: Entry): boolean {

@@ -1,6 +1,6 @@
 import type { Index, Instant } from '../base/ids.ts';
 import { type Chain, emptyChain } from './chain.ts';
-import { continuityOf } from './continuity.ts';
+import { canCompare, continuityOf } from './continuity.ts';
 import {
   type ClockJump,
   firstTimeline,
@@ -103,8 +103,7 @@ export class TenurePlanner {
   async mayLeaveGap(): Promise<boolean> {
     const { archive, source } = this.#deps;
     const timeline = await archive.newestTimeline();
-    const { index } = await timeline.end();
-    return index > 0 && (await source.read(index, 0)).entries?.[0] === undefined;
+    return !(await canCompare(await timeline.end(), source));
   }
 
   /**

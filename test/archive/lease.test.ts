@@ -2,6 +2,7 @@ import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
 import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
+import { canCompare } from '../../src/archive/continuity.ts';
 import { restore } from '../../src/archive/restore.ts';
 import type { Index, ServerId } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
@@ -144,4 +145,20 @@ t.test('a leader that has the log takes over before a follower that lacks it', a
 
   t.match(leader.writer.progress, { writer: 'server 2', timeline: 1 }, 'the follower writes later');
   t.equal(await restoreTo(withinMs), 'timeline 1');
+});
+
+t.test('a log that begins after the last archived transaction cannot be compared', async (t) => {
+  const { run, start } = world();
+  const { log } = start(1n, [1n]);
+  await run(5000);
+  const barrier = { type: 'barrier', data: Buffer.alloc(8) };
+  const entries = [barrier, log.entries.find(({ type }) => type === 'command'), barrier, barrier];
+  const logFrom = (first: number) => ({
+    read: async (index: number) => ({
+      entries: index < first ? undefined : entries.slice(index - 1),
+    }),
+  });
+  t.equal(await canCompare({ index: 4 }, logFrom(2)), true);
+  t.equal(await canCompare({ index: 4 }, logFrom(3)), false);
+  t.equal(await canCompare({ index: 5 }, logFrom(1)), false, 'nor can one that is behind');
 });
