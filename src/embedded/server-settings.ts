@@ -358,6 +358,7 @@ export interface ServerSettings {
   readonly maxHandshakes?: number;
   /**
    * Maximum size of a client message; a larger one closes the connection.
+   * Importing, copying or restoring a database sends its pages in batches, and needs at least 2MiB.
    * Default: `64MiB`
    */
   readonly maxMessageSize?: number | string;

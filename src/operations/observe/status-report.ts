@@ -62,7 +62,7 @@ export function reasonForNoLeader(
   const reached = voters.length - missing.length;
   if (reached < needed) {
     const names = missing.map(({ address }) => address).join(', ');
-    return `an election needs ${needed} of ${voters.length} voters, and this server reaches ${reached}: start ${names}`;
+    return `an election needs ${needed} of ${voters.length} voters, and this server reaches ${reached}: start ${names}, or restore the connection to any that is already running`;
   }
   return electionText(raft);
 }

@@ -217,6 +217,7 @@ export const settings = {
     fallback: 64 * 1024 ** 2,
     group: 'limits',
     doc: 'Maximum size of a client message; a larger one closes the connection',
+    note: 'Importing, copying or restoring a database sends its pages in batches, and needs at least 2MiB.',
   }),
   maxClientMemory: setting({
     kind: size(1024 ** 2, gibibyte),
