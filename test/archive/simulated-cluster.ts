@@ -123,10 +123,16 @@ export class SimulatedLog {
   /**
    * Simulates restoring all data directories from a backup that holds the first `length` entries.
    * The cluster then reuses the indexes and terms of the discarded entries.
+   * @param archived the last entry that the archive holds at this point
    */
-  goBack(length: number): void {
+  goBack(length: number, archived: number): void {
     const { entries, writes } = this;
-    this.abandoned.push({ entries, writes, untilMs: this.wallMs });
+    this.abandoned.push({
+      entries,
+      writes,
+      untilMs: this.wallMs,
+      tracelessAfter: archived <= length ? length : undefined,
+    });
     this.entries = entries.slice(0, length);
     this.writes = writes.filter(({ index }) => index <= length);
     this.#term = this.entries.at(-1)?.term ?? (1 as Term);

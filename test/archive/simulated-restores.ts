@@ -117,7 +117,12 @@ export class RestoreCheck {
     }
     this.#findings.restored++;
     const history = this.#histories.find(({ untilMs }) => momentMs <= untilMs);
-    const wrong = history.writes.find(({ acknowledgedMs, beganMs, index }) =>
+    // If the data directories were rolled back before any of the discarded entries was archived,
+    // nothing shows that those entries ever existed, and the restore ends just before them.
+    const writes = history.writes.filter(
+      ({ index }) => found.index !== history.tracelessAfter || index <= found.index,
+    );
+    const wrong = writes.find(({ acknowledgedMs, beganMs, index }) =>
       index <= found.index ? beganMs >= momentMs : acknowledgedMs < momentMs,
     );
     if (wrong === undefined && isStateOf(history, found)) return;

@@ -194,7 +194,7 @@ export class SimulatedWorld {
       return;
     }
     for (const life of this.#lives) life.isAlive = false;
-    this.#log.goBack(length);
+    this.#log.goBack(length, this.#bucket.lastEntry);
     for (const [at, member] of this.#members.entries()) {
       member.goBack();
       this.#start(at);
