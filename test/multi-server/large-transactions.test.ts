@@ -12,7 +12,7 @@ import { Load } from './load.ts';
 
 // For more rounds, another seed and a larger table: LARGE_ROUNDS=50 LARGE_SEED=7
 // LARGE_MEGABYTES=1000.
-const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 3 });
+const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 1, nightly: 3 });
 const seed = numberSetting('LARGE_SEED', 1);
 const megabytes = numberSetting('LARGE_MEGABYTES', 24);
 

@@ -116,7 +116,7 @@ t.test(
   'a random table in a random dialect loads exactly, at once or with the flags that the errors name',
   async (t) => {
     const first = numberSetting('DIALECT_SEED', 1);
-    const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 600 });
+    const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 150, nightly: 600 });
     let [ordinary, unaided] = [0, 0];
     for (let seed = first; seed < first + count; seed++) {
       const { bytes, flags, given, hasWideFooter, names, rows, text } = randomFile(
