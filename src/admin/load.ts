@@ -87,14 +87,14 @@ async function didLoadCommit(
   content: bigint,
   loss: Error,
 ): Promise<boolean> {
-  const look = async (locked: LockedDatabase): Promise<boolean | undefined> => {
+  const hasNewContent = async (locked: LockedDatabase): Promise<boolean | undefined> => {
     if ((await locked.schemaCookie()) === cookieBefore) return false;
     // A matching digest shows that the load committed. A mismatch is inconclusive: the load may not
     // have committed, or other clients may have written after it.
     return (await locked.content()) === content ? true : undefined;
   };
   const found = await leader
-    .withRetries(() => LockedDatabase.with(leader, database, look))
+    .withRetries(() => LockedDatabase.with(leader, database, hasNewContent))
     .catch(() => undefined);
   if (found !== undefined) return found;
   throw new Failure(

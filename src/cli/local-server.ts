@@ -31,7 +31,7 @@ const namingSettings = ['dataDir', 'config', 'cluster'] as const;
 
 /** A local server responds within this time, unless a long statement is blocking it. */
 const PROBE_TIMEOUT_MS = 1000;
-const look = { timeout: PROBE_TIMEOUT_MS };
+const probeOptions = { timeout: PROBE_TIMEOUT_MS };
 
 /** The options of the commands that talk to the local server. */
 export interface LocalServerOptions {
@@ -92,7 +92,7 @@ export async function findLocalServer(
   }
   const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
   const address = 'value' in named ? named.value : await usualAddress(environment);
-  const found = await askLocalServer(look, environment, 'status').catch(ignoreFailure);
+  const found = await askLocalServer(probeOptions, environment, 'status').catch(ignoreFailure);
   // Use the status only if it came from the server at `address`. The server found through the data
   // directory may be a different one.
   const status = address === undefined || found?.address === address ? found : undefined;

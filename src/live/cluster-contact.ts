@@ -32,7 +32,7 @@ export class ClusterContact {
   start(onDoubt: () => void): void {
     const startedAt = performance.now();
     let isAsking = false;
-    const look = async (): Promise<void> => {
+    const checkContact = async (): Promise<void> => {
       if (isAsking) return;
       isAsking = true;
       const isConfirmed = await this.confirm();
@@ -40,8 +40,8 @@ export class ClusterContact {
       const since = Math.max(startedAt, this.confirmedAt);
       if (!isConfirmed && performance.now() - since > STALE_AFTER_MS) onDoubt();
     };
-    this.#timer = setInterval(look, CONFIRM_MS).unref();
-    void look();
+    this.#timer = setInterval(checkContact, CONFIRM_MS).unref();
+    void checkContact();
   }
 
   stop(): void {

@@ -142,15 +142,15 @@ export class PageWatch {
   #scheduleCheck(): void {
     if (this.#isCheckScheduled) return;
     this.#isCheckScheduled = true;
-    const look = (): void => {
+    const checkPages = (): void => {
       this.#lastCheck = this.#lastCheck.then(() => {
         this.#isCheckScheduled = false;
         return this.#runCheck();
       });
     };
     const waitMs = this.#checkedAt + CHECK_INTERVAL_MS - this.#clock.now();
-    if (waitMs > 0) this.#clock.after(waitMs, look);
-    else this.#clock.nextTurn(look);
+    if (waitMs > 0) this.#clock.after(waitMs, checkPages);
+    else this.#clock.nextTurn(checkPages);
   }
 
   async #runCheck(): Promise<void> {

@@ -33,7 +33,7 @@ export function useLive(): Live | string | undefined {
   useEffect(() => {
     let known: Live | undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const look = async (): Promise<void> => {
+    const pollOnce = async (): Promise<void> => {
       if (!document.hidden) {
         const overdue = setTimeout(() => {
           if (known !== undefined) setLive({ ...known, problem: noAnswer().message });
@@ -43,9 +43,9 @@ export function useLive(): Live | string | undefined {
         if (typeof answer !== 'string') known = answer;
         setLive(answer);
       }
-      timer = setTimeout(look, INTERVAL_MS);
+      timer = setTimeout(pollOnce, INTERVAL_MS);
     };
-    void look();
+    void pollOnce();
     return () => clearTimeout(timer);
   }, []);
   return live;
@@ -87,7 +87,7 @@ export function usePolled<T>(
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let over = false;
-    const look = async (): Promise<void> => {
+    const pollOnce = async (): Promise<void> => {
       if (!document.hidden) {
         const answer = await getJson<T>(path).then(
           (value) => ({ value }),
@@ -96,9 +96,9 @@ export function usePolled<T>(
         if (over) return;
         setState((last) => ({ ...last, problem: undefined, ...answer }));
       }
-      timer = setTimeout(look, everyMs);
+      timer = setTimeout(pollOnce, everyMs);
     };
-    void look();
+    void pollOnce();
     return () => {
       over = true;
       clearTimeout(timer);

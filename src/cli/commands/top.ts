@@ -38,15 +38,15 @@ async function watch(terminal: Terminal, options: LocalServerOptions): Promise<v
   });
   const stop = (): void => stopped.abort();
   process.once('SIGTERM', stop);
-  const look = new Poller(terminal, options);
+  const poller = new Poller(terminal, options);
   // Poll the server once before switching to the alternate screen. If the poll fails, its error is
   // then printed on the normal screen, where it stays visible.
-  await look.take();
+  await poller.take();
   terminal.out.write(enterScreen);
   try {
     while (!stopped.signal.aborted) {
       await pause(INTERVAL_MS, stopped.signal);
-      const lines = await look.take().catch(failureLines);
+      const lines = await poller.take().catch(failureLines);
       const { columns = 100, rows = 40 } = terminal.out as { columns?: number; rows?: number };
       const shown = lines.slice(0, rows - 1).map((line) => line.slice(0, columns));
       terminal.out.write(`\u001b[H${shown.map((line) => `${line}\u001b[K\n`).join('')}\u001b[J`);
@@ -59,10 +59,10 @@ async function watch(terminal: Terminal, options: LocalServerOptions): Promise<v
 }
 
 async function printOnce(terminal: Terminal, options: LocalServerOptions): Promise<void> {
-  const look = new Poller(terminal, options);
-  await look.take();
+  const poller = new Poller(terminal, options);
+  await poller.take();
   await pause(INTERVAL_MS, undefined);
-  await print(terminal, `${(await look.take()).join('\n')}\n`);
+  await print(terminal, `${(await poller.take()).join('\n')}\n`);
 }
 
 /** Polls the server, and remembers the previous reading. */

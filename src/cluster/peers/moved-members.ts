@@ -145,12 +145,12 @@ export class MovedMembers {
       await new Promise<void>((resolve) => void clock.after(limits.searchIntervalMs, resolve));
       if (!this.#isLost()) break;
       const others = (await listed()).filter((address) => address !== self.address);
-      await Promise.all(others.map((address) => this.#look(address)));
+      await Promise.all(others.map((address) => this.#probeAddress(address)));
     }
     this.#searching = false;
   }
 
-  async #look(address: string): Promise<void> {
+  async #probeAddress(address: string): Promise<void> {
     const found = await this.#ask(address);
     if (found === undefined || found.id === this.#deps.self.id) return;
     const member = this.#members.find(({ id }) => id === found.id);

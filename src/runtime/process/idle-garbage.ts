@@ -37,7 +37,7 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
   let workedMs = 0;
   let callsLeft = 0;
   let last = performance.eventLoopUtilization();
-  const look = (): void => {
+  const checkIdle = (): void => {
     const now = performance.eventLoopUtilization();
     const { active, utilization } = performance.eventLoopUtilization(now, last);
     last = now;
@@ -54,7 +54,7 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
     workedMs = 0;
     last = performance.eventLoopUtilization();
   };
-  setInterval(look, checkIntervalMs).unref();
+  setInterval(checkIdle, checkIntervalMs).unref();
 }
 
 /**

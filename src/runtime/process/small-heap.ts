@@ -33,7 +33,7 @@ export function keepYoungHeapSmallWithThreads(): void {
  */
 export function collectEarly(mostNewBytes: number, after?: () => void): void {
   let leastBytes = Number.POSITIVE_INFINITY;
-  const look = async (): Promise<void> => {
+  const checkGrowth = async (): Promise<void> => {
     const bytes = getHeapStatistics().external_memory;
     leastBytes = Math.min(leastBytes, bytes);
     if (bytes - leastBytes > mostNewBytes) {
@@ -41,7 +41,7 @@ export function collectEarly(mostNewBytes: number, after?: () => void): void {
       after?.();
       leastBytes = Number.POSITIVE_INFINITY;
     }
-    setTimeout(look, checkIntervalMs).unref();
+    setTimeout(checkGrowth, checkIntervalMs).unref();
   };
-  void look();
+  void checkGrowth();
 }

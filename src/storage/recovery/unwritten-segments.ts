@@ -15,7 +15,7 @@ export async function findUnwritten(
   open: readonly OpenSegment[],
 ): Promise<Unwritten> {
   const found = new Map<string, SegmentReport>();
-  const look = async ({ name }: OpenSegment): Promise<void> => {
+  const checkSegment = async ({ name }: OpenSegment): Promise<void> => {
     const file = await disk.openForReading(join(directory, name));
     try {
       if (!(await isUnwritten(file))) return;
@@ -27,6 +27,6 @@ export async function findUnwritten(
       await file.close();
     }
   };
-  await Promise.all(open.map(look));
+  await Promise.all(open.map(checkSegment));
   return found;
 }

@@ -35,7 +35,7 @@ export function useRowCount(
     const left = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     let countedVersion: number | undefined;
-    const look = async (): Promise<void> => {
+    const recount = async (): Promise<void> => {
       const startedAt = performance.now();
       const wanted = version.current;
       if (wanted !== countedVersion && !document.hidden) {
@@ -55,9 +55,9 @@ export function useRowCount(
         setLast({ key, count });
       }
       const tookMs = performance.now() - startedAt;
-      timer = setTimeout(look, Math.max(LEAST_REST_MS, REST_FACTOR * tookMs));
+      timer = setTimeout(recount, Math.max(LEAST_REST_MS, REST_FACTOR * tookMs));
     };
-    void look();
+    void recount();
     return () => {
       clearTimeout(timer);
       left.abort();
