@@ -87,6 +87,8 @@ export class SeparateHosts {
       host.ip = addresses[at] ?? '';
       ip('-n', this.#namespace(host.number), 'addr', 'add', `${host.ip}/24`, 'dev', 'eth0');
     }
+    // Clients would otherwise send to the old hosts until their ARP entries expire, for up to 45 s.
+    ip('neigh', 'flush', 'dev', this.#bridge);
     await Promise.all(
       hosts.map(async (host) => {
         host.process = await this.#start(host.number, hosts.length);
