@@ -5,7 +5,7 @@ ARG RUST=docker.io/library/rust:1-slim-trixie
 
 FROM ${NODE} AS node
 
-# Builds the addon.
+# Builds the addon and the SQLite extension.
 FROM ${RUST} AS addon
 COPY --from=node /usr/local/bin/node /usr/local/bin/node
 WORKDIR /build/native-aio
@@ -32,7 +32,7 @@ COPY --from=program /build/node_modules node_modules
 COPY --from=program /build/dist dist
 COPY --from=program /build/packages/console/dist packages/console/dist
 COPY --from=addon /build/native-aio/index.js /build/native-aio/package.json native-aio/
-COPY --from=addon /build/native-aio/*.node native-aio/
+COPY --from=addon /build/native-aio/*.node /build/native-aio/*.so native-aio/
 COPY bin bin
 # A volume takes its owner from the folder in the image. 1000 is the user "node" of the base image.
 RUN ln -s /opt/dqlited/bin/dqlited /usr/local/bin/dqlited \

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // Builds the addon with cargo, copies it to where index.js looks for it, and generates its type
 // declarations in addon.d.ts. With `--check`, it writes nothing and fails if addon.d.ts is out of
-// date.
+// date. The SQLite extension in vfs/ is built and installed along with the addon.
 import { spawnSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -62,11 +62,17 @@ function printTypes(typesFolder) {
 function install() {
   const { glibcVersionRuntime } = process.report.getReport().header;
   const libc = glibcVersionRuntime === undefined ? 'musl' : 'gnu';
-  const addon = join(here, `native-aio.linux-${process.arch}-${libc}.node`);
-  // Replace the file with a rename. Writing into the old file would crash the processes that use it.
-  const fresh = `${addon}.${process.pid}`;
-  copyFileSync(join(here, 'target/release/libnative_aio.so'), fresh);
-  renameSync(fresh, addon);
+  const platform = `linux-${process.arch}-${libc}`;
+  const files = {
+    'libdqlited_vfs.so': `dqlited-vfs.${platform}.so`,
+    'libnative_aio.so': `native-aio.${platform}.node`,
+  };
+  for (const [built, name] of Object.entries(files)) {
+    // Replace the file with a rename. Writing into the old file would crash the processes that use it.
+    const fresh = join(here, `${name}.${process.pid}`);
+    copyFileSync(join(here, 'target/release', built), fresh);
+    renameSync(fresh, join(here, name));
+  }
 }
 
 const typesFolder = mkdtempSync(join(tmpdir(), 'native-aio-'));

@@ -26,8 +26,8 @@ import { lock, tryToLock } from './lock.mjs';
 
 const program = fileURLToPath(import.meta.url);
 
-/** The addon's source files and directories. */
-const sources = ['Cargo.toml', 'Cargo.lock', 'build.rs', 'build.mjs', 'src'];
+/** The source files and directories of the addon, and of the SQLite extension built with it. */
+const sources = ['Cargo.toml', 'Cargo.lock', 'build.rs', 'build.mjs', 'src', 'vfs'];
 /**
  * The name of the file that records which sources were last built (as a digest) and whether the
  * build succeeded. It is kept outside target/, which may be deleted to save space.

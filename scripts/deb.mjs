@@ -153,7 +153,7 @@ function addControl(tree, { architecture, version }) {
 function neededLibc(tree) {
   const folder = join(tree, home);
   const names = readdirSync(folder, { recursive: true }).filter((name) =>
-    /(^node|\.node)$/.test(name),
+    /(^node|\.node|\.so)$/.test(name),
   );
   const versions = names.flatMap((name) => [
     ...readFileSync(join(folder, name), 'latin1').matchAll(/GLIBC_2\.(\d+)/g),

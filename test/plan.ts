@@ -20,6 +20,7 @@ const longFiles = [
   'archive/',
   'docs/',
   'hostile/',
+  'run/',
   'compat/cluster-replay',
   'native/native-build',
   'storage/crash',
@@ -149,6 +150,8 @@ const nightlyFiles = [
   'interop/migrations',
   'interop/jdbc',
   'interop/reserved-ids',
+  'interop/own-sqlite',
+  'interop/django-example',
   'mixed/migration',
   'mixed/tls',
 ];
@@ -187,6 +190,7 @@ const filesWithOwnProcess = ['cluster/raft-thread/shared-memory-account'];
 const filesThatDownload = [
   'interop/',
   'packaging/',
+  'run/',
   'mixed/reserved-ids',
   'feed/upgrade',
   'multi-server/node-releases',

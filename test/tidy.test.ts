@@ -25,12 +25,13 @@ const imports = {
   'gateway/waiting': 'sql gateway/ports',
   'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
   'gateway/writes': 'vfs sql replica gateway/ports gateway/waiting',
+  'gateway/pages': 'protocol vfs sql replica gateway/waiting gateway/reads gateway/writes',
   'gateway/execution':
     'protocol vfs sql gateway/ports gateway/waiting gateway/statements gateway/reads gateway/writes',
   'gateway/sessions':
-    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution',
+    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution gateway/pages',
   'gateway/requests':
-    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
+    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/pages gateway/sessions',
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
   admin: 'protocol native client',
@@ -57,7 +58,8 @@ const imports = {
   'security/access':
     'protocol native gateway/ports runtime/process operations/observe frontends/dqlite',
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
-  cli: 'sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
+  run: 'protocol native client admin',
+  cli: 'run sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
   'cluster/scrub':
     'protocol threads runtime/process native storage client admin operations/observe',

@@ -184,6 +184,16 @@ const ownErrors = {
     message: 'the database exists already',
     doc: 'A LOAD request with `onlyNew` named a database that has already been written to.',
   },
+  noPageAccess: {
+    wire: 1,
+    message: 'dqlited run needs dqlited 0.3.0 or newer on every member',
+    doc: 'Upgrade or remove the member that the message names.',
+  },
+  pageLost: {
+    wire: 11,
+    message: "a page cannot be read from the leader's disk",
+    doc: 'A program under `dqlited run` needs a page that is damaged on the leader and could not be fetched from another server. See `dqlited status`.',
+  },
   openTransaction: {
     wire: 1,
     message: 'a transaction is open: commit it first',
@@ -207,7 +217,7 @@ const ownErrors = {
   reservedDatabaseName: {
     wire: 14,
     message: 'this name is reserved for the settings of databases',
-    doc: 'An OPEN request named the internal database `.dqlited-settings`.',
+    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings` or `.dqlited-commits`.',
   },
   badSetting: {
     wire: 1,
@@ -268,6 +278,11 @@ const ownErrors = {
     wire: 8,
     message: 'NAME may only read "DATABASE"',
     doc: 'The user has read-only access, and either SQLite does not classify the statement as read-only or the database does not exist yet. Nothing was executed. A transaction whose write permission is revoked is rolled back.',
+  },
+  mayNotCommitPages: {
+    wire: 8,
+    message: 'NAME needs the permission "pages" to write to "DATABASE" through dqlited run',
+    doc: 'Committing raw pages is [a permission of its own](run.md#permissions). Nothing was stored.',
   },
   mayNotChangeCluster: {
     wire: 23,

@@ -23,6 +23,16 @@ const nameCertificate =
 
 const isItRunning = 'is dqlited running there? --servers names other servers';
 
+/** Ends a command, without a message, with the exit code of a program that it has run. */
+export class ProgramExit extends Error {
+  readonly exitCode: number;
+
+  constructor(code: number) {
+    super(`the program exited with code ${code}`);
+    this.exitCode = code;
+  }
+}
+
 /** The message and exit code of a failed command. */
 export interface Ending {
   /**
@@ -42,6 +52,7 @@ export function explain(error: unknown, environment: Terminal['environment']): E
     // Commander has already printed the message.
     return { line: undefined, code: error.exitCode === 0 ? exitCode.done : exitCode.misused };
   }
+  if (error instanceof ProgramExit) return { line: undefined, code: error.exitCode };
   if (error instanceof UsageError) return { line: error.message, code: exitCode.misused };
   if (error instanceof ClientError) {
     const next = nextStep(error);

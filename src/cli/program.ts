@@ -14,6 +14,7 @@ import { addHealthCommand } from './commands/health.ts';
 import { addImportCommand } from './commands/import.ts';
 import { addRecoverCommand } from './commands/recover.ts';
 import { addRestoreCommand } from './commands/restore.ts';
+import { addRunCommand } from './commands/run.ts';
 import { addSessionCommands } from './commands/sessions.ts';
 import { addSettingsCommand } from './commands/settings.ts';
 import { addSqlCommand } from './commands/sql.ts';
@@ -33,6 +34,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
   addStartCommand(program, terminal, version);
   addDemoCommand(program, terminal);
   addSqlCommand(program, terminal);
+  addRunCommand(program, terminal);
   addWatchCommand(program, terminal);
   addDumpCommand(program, terminal);
   addImportCommand(program, terminal);

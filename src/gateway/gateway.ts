@@ -111,6 +111,7 @@ export class Gateway implements LeadershipListener {
   }
 
   leadershipReady(): void {
+    this.shared.leadingSince = this.shared.clock.now();
     this.followingEnded();
     this.shared.readyQueue.ready();
   }

@@ -67,7 +67,7 @@ export class RequestLoop {
   get status(): Omit<SessionStatus, 'id'> {
     const { identity, idleMs, open } = this.session;
     const { statement } = this;
-    const isOpen = open?.transaction.isOpen === true;
+    const isOpen = open?.inTransaction === true;
     return {
       client: this.#output.client,
       user: identity.name,

@@ -111,3 +111,18 @@ function deviceText(device: bigint): string {
   const minor = (device & 0xffn) | ((device >> 12n) & ~0xffn);
   return `${major.toString(16).padStart(2, '0')}:${minor.toString(16).padStart(2, '0')}`;
 }
+
+/** Returns the id of a process's group, or undefined if the process is gone. */
+export function processGroupOf(pid: number | undefined): string | undefined {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+    return stat.slice(stat.lastIndexOf(')')).split(' ')[3];
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns true if this process uses musl rather than glibc. */
+export function usesMusl(): boolean {
+  return readFileSync('/proc/self/maps', 'latin1').includes('/ld-musl-');
+}

@@ -7,18 +7,6 @@ export const settingsDatabase = '.dqlited-settings';
 /** The only table in the settings database. */
 export const settingsSchema = 'CREATE TABLE settings(database TEXT, name TEXT, value TEXT)';
 
-/** The offset of `user_version` in the header of a database. */
-const USER_VERSION_OFFSET = 60;
-
-/**
- * Checks, from its first page, whether the database named `settingsDatabase` really holds settings.
- * Releases before 0.2.0 did not reserve the name, so it may be a user's database.
- */
-export function isSettingsFile({ buffer, byteOffset, length }: Uint8Array): boolean {
-  const pageOne = Buffer.from(buffer, byteOffset, length);
-  return pageOne.readUInt32BE(USER_VERSION_OFFSET) > 0 && pageOne.includes(settingsSchema);
-}
-
 /** The per-database settings and their allowed values. The first value is the default. */
 export const databaseSettingTable = {
   transactions: {

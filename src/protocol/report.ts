@@ -74,6 +74,8 @@ export interface Report {
    * that support only format 1 omit this.
    */
   readonly archiveFormat?: number | undefined;
+  /** Whether the server supports the page requests of `dqlited run`. Older versions omit this. */
+  readonly pageAccess?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -159,6 +161,7 @@ export function readReport(text: string): Report {
     list: found.list === undefined ? undefined : arrayOf(found.list).map(textOf),
     newCluster: found.newCluster === true,
     ...(found.isWitness === true && { isWitness: true }),
+    ...(found.pageAccess === true && { pageAccess: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     archiveFormat: typeof found.archiveFormat === 'number' ? found.archiveFormat : undefined,
     refuses: optionalText(found.refuses),

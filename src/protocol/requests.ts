@@ -15,6 +15,7 @@ import {
   uint32,
   uint64,
 } from './kinds.ts';
+import { pageRequestTable } from './page-access.ts';
 import { parameters } from './parameters.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
 
@@ -349,6 +350,7 @@ export const requestTable = {
       offset: count64,
     },
   },
+  ...pageRequestTable,
   weight: {
     type: 19,
     schemas: [0],

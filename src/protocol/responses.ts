@@ -11,6 +11,7 @@ import {
   uint32,
   uint64,
 } from './kinds.ts';
+import { pageResponseTable } from './page-access.ts';
 import { clientRole } from './roles.ts';
 import { describedColumn, describedRowBatch, rowBatch, rowsType } from './rows.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
@@ -211,7 +212,7 @@ export const responseTable = {
   page: {
     type: 10,
     schemas: [extensionSchema + 1],
-    doc: 'Answers PAGE. The content is empty if this server does not have the page.',
+    doc: 'Answers PAGE and READ_PAGES. For PAGE, the content is empty if this server does not have the page.',
     fields: { content: blob },
   },
   settings: {
@@ -226,6 +227,7 @@ export const responseTable = {
     doc: 'Answers CHANGES. `outcome` is `found`, `expired`, `lacking` or `behind`. For a request with an empty filename, it is `ready` if the server supports format 2, and `upgraded` if it already writes that format.',
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
+  ...pageResponseTable,
 } as const;
 
 /**

@@ -2,7 +2,7 @@ import type { Index } from '../base/ids.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { Database } from '../vfs/versions/database.ts';
-import { isReserved } from './database-settings.ts';
+import { isReserved } from './internal-databases.ts';
 import { Replica } from './replica.ts';
 import type { StateMachineLimits } from './state-machine-dependencies.ts';
 
@@ -29,7 +29,7 @@ export class Catalog {
 
   /**
    * Returns the databases that are visible to clients and operators, that is, all except the
-   * internal settings database.
+   * internal ones.
    */
   visible(): ReadonlyMap<string, Replica> {
     return new Map([...this.#replicas].filter(([name, replica]) => !isReserved(name, replica)));

@@ -1,16 +1,13 @@
-import { encodeFrames } from '../protocol/commands.ts';
 import {
   type DatabaseSettingName,
   type DatabaseSettingValues,
   databaseSettingTable,
-  isSettingsFile,
   settingsDatabase,
   withDefaults,
 } from '../protocol/database-settings.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
-import { claimedPageCount } from '../vfs/page-one.ts';
 import type { Version } from '../vfs/versions/version.ts';
-import type { Replica } from './replica.ts';
+import { type InternalStore, isDropping, isReserved, writeInternal } from './internal-databases.ts';
 import { pagesOfSettings, readSettings, type StoredSettings } from './settings-file.ts';
 
 /** The settings of one database. */
@@ -18,13 +15,6 @@ export interface SettingsOfDatabase {
   readonly transactions: 'locking' | 'concurrent';
   readonly changes: boolean;
   readonly ids: 'ordered' | 'reserved';
-}
-
-export interface DatabaseSettingsDependencies {
-  readonly replicas: ReadonlyMap<string, Replica>;
-  open(name: string): Replica;
-  close(replica: Replica): void;
-  submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void;
 }
 
 const noValues: ReadonlyMap<string, string> = new Map();
@@ -41,11 +31,11 @@ const defaults = settingsOf(noValues);
  * any leftover rows before it creates a database.
  */
 export class DatabaseSettings {
-  readonly #deps: DatabaseSettingsDependencies;
+  readonly #deps: InternalStore;
   readonly #rows = new WeakMap<Version, StoredSettings>();
   readonly #settings = new WeakMap<ReadonlyMap<string, string>, SettingsOfDatabase>();
 
-  constructor(deps: DatabaseSettingsDependencies) {
+  constructor(deps: InternalStore) {
     this.#deps = deps;
   }
 
@@ -135,48 +125,12 @@ export class DatabaseSettings {
   }
 
   #write(rows: StoredSettings): void {
-    const replica = this.#deps.open(settingsDatabase);
-    const { database } = replica;
-    const { memory } = database.store;
-    const pages = pagesOfSettings(rows);
-    const changed = pages
-      .map((content, at) => ({ number: at + 1, content }))
-      .filter(({ content, number }) => {
-        const before = database.page(number, database.head);
-        return before === undefined || !content.equals(before);
-      });
-    const slots = new Map<number, number>();
-    for (const { content, number } of changed) {
-      const slot = memory.take();
-      memory.page(slot).set(content);
-      slots.set(number, slot);
-    }
-    // Encode the log entry here instead of leaving that to `submit`. A transaction that arrives
-    // already encoded is proposed as a single entry and never split, so no later proposal can get
-    // into the log before it is complete.
-    const command = encodeFrames(settingsDatabase, changed);
-    this.#deps.submit(database.publish(slots, pages.length), 'settings', command);
-    this.#deps.close(replica);
+    const pages = pagesOfSettings(rows).map((content, at) => ({ number: at + 1, content }));
+    writeInternal(this.#deps, settingsDatabase, pages, pages.length);
   }
-}
-
-/**
- * Returns true if `name` is reserved for the settings database. If an older release stored a user's
- * database under that name, the name is not reserved until that database is dropped.
- */
-export function isReserved(name: string, replica: Replica | undefined): boolean {
-  if (name !== settingsDatabase) return false;
-  if (replica?.replicated !== true || isDropping(replica)) return true;
-  const pageOne = replica.database.page(1, replica.database.head);
-  return pageOne === undefined || isSettingsFile(pageOne);
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
   const { changes, ids, transactions } = withDefaults(values);
   return { transactions, changes: changes === 'on', ids };
-}
-
-function isDropping({ database }: Replica): boolean {
-  const pageOne = database.page(1, database.head);
-  return pageOne !== undefined && claimedPageCount(pageOne) === 0;
 }

@@ -1,19 +1,10 @@
-// Database settings are stored in an ordinary SQLite file with a single table, rooted at page 2.
-// The file's `user_version` is the version of this format. The leader builds the pages directly
-// rather than through SQL, because it has to update them while it is proposing another transaction,
-// and no SQL can run at that point. See https://www.sqlite.org/fileformat2.html
+// The file format of the database settings: one row for each setting that is not at its default.
 
 import { pageBytes } from '../protocol/commands.ts';
-import { isSettingsFile, settingsSchema } from '../protocol/database-settings.ts';
-import { emptyDatabasePage } from '../vfs/page-one.ts';
-import {
-  afterVarint,
-  databaseHeaderBytes,
-  interiorPage,
-  leafPage,
-  type ReadPage,
-  visitRecords,
-} from '../vfs/table-cells.ts';
+import { settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
+import { isInternalFile } from '../protocol/internal-files.ts';
+import { afterVarint, type ReadPage, visitRecords } from '../vfs/table-cells.ts';
+import { type Child, firstPage, leafCell, parentsOf, rootPage, withCells } from './table-file.ts';
 
 /**
  * The settings that differ from their defaults, keyed by database name and then by setting name.
@@ -21,22 +12,7 @@ import {
  */
 export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
-const formatVersion = 1;
-const rootPage = 2;
-
-/**
- * A conservative limit on the number of children per interior page, chosen so that they always fit.
- */
-const mostChildren = 300;
-
-/** The offsets of fields in the database header. */
-const headerOffset = { pageCount: 28, cookie: 40, schemaFormat: 44, encoding: 56, userVersion: 60 };
-
-/** A page of the table, and the largest rowid in its subtree. */
-interface Child {
-  readonly page: Buffer;
-  readonly lastRowid: number;
-}
+const table = { name: 'settings', schema: settingsSchema, formatVersion: 1 };
 
 /**
  * Reads the settings of all databases. The result is empty if the file is a user's database rather
@@ -45,7 +21,7 @@ interface Child {
 export function readSettings(read: ReadPage): StoredSettings {
   const stored = new Map<string, Map<string, string>>();
   const pageOne = read(1);
-  if (pageOne === undefined || !isSettingsFile(pageOne)) return stored;
+  if (pageOne === undefined || !isInternalFile(settingsDatabase, pageOne)) return stored;
   visitRecords(read, rootPage, (page, record) => {
     const [database, name, value] = textsOf(page, record);
     if (database === undefined || name === undefined || value === undefined) return;
@@ -67,7 +43,7 @@ export function pagesOfSettings(stored: StoredSettings): Buffer[] {
     level = parentsOf(level, firstNumber);
   }
   const roots = level.map(({ page }) => page);
-  return [firstPage(rootPage + belowRoot.length), ...roots, ...belowRoot];
+  return [firstPage(table, rootPage + belowRoot.length), ...roots, ...belowRoot];
 }
 
 /** Returns a record's leading TEXT columns. */
@@ -85,17 +61,6 @@ function textsOf(page: Buffer, record: number): string[] {
     start = end;
   }
   return texts;
-}
-
-function firstPage(pageCount: number): Buffer {
-  const page = emptyDatabasePage();
-  page.writeUInt32BE(pageCount, headerOffset.pageCount);
-  page.writeUInt32BE(1, headerOffset.cookie);
-  page.writeUInt32BE(4, headerOffset.schemaFormat);
-  page.writeUInt32BE(1, headerOffset.encoding);
-  page.writeUInt32BE(formatVersion, headerOffset.userVersion);
-  const row = leafCell(1, ['table', 'settings', 'settings', rootPage, settingsSchema]);
-  return withCells(page, databaseHeaderBytes, [row]);
 }
 
 /**
@@ -119,68 +84,4 @@ function leavesOf(rows: readonly (readonly string[])[]): Child[] {
   }
   endLeaf(rows.length);
   return leaves;
-}
-
-/**
- * Builds the next level of interior pages. The children are distributed evenly, because SQLite
- * treats an interior page with a single child as corrupt.
- */
-function parentsOf(children: readonly Child[], firstNumber: number): Child[] {
-  const length = Math.ceil(children.length / mostChildren);
-  return Array.from({ length }, (_, parent) => {
-    const from = Math.floor((parent * children.length) / length);
-    const last = Math.floor(((parent + 1) * children.length) / length) - 1;
-    const cells = children.slice(from, last).map(({ lastRowid }, at) => {
-      const cell = Buffer.from([0, 0, 0, 0, ...varint(lastRowid)]);
-      cell.writeUInt32BE(firstNumber + from + at);
-      return cell;
-    });
-    const page = withCells(Buffer.alloc(pageBytes), 0, cells, firstNumber + last);
-    return { page, lastRowid: children[last]?.lastRowid ?? 0 };
-  });
-}
-
-/**
- * Fills in a b-tree page whose header is at `start`. If `lastChild` is given, it is an interior
- * page.
- */
-function withCells(
-  page: Buffer,
-  start: number,
-  cells: readonly Buffer[],
-  lastChild?: number,
-): Buffer {
-  page[start] = lastChild === undefined ? leafPage : interiorPage;
-  let pointer = lastChild === undefined ? start + 8 : page.writeUInt32BE(lastChild, start + 8);
-  let content = pageBytes;
-  for (const cell of cells) {
-    content -= cell.length;
-    page.set(cell, content);
-    pointer = page.writeUInt16BE(content, pointer);
-  }
-  page.writeUInt16BE(cells.length, start + 3);
-  page.writeUInt16BE(content, start + 5);
-  return page;
-}
-
-/**
- * Encodes one row as a cell of an SQLite table leaf page.
- * @param columns the row's values. Only strings and integers below 128 are supported
- */
-function leafCell(rowid: number, columns: readonly (string | number)[]): Buffer {
-  const types = columns.flatMap((column) =>
-    varint(typeof column === 'string' ? 13 + 2 * column.length : 1),
-  );
-  const body = columns
-    .map((column) => (typeof column === 'string' ? column : String.fromCharCode(column)))
-    .join('');
-  const headerBytes = 1 + types.length;
-  const head = [...varint(headerBytes + body.length), ...varint(rowid), headerBytes, ...types];
-  return Buffer.from(String.fromCharCode(...head) + body, 'latin1');
-}
-
-function varint(value: number): number[] {
-  const bytes = [value & 0x7f];
-  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift(0x80 | (rest & 0x7f));
-  return bytes;
 }

@@ -8,6 +8,7 @@ import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';
 import { Checkpointing } from './checkpointing.ts';
+import { CommitLedger } from './commit-ledger.ts';
 import { CommitStream, type Commits } from './commit-stream.ts';
 import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
@@ -27,6 +28,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
  */
 export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
+  readonly ledger: CommitLedger = new CommitLedger(this);
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
   readonly #marks = new SnapshotMarks();
@@ -169,7 +171,7 @@ export class SqlStateMachine implements CheckpointedMachine {
     return this.#catalog.replicas;
   }
 
-  /** Like `replicas`, but without the internal database that stores the per-database settings. */
+  /** Like `replicas`, but without the server's internal databases. */
   visibleReplicas(): ReadonlyMap<string, Replica> {
     return this.#catalog.visible();
   }

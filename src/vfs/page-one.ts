@@ -89,6 +89,22 @@ export function differBeyondSize(one: Uint8Array, other: Uint8Array): boolean {
   return differ(schemaCookieAt, versionValidForAt) || differ(headerBytes, pageBytes);
 }
 
+/**
+ * Returns the change counter that is stored in the header. It advances only when a client commits
+ * raw pages, because every other kind of write leaves it as it is (see `freezeCounters`).
+ */
+export function storedCounterOf(pageOne: Uint8Array): number {
+  return word(pageOne, changeCounterAt);
+}
+
+/** Sets the stored change counter to one more than that of `previous`. */
+export function advanceStoredCounter(pageOne: Uint8Array, previous: Uint8Array): void {
+  freezeCounters(pageOne, previous);
+  const counter = storedCounterOf(previous) + 1;
+  putWord(pageOne, changeCounterAt, counter);
+  putWord(pageOne, versionValidForAt, counter);
+}
+
 /** Marks a page 1 written by SQLite as belonging to a WAL-mode database. */
 export function stampWalFormat(pageOne: Uint8Array): void {
   pageOne[writeVersionAt] = walFormat;

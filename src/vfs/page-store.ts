@@ -128,6 +128,8 @@ export class PageStore {
   logHasRoomFor: (pages: number) => boolean = () => true;
   /** True if all cluster members support transactions that span several log entries. */
   takesParts = false;
+  /** The address of a member that is known not to support commits of raw pages, if there is one. */
+  memberWithoutPageAccess: string | undefined;
 
   constructor(limits: Partial<PageStoreLimits> = {}, deps?: BufferPoolDependencies) {
     this.limits = { ...defaultLimits, ...limits };

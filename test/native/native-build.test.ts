@@ -11,7 +11,7 @@ const noCargo = spawnSync('cargo', ['--version']).status === 0 ? false : 'cargo 
 t.setTimeout(900_000);
 
 const checks: readonly [fact: string, command: string, ...args: string[]][] = [
-  ['the Rust code is formatted', 'cargo', 'fmt', '--check'],
+  ['the Rust code is formatted', 'cargo', 'fmt', '--all', '--check'],
   [
     ...(['clippy finds nothing', 'cargo', 'clippy', '--release', '--locked', '--quiet'] as const),
     ...['--all-targets', '--', '-D', 'warnings'],

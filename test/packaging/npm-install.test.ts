@@ -52,7 +52,9 @@ disk.close?.();
 t.test('one script makes the files of a release in a fresh clone', slow, async (t) => {
   await commitWorkingFiles();
   // Reuse the checkout's addon to avoid running cargo. The tests for git URLs build their own.
-  for (const name of readdirSync(join(root, 'native-aio')).filter((one) => one.endsWith('.node'))) {
+  for (const name of readdirSync(join(root, 'native-aio')).filter((one) =>
+    /\.(node|so)$/.test(one),
+  )) {
     cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
   }
   const node = nodeRelease('26.15.0').command;

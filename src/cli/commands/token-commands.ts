@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { UsageError } from '../../base/errors.ts';
 import { parseTime } from '../../base/quantities.ts';
 import { claimsFor } from '../../security/access/token-claims.ts';
@@ -13,6 +13,7 @@ interface TokenOptions {
   readonly key: string;
   readonly database?: readonly string[];
   readonly readOnly?: boolean;
+  readonly pages?: boolean;
   /** The token's lifetime, in seconds. */
   readonly expires?: number;
   readonly name?: string;
@@ -49,6 +50,9 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
       addName,
     )
     .option('--read-only', 'grant read-only access')
+    .addOption(
+      new Option('--pages', 'also allow writes through `dqlited run`').conflicts('readOnly'),
+    )
     .option(
       '--expires <TIME>',
       'how long the token is valid, such as 30d or 15min (default: forever)',
@@ -98,10 +102,12 @@ async function signToken({
   expires,
   key,
   name,
+  pages,
   readOnly,
 }: TokenOptions): Promise<string> {
   const { SignJWT } = await import('jose/jwt/sign');
-  const token = new SignJWT({ ...claimsFor(database, readOnly === true ? 'read' : 'write') });
+  const claims = claimsFor(database, readOnly === true ? 'read' : 'write');
+  const token = new SignJWT({ ...claims, dqlited_pages: pages });
   token.setProtectedHeader({ alg: 'EdDSA', typ: 'JWT' }).setIssuedAt();
   if (name !== undefined) token.setSubject(name);
   if (expires !== undefined) token.setExpirationTime(Math.ceil(Date.now() / 1000 + expires));

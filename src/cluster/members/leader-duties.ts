@@ -34,11 +34,8 @@ export interface LeaderDutiesDependencies {
   readonly machine: DataComparisonDependencies['machine'] & {
     readonly stopped: string | undefined;
   };
-  /**
-   * The database store. Its `takesParts` flag, which says whether all members support transactions
-   * that span several log entries, is kept up to date by this class.
-   */
-  readonly store: { takesParts: boolean };
+  /** The database store. This class keeps it informed of what the members support. */
+  readonly store: { takesParts: boolean; memberWithoutPageAccess: string | undefined };
   readonly logger: Logger;
 }
 
@@ -100,7 +97,8 @@ export class LeaderDuties {
       configuration: () => raft.consensus.latest.configuration,
       report: (address) =>
         reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
-      onAnswer: (all) => {
+      onAnswer: (all, withoutPageAccess) => {
+        store.memberWithoutPageAccess = withoutPageAccess;
         store.takesParts = all;
       },
     });

@@ -1,3 +1,4 @@
+import { isUnknownRequest } from '../../admin/cluster.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { knownFormats, type Report } from '../../protocol/report.ts';
@@ -19,8 +20,10 @@ export interface MemberFormatsDependencies {
   /**
    * Called with true if every member supports all the log entry formats that this version can
    * write, and with false otherwise.
+   * @param withoutPageAccess the address of a member that has shown that it cannot serve `dqlited
+   * run`. An unreachable member does not count, or one failed server would stop all applications
    */
-  readonly onAnswer: (all: boolean) => void;
+  readonly onAnswer: (all: boolean, withoutPageAccess: string | undefined) => void;
 }
 
 /**
@@ -32,6 +35,8 @@ export class MemberFormats {
   readonly #deps: MemberFormatsDependencies;
   /** The members known to support all formats. */
   readonly #able = new Set<ServerId>();
+  /** Whether each member that has responded supports page access. */
+  readonly #pageAccess = new Map<ServerId, boolean>();
   readonly #asking = new Set<ServerId>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -39,6 +44,7 @@ export class MemberFormats {
   constructor(deps: MemberFormatsDependencies) {
     this.#deps = deps;
     this.#able.add(deps.self);
+    this.#pageAccess.set(deps.self, true);
   }
 
   /** Polls the members until `stop` is called. */
@@ -55,21 +61,32 @@ export class MemberFormats {
   /** Call this whenever the membership may have changed. */
   placeChanged(): void {
     if (this.#stopped) return;
+    this.#publish();
+    for (const { address, id } of this.#deps.configuration().servers) {
+      const isCurrent = this.#able.has(id) && this.#pageAccess.get(id) === true;
+      if (!isCurrent && !this.#asking.has(id)) void this.#ask(id, address);
+    }
+  }
+
+  #publish(): void {
     const { servers } = this.#deps.configuration();
-    const unknown = servers.filter(({ id }) => !this.#able.has(id));
-    this.#deps.onAnswer(servers.length > 0 && unknown.length === 0);
-    for (const { address, id } of unknown) if (!this.#asking.has(id)) void this.#ask(id, address);
+    const all = servers.length > 0 && servers.every(({ id }) => this.#able.has(id));
+    this.#deps.onAnswer(all, servers.find(({ id }) => this.#pageAccess.get(id) === false)?.address);
   }
 
   async #ask(id: ServerId, address: string): Promise<void> {
     this.#asking.add(id);
+    const [wasAble, hadPageAccess] = [this.#able.has(id), this.#pageAccess.get(id)];
     try {
-      const { formats = 0, id: found } = await this.#deps.report(address);
+      const { formats = 0, id: found, pageAccess } = await this.#deps.report(address);
       if (found === id && formats >= knownFormats) this.#able.add(id);
-    } catch {
-      // Ignore the error. The member is queried again on the next poll.
+      if (found === id) this.#pageAccess.set(id, pageAccess === true);
+    } catch (error) {
+      // Whatever the error, the member is queried again on the next poll.
+      if (isUnknownRequest(error)) this.#pageAccess.set(id, false);
     }
     this.#asking.delete(id);
-    if (this.#able.has(id)) this.placeChanged();
+    const isNews = wasAble !== this.#able.has(id) || hadPageAccess !== this.#pageAccess.get(id);
+    if (isNews && !this.#stopped) this.#publish();
   }
 }

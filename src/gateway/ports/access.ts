@@ -92,6 +92,11 @@ export interface Rights {
   readonly speaksRaft: boolean;
   /** Returns the client's access to a database. As in requests, the name is decoded as Latin-1. */
   rightTo(database: string): DatabaseRight | undefined;
+  /**
+   * Returns whether the client may commit raw pages to a database that it may write. The server
+   * cannot validate such pages, so a faulty client could corrupt every replica.
+   */
+  commitsPages?(database: string): boolean;
 }
 
 /** An entry in the audit trail. It never contains passwords, SQL or parameters. */
@@ -174,6 +179,14 @@ const needs: {
   run: 'sql',
   inspect: 'sql',
   load: 'sql',
+  pinPages: 'sql',
+  resumePages: 'sql',
+  readPages: 'sql',
+  lockPages: 'sql',
+  queueForPages: 'sql',
+  unlockPages: 'sql',
+  commitPages: 'sql',
+  commitOutcome: 'sql',
   add: 'cluster',
   join: 'cluster',
   assign: 'cluster',
@@ -221,10 +234,27 @@ export function checkDatabase({ name, rights }: Identity, database: string): voi
   throw DqliteError.refusal('mayNotOpen', name, textOfName(database));
 }
 
+/** @throws DqliteError `mayOnlyRead`, `mayNotCommitPages` */
+export function checkCommitsPages({ name, rights }: Identity, database: string): void {
+  if (rights === undefined) return;
+  const writes = rights.rightTo(database) === 'write';
+  if (writes && rights.commitsPages?.(database) === true) return;
+  throw DqliteError.refusal(
+    writes ? 'mayNotCommitPages' : 'mayOnlyRead',
+    name,
+    textOfName(database),
+  );
+}
+
 /** The error codes that mean "access denied". */
 export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
   ...(['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
-  ...(['mayNotChangeCluster', 'mayNotChangeSettings', 'mayNotSpeakRaft'] as const),
+  ...([
+    'mayNotChangeCluster',
+    'mayNotChangeSettings',
+    'mayNotSpeakRaft',
+    'mayNotCommitPages',
+  ] as const),
 ]);
 
 /**

@@ -15,6 +15,8 @@ export interface Grant {
   readonly all: DatabaseRight | null;
   readonly read: readonly string[];
   readonly write: readonly string[];
+  /** Set if the token may commit raw pages to the databases that it may write. */
+  readonly pages?: true;
   /** The expiry time in milliseconds since the Unix epoch, or null if the token never expires. */
   readonly expiresAtMs: number | null;
   /** The public key of the token's signer, in Base64. */
@@ -44,7 +46,7 @@ export class TokenIdentity implements Identity {
       for (const name of grant[right]) byName.set(nameOfText(name), right);
     }
     const rightTo = (name: string) => byName.get(name) ?? grant.all ?? undefined;
-    this.#rights = { ...noRights, known: true, rightTo };
+    this.#rights = { ...noRights, known: true, rightTo, commitsPages: () => grant.pages === true };
   }
 
   get rights(): Rights {
@@ -67,14 +69,16 @@ export function renewable(identity: Identity): Identity {
 /** Parses `Identity.grant`. Returns undefined if `text` is not a valid grant. */
 export function parseGrant(text: string): Grant | undefined {
   try {
-    const { all, expiresAtMs, key, name, read, write }: Grant = JSON.parse(text);
+    const { all, expiresAtMs, key, name, pages, read, write }: Grant = JSON.parse(text);
     const isValid =
       Array.isArray(read) &&
       Array.isArray(write) &&
       [name, key, ...read, ...write].every((one) => typeof one === 'string') &&
       (all === null || all === 'read' || all === 'write') &&
       (expiresAtMs === null || typeof expiresAtMs === 'number');
-    return isValid ? { name, all, read, write, expiresAtMs, key } : undefined;
+    return isValid
+      ? { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) }
+      : undefined;
   } catch {
     return undefined;
   }

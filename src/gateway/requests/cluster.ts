@@ -98,7 +98,12 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
   const answer = session.shared.cluster.report(proposed).then((found) => {
-    report = toWireJson({ ...found, formats: knownFormats, archiveFormat: knownArchiveFormat });
+    report = toWireJson({
+      ...found,
+      formats: knownFormats,
+      archiveFormat: knownArchiveFormat,
+      pageAccess: true,
+    });
   });
   yield* session.task.pause((task) => waitForPromise(answer, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });

@@ -34,6 +34,7 @@ import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
+import * as pageHandlers from './pages.ts';
 import { query } from './query.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
@@ -77,6 +78,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   dump: unlessWitness(dump),
   checkedDump: unlessWitness(checkedDump),
   load,
+  ...pageHandlers,
   list: unlessWitness(list),
   cluster,
   logs,
@@ -111,13 +113,14 @@ export function handle(session: Session, request: Request): Steps | undefined {
 }
 
 /**
- * The requests that compile or run SQL. All others either need little memory or come from operators
- * and other servers.
+ * The requests that compile or run SQL, or start a write. All others either need little memory or
+ * come from operators and other servers.
  */
 const sqlRequests: ReadonlySet<Request['kind']> = new Set([
   'exec',
   'execSql',
   'inspect',
+  'lockPages',
   'prepare',
   'query',
   'querySql',

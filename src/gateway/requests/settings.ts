@@ -6,6 +6,7 @@ import {
 } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
+import { checkReserved } from '../../replica/internal-databases.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 
@@ -31,10 +32,7 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   if (machine.transferring) throw DqliteError.of('notLeader');
   if (machine.refusesWrites) throw DqliteError.of('diskFull');
   checkExists(session, filename);
-  if (!machine.settings.isReserved(settingsDatabase)) {
-    const next = `an older release has stored the database "${settingsDatabase}" there; move it with \`dqlited database rename\``;
-    throw DqliteError.of('reservedDatabaseName', next);
-  }
+  checkReserved(machine, settingsDatabase);
   machine.settings.set(filename, name as DatabaseSettingName, value);
   const replica = machine.replicas.get(settingsDatabase);
   if (replica !== undefined && replica.database.speculativeCount > 0) {

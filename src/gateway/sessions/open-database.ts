@@ -11,6 +11,7 @@ import { Executor } from '../execution/executor.ts';
 import { ReservedIds } from '../execution/reserved-ids.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
+import { PageTransaction } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { AnswerConditions } from '../reads/answer-conditions.ts';
 import { RepeatedStatements } from '../statements/repeated-statements.ts';
@@ -47,6 +48,8 @@ export class OpenDatabase {
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
   readonly #repeated: RepeatedStatements;
+  readonly #createPages: () => PageTransaction;
+  #pages: PageTransaction | undefined;
   #isClosed = false;
 
   /**
@@ -79,17 +82,19 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new AnswerConditions({ connection, replica, proof, task });
-    const writeAccess = new WriteAccess({
-      clock,
-      machine,
-      connection,
-      replica,
-      locks: common.locks,
-      leaderWatch,
-      task,
-      limits,
-      isLost: () => this.lost,
-    });
+    const createWriteAccess = (): WriteAccess =>
+      new WriteAccess({
+        clock,
+        machine,
+        connection,
+        replica,
+        locks: common.locks,
+        leaderWatch,
+        task,
+        limits,
+        isLost: () => this.lost,
+      });
+    const writeAccess = createWriteAccess();
     const commits = new Commits({
       machine,
       database,
@@ -157,7 +162,37 @@ export class OpenDatabase {
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#repeated = repeated;
+    // Page requests get their own claim on the write lock, so that they cannot interfere with an SQL
+    // transaction even if a client mixes the two on one connection.
+    this.#createPages = () =>
+      new PageTransaction({
+        clock,
+        commits,
+        conditions,
+        machine,
+        replica,
+        task,
+        writeAccess: createWriteAccess(),
+        writers: common.pageWriters,
+      });
     common.join();
+  }
+
+  /** The transaction of a client that runs SQLite itself, and reads and commits raw pages. */
+  get pages(): PageTransaction {
+    this.#pages ??= this.#createPages();
+    return this.#pages;
+  }
+
+  /** True if the client has an open transaction, whether through SQL or through page requests. */
+  get inTransaction(): boolean {
+    return this.transaction.isOpen || this.#pages?.isOpen === true;
+  }
+
+  /** Rolls back the open transaction. The client receives `cause` when it tries to continue. */
+  abort(cause: DqliteError): void {
+    this.#pages?.abort(cause);
+    this.transaction.abort(cause);
   }
 
   get name(): string {
@@ -174,7 +209,7 @@ export class OpenDatabase {
 
   /** True if this session is blocking other writers to the database. */
   get holdsLock(): boolean {
-    return this.#writeAccess.holdsLock;
+    return this.#writeAccess.holdsLock || this.#pages?.holdsLock === true;
   }
 
   /** Resets the per-request state. */
@@ -226,6 +261,7 @@ export class OpenDatabase {
     this.#common.leave();
     this.statements.close();
     this.#repeated.close();
+    this.#pages?.close();
     this.transaction.close();
     this.#machine.close(this.#replica);
   }

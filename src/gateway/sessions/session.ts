@@ -287,7 +287,7 @@ export class Session implements MemoryHolder, Requester {
       return 'statement';
     }
     const open = this.#database;
-    if (open?.transaction.isOpen !== true) return 'nothing';
+    if (open?.inTransaction !== true) return 'nothing';
     this.#expire(open, 'transactionKilled');
     return 'transaction';
   }
@@ -379,7 +379,7 @@ export class Session implements MemoryHolder, Requester {
 
   #expire(open: OpenDatabase, reason: 'transactionExpired' | 'transactionKilled'): void {
     try {
-      open.transaction.abort(DqliteError.of(reason));
+      open.abort(DqliteError.of(reason));
     } catch (error) {
       if (error instanceof SessionBug) {
         this.discard(error);

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { IdReservations } from '../execution/id-reservations.ts';
+import type { PageWriters } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import type { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { ReadConnections } from '../reads/read-connections.ts';
@@ -19,6 +20,7 @@ export class SharedDatabase {
   /** The read connections stay open as long as any session has the database open. */
   readonly readers: ReadConnections;
   readonly reservations: IdReservations;
+  readonly pageWriters: PageWriters = new Map();
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
   /**
    * The number of conflicts in concurrent transactions, per table. A conflict is counted against

@@ -99,6 +99,8 @@ export class Shared {
    * It is not persisted across restarts.
    */
   weight = 0n;
+  /** When this server last became ready to serve as the leader. */
+  leadingSince = Number.NEGATIVE_INFINITY;
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
   readonly leaderWatch: LeaderWatch;

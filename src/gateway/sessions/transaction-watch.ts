@@ -29,7 +29,7 @@ export class TransactionWatch {
 
   /** Called after each response to reset the idle time. */
   answered(open: OpenDatabase): void {
-    if (!open.transaction.isOpen) return;
+    if (!open.inTransaction) return;
     const { clock, limits } = this.#deps;
     this.#idleSince = clock.now();
     if (this.#timer === undefined) this.#check(open, limits.idleTransactionTimeoutMs);
@@ -53,7 +53,7 @@ export class TransactionWatch {
       this.#timer = undefined;
       // Reread the timeout, because an operator may have changed it since the timer was set.
       const { idleTransactionTimeoutMs: timeoutMs } = limits;
-      if (!open.transaction.isOpen || timeoutMs === 0) return;
+      if (!open.inTransaction || timeoutMs === 0) return;
       const leftMs = task.busy ? timeoutMs : this.#idleSince + timeoutMs - clock.now();
       if (leftMs > 0) this.#check(open, leftMs);
       else expire(open);

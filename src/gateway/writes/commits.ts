@@ -58,7 +58,7 @@ export class Commits {
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
-      this.#propose(transaction);
+      this.propose(transaction);
     }
     conditions.dependOn(connection.takeDependency());
     const { rebuiltTables } = connection;
@@ -86,10 +86,11 @@ export class Commits {
    */
   *publish(steps: PublishSteps, written?: WrittenPages): Steps {
     for (const [i, transaction] of (yield* this.#deps.writeAccess.publish(steps)).entries())
-      this.#propose(transaction, written?.transactions[i]?.command);
+      this.propose(transaction, written?.transactions[i]?.command);
   }
 
-  #propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
+  /** Proposes a transaction that was published in the current event loop turn. */
+  propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
     const { conditions, machine, onAnalyzed, onPublished, tracedAs } = this.#deps;
     machine.submit(transaction, tracedAs(), command);
     this.hasProposed = true;

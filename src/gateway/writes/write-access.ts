@@ -5,6 +5,7 @@ import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection } from '../../sql/engine.ts';
 import { readOnlyDatabase } from '../../sql/sqlite-failures.ts';
+import type { Wait } from '../../sql/waiter.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -62,19 +63,34 @@ export class WriteAccess {
 
   /**
    * Takes the write lock, waiting if necessary. The session holds it until `release`.
+   * @param busyTimeoutMs overrides the server's busy timeout
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
-  *take(): Steps {
+  *take(busyTimeoutMs?: number): Steps {
     const { connection, machine } = this.#deps;
     connection.checkWrites();
     // During a leadership transfer, wait rather than reject the write, because the next leader may
     // accept it.
     if (!machine.transferring) this.#checkWriteAllowed();
-    if (!this.#holdsLock && !this.#lock.tryTake()) yield* this.#waitForLock();
+    if (!this.#holdsLock && !this.#lock.tryTake()) yield* this.#waitForLock(busyTimeoutMs);
     this.#holdsLock = true;
     if (!machine.transferring && !machine.refusesWrites) return;
     yield* this.untilHandedOver();
     this.#checkWriteAllowed();
+  }
+
+  /**
+   * Queues for the lock without suspending the current request, and calls `onGranted` once the
+   * session holds it. Returns the place in the queue, or undefined if the lock was free.
+   */
+  enqueue(onGranted: () => void): Wait | undefined {
+    const resume = (): void => {
+      this.#holdsLock = true;
+      onGranted();
+    };
+    if (!this.#lock.tryTake()) return this.#lock.wait({ resume, fail: () => {} }, 0);
+    resume();
+    return undefined;
   }
 
   /**
@@ -160,16 +176,15 @@ export class WriteAccess {
     return this.#holdsLock;
   }
 
-  *#waitForLock(): Steps {
-    yield* this.#waitFor(this.#lock);
+  *#waitForLock(busyTimeoutMs: number | undefined): Steps {
+    yield* this.#waitFor(this.#lock, busyTimeoutMs);
     this.#holdsLock = true;
     // Recheck leadership. The previous holder may have released the lock because leadership was
     // lost, and this session may not have been notified yet.
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');
   }
 
-  *#waitFor(lock: WriteLock): Steps {
-    const { busyTimeoutMs } = this.#deps.limits;
+  *#waitFor(lock: WriteLock, busyTimeoutMs = this.#deps.limits.busyTimeoutMs): Steps {
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
     yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
   }

@@ -9,8 +9,8 @@ import { UsageError } from '../../base/errors.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createFolder } from '../../storage/disk/create-folder.ts';
+import { isInternalDatabase } from './internal-database.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
-import { holdsSettings } from './restored-settings.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** Selects the archive and the point in time to restore. */
@@ -33,7 +33,7 @@ export async function restoreToFile(
   return withRestored(dirname(path), request, async (files, restored) => {
     const { existing } = files;
     for (const [name, { path: restoredPath }] of existing) {
-      if (await holdsSettings(name, restoredPath)) existing.delete(name);
+      if (await isInternalDatabase(name, restoredPath)) existing.delete(name);
     }
     const found = existing.get(nameOfText(database));
     if (found === undefined) {

@@ -10,7 +10,7 @@ import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import { holdsSettings } from './restored-settings.ts';
+import { isInternalDatabase } from './internal-database.ts';
 
 /** Selects the archive to verify, and how thoroughly. */
 export interface VerifyRequest {
@@ -79,7 +79,7 @@ async function verifyTimeline(
           `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
         );
       }
-      if (await holdsSettings(name, file.path)) continue;
+      if (await isInternalDatabase(name, file.path)) continue;
       databases.push({ name: textOfName(name), pages: file.pageCount });
     }
     return { ...restored, compared, alone: snapshots.length - compared, databases };

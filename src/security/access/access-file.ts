@@ -23,8 +23,17 @@ export type AccessEntries = ReadonlyMap<string, AccessEntry>;
 
 const roles: { readonly [role: string]: Rights | undefined } = {
   server: serverRights,
-  admin: { ...noRights, known: true, changesCluster: true, rightTo: () => 'write' },
+  admin: {
+    ...noRights,
+    known: true,
+    changesCluster: true,
+    rightTo: () => 'write',
+    commitsPages: () => true,
+  },
 };
+
+/** A level of access to one database. `pages` is `write` plus the right to commit raw pages. */
+type Level = DatabaseRight | 'pages';
 
 /** The wildcard that matches every database. */
 const allDatabases = '*';
@@ -74,7 +83,7 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
     if (rights !== undefined) return { rights, password: undefined };
     return fail(`"${name}" must be ${entryForm}`);
   }
-  const databases = new Map<string, DatabaseRight>();
+  const databases = new Map<string, Level>();
   let role: Rights | undefined;
   let password: PasswordHash | undefined;
   for (const { key, value } of node.items) {
@@ -85,15 +94,19 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
       return fail(`"${name}" has a name without a value: a space must follow each colon`);
     const right = text.toLowerCase();
     // A key is normally a database name, but `role` and `password` are keywords. A database may
-    // have one of those names too, so first check whether the value is an access level (`read` or
-    // `write`), and only then treat the key as a keyword.
-    if (right === 'read' || right === 'write') databases.set(nameOfText(what), right);
+    // have one of those names too, so first check whether the value is an access level,
+    // and only then treat the key as a keyword.
+    if (right === 'read' || right === 'write' || right === 'pages')
+      databases.set(nameOfText(what), right);
     else if (what.toLowerCase() === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
     else if (what.toLowerCase() === 'password') {
       password = parsePasswordHash(text);
       const next = '`dqlited access password` prints the text for a password';
       if (password === undefined) return fail(`the password of "${name}" is not a hash: ${next}`);
-    } else return fail(`the permission of "${name}" for "${what}" must be read or write`);
+    } else
+      return fail(
+        `the permission of "${name}" for "${what}" must be read or write, or pages for dqlited run`,
+      );
   }
   if (role !== undefined && databases.size > 0) {
     return fail(`"${name}" has a role, which covers all databases: remove its list of databases`);
@@ -106,7 +119,12 @@ function roleNamed(text: string | undefined): Rights | undefined {
   return Object.hasOwn(roles, name) ? roles[name] : undefined;
 }
 
-function rightsTo(databases: ReadonlyMap<string, DatabaseRight>): Rights {
+function rightsTo(databases: ReadonlyMap<string, Level>): Rights {
   const others = databases.get(allDatabases);
-  return { ...noRights, known: true, rightTo: (name) => databases.get(name) ?? others };
+  const levelOf = (name: string): Level | undefined => databases.get(name) ?? others;
+  const rightTo = (name: string): DatabaseRight | undefined => {
+    const level = levelOf(name);
+    return level === 'pages' ? 'write' : level;
+  };
+  return { ...noRights, known: true, rightTo, commitsPages: (name) => levelOf(name) === 'pages' };
 }

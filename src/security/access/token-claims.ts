@@ -50,10 +50,11 @@ export function checkClaims(claims: Claims, audiences: readonly string[], nowMs:
  * `p` lists databases by access level: `{"ro": {"ns": ["app"]}}`. If there is no `p` claim, the
  * claim `a` gives the access level, either for the database named by the claim `id` or, without
  * `id`, for all databases. A token with none of these claims may read and write every database.
+ * Committing raw pages also requires the claim `dqlited_pages`.
  * @throws InvalidClaim if a claim is malformed
  */
 export function grantOf(claims: Claims, key: string): Grant {
-  const { sub } = claims;
+  const { dqlited_pages: pages, sub } = claims;
   // Parse the older claims `a` (access level) and `id` (database) even if the claim `p`
   // (per-database permissions) overrides them, so that a malformed value is still rejected.
   const legacy = byAccess(claims);
@@ -61,7 +62,8 @@ export function grantOf(claims: Claims, key: string): Grant {
   const databases = all === null ? [...write, ...read].join(',') : '*';
   const holder = typeof sub === 'string' ? sub : databases;
   const name = `token:${holder.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
-  return { name, all, read, write, expiresAtMs: timeIn(claims, 'exp') ?? null, key };
+  const expiresAtMs = timeIn(claims, 'exp') ?? null;
+  return { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) };
 }
 
 /**

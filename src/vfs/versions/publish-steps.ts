@@ -67,16 +67,29 @@ export function* publishWritten(
  * Replaces the contents of a database with the pages in `slots`, in page order. The database takes
  * ownership of the slots once all steps have completed.
  */
-export function* publishContent(database: Database, slots: readonly number[]): PublishSteps {
+export function publishContent(database: Database, slots: readonly number[]): PublishSteps {
+  return publishSlots(database, slots, (at) => at + 1, slots.length);
+}
+
+/**
+ * Publishes a version of `pageCount` pages in which `slots[at]` holds page `pageAt(at)`. The
+ * database takes ownership of the slots once all steps have completed.
+ */
+export function* publishSlots(
+  database: Database,
+  slots: readonly number[],
+  pageAt: (at: number) => number,
+  pageCount: number,
+): PublishSteps {
   const draft = database.draft();
   let published: SpeculativeTransaction | undefined;
   try {
     checkRoom(database, slots.length);
     for (const [at, slot] of slots.entries()) {
       if (at > 0 && at % pagesPerStep === 0) yield undefined;
-      draft.put(at + 1, slot);
+      draft.put(pageAt(at), slot);
     }
-    published = database.publishDraft(draft, slots.length);
+    published = database.publishDraft(draft, pageCount);
     return [published];
   } finally {
     if (published === undefined) draft.forget();

@@ -1,0 +1,91 @@
+/**
+ * Compares Python's sqlite3 under `dqlited run` with a local file for reads, and with the TypeScript
+ * client for inserts. Each baseline runs twice per round, and its second run is the control.
+ *
+ * Usage: node --import=tsx bench/own-sqlite.ts [--rounds N]
+ */
+import { spawn } from 'node:child_process';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { parseArgs } from 'node:util';
+import { connect } from '../packages/client/src/index.ts';
+import { directoryUntilExit, program } from '../test/support/daemon.ts';
+import { ourKind } from './kinds.ts';
+import { spreadOf } from './report.ts';
+import { surroundingsFor } from './surroundings.ts';
+import { ThreeServers } from './three-servers.ts';
+
+const WARM_UP_SECONDS = 3;
+const ROUND_SECONDS = 1;
+
+/** Runs for some seconds, and returns the operations per second. */
+type Workload = (seconds: number) => Promise<number>;
+
+const { values } = parseArgs({ options: { rounds: { type: 'string', default: '5' } } });
+
+function summary(samples: readonly number[], digits: number): string {
+  const { max, median, min } = spreadOf(samples);
+  return `${median.toFixed(digits)} (${min.toFixed(digits)}-${max.toFixed(digits)})`;
+}
+
+async function compare(title: string, mapped: Workload, baseline: Workload): Promise<void> {
+  for (const workload of [mapped, baseline]) await workload(WARM_UP_SECONDS);
+  const [rates, ratios, controls]: [number[], number[], number[]] = [[], [], []];
+  for (let round = 0; round < Number(values.rounds); round++) {
+    const rate = await mapped(ROUND_SECONDS);
+    const base = await baseline(ROUND_SECONDS);
+    rates.push(rate);
+    ratios.push(rate / base);
+    controls.push((await baseline(ROUND_SECONDS)) / base);
+  }
+  process.stdout.write(
+    `${title}: ${summary(rates, 0)} /s, relative rate ${summary(ratios, 2)}, control ${summary(controls, 2)}\n`,
+  );
+}
+
+async function measure(servers: string[]): Promise<void> {
+  const command = ['python3', join(import.meta.dirname, 'own-sqlite.py')];
+  const args = ['run', '--servers', servers.join(), '--map', 'mapped.db=app', '--', ...command];
+  const child = spawn(program, args, {
+    cwd: directoryUntilExit(),
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  const replies = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const inPython =
+    (words: string): Workload =>
+    async (seconds) => {
+      child.stdin.write(`${words} ${seconds}\n`);
+      const { done, value } = await replies.next();
+      if (done === true) throw new Error('the application has exited');
+      return Number(value);
+    };
+  const database = await connect({ servers, database: 'app' });
+  const overWire: Workload = async (seconds) => {
+    const start = performance.now();
+    let count = 0;
+    for (; performance.now() - start < 1000 * seconds; count++)
+      await database.exec('INSERT INTO log (text) VALUES (?)', ['x'.repeat(100)]);
+    return (1000 * count) / (performance.now() - start);
+  };
+  try {
+    await compare(
+      '100 reads in a transaction, beside a local file',
+      inPython('read mapped'),
+      inPython('read local'),
+    );
+    await compare('inserts, beside the wire protocol', inPython('insert mapped'), overWire);
+  } finally {
+    child.stdin.end();
+    await database.close();
+  }
+}
+
+const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
+const cluster = await ThreeServers.start(ourKind({}), surroundings);
+try {
+  await measure(cluster.addresses);
+} finally {
+  await cluster.stop();
+  await surroundings.close();
+}

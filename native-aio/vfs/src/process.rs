@@ -1,0 +1,103 @@
+//! The state that the threads of a process share, and what happens to it when the process forks.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsRawFd, RawFd};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+
+use crate::link::Link;
+
+/// Django and PHP open a connection for every request, so this many links are kept, with their caches.
+const MAX_IDLE_LINKS: usize = 8;
+
+struct Shared {
+    /// The descriptors of all `PrivateFile`s.
+    descriptors: Vec<RawFd>,
+    /// The links of closed connections, oldest first.
+    idle_links: Vec<Link>,
+}
+
+static SHARED: Mutex<Shared> = Mutex::new(Shared { descriptors: Vec::new(), idle_links: Vec::new() });
+
+/// The number of forks between the process that loaded the extension and this one.
+static GENERATION: AtomicU32 = AtomicU32::new(0);
+
+thread_local! {
+    /// Held across a fork, so that the child does not inherit a mutex that another thread has locked.
+    static FORK_GUARD: RefCell<Option<MutexGuard<'static, Shared>>> = const { RefCell::new(None) };
+}
+
+fn shared() -> MutexGuard<'static, Shared> {
+    SHARED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A file or socket that a forked child does not inherit. The child would otherwise interfere with its
+/// parent's transaction, or keep the write lock alive after the parent has died.
+pub struct PrivateFile {
+    file: ManuallyDrop<File>,
+    generation: u32,
+}
+
+impl PrivateFile {
+    pub fn new(file: File) -> Self {
+        shared().descriptors.push(file.as_raw_fd());
+        Self { file: ManuallyDrop::new(file), generation: GENERATION.load(Ordering::Relaxed) }
+    }
+
+    /// Returns the file, or `None` if it belongs to an ancestor of this process.
+    pub fn get(&self) -> Option<&File> {
+        (self.generation == GENERATION.load(Ordering::Relaxed)).then_some(&self.file)
+    }
+}
+
+impl Drop for PrivateFile {
+    fn drop(&mut self) {
+        let Some(own) = self.get().map(File::as_raw_fd) else { return };
+        let mut shared = shared();
+        shared.descriptors.retain(|&descriptor| descriptor != own);
+        // SAFETY: the file is not used again.
+        unsafe { ManuallyDrop::drop(&mut self.file) }
+    }
+}
+
+pub fn watch_forks() {
+    static ONCE: Once = Once::new();
+    // SAFETY: the library is never unloaded, so the handlers stay valid.
+    ONCE.call_once(|| unsafe {
+        libc::pthread_atfork(Some(before_fork), Some(in_parent), Some(in_child));
+    });
+}
+
+extern "C" fn before_fork() {
+    let _ = FORK_GUARD.try_with(|guard| guard.replace(Some(shared())));
+}
+
+extern "C" fn in_parent() {
+    let _ = FORK_GUARD.try_with(RefCell::take);
+}
+
+extern "C" fn in_child() {
+    GENERATION.fetch_add(1, Ordering::Relaxed);
+    let Ok(Some(mut shared)) = FORK_GUARD.try_with(RefCell::take) else { return };
+    for descriptor in shared.descriptors.drain(..) {
+        // SAFETY: the owner belongs to the previous generation, and so neither uses nor closes it.
+        unsafe { libc::close(descriptor) };
+    }
+}
+
+/// Returns the most recently used idle link to a mapped file.
+pub fn take_idle_link(file: usize) -> Option<Link> {
+    let links = &mut shared().idle_links;
+    links.iter().rposition(|link| link.file == file).map(|at| links.remove(at))
+}
+
+pub fn keep_idle_link(link: Link) {
+    let mut shared = shared();
+    shared.idle_links.push(link);
+    let evicted = (shared.idle_links.len() > MAX_IDLE_LINKS).then(|| shared.idle_links.remove(0));
+    // Closing a link takes the mutex again.
+    drop(shared);
+    drop(evicted);
+}

@@ -1,0 +1,115 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { ServerList } from '../../../packages/client/src/leader.ts';
+import { UsageError } from '../../base/errors.ts';
+import { findSqliteExtension } from '../../native/sqlite-extension.ts';
+import { size } from '../../operations/settings/setting-kinds.ts';
+import { MappedFile } from '../../run/mapped-file.ts';
+import { ProgramExit } from '../failure.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { parsePath, parserOf, type ServersOptions, withServers } from '../shared-options.ts';
+
+const TIMEOUT_MS = 30_000;
+const MIB = 1024 * 1024;
+
+interface Mapping {
+  readonly path: string;
+  readonly database: string;
+}
+
+interface RunCommandOptions extends ServersOptions {
+  readonly map?: readonly Mapping[];
+  readonly printExtension?: boolean;
+  readonly preload: boolean;
+  readonly pageCache: number;
+  readonly writeBuffer: number;
+}
+
+const example = 'dqlited run --map ./db.sqlite3=app -- python manage.py runserver';
+
+/** Adds `dqlited run`. */
+export function addRunCommand(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('run')
+    .description('run a program whose own SQLite keeps its database in the cluster')
+    .usage('--map <FILE=DATABASE> [options] -- <program...>')
+    .argument('[program...]', 'the program and its arguments, after --')
+    .option(
+      '--map <FILE=DATABASE>',
+      'the program finds DATABASE at FILE; may be repeated',
+      addMapping,
+    )
+    .option(
+      '--print-extension',
+      'print the path of the extension, for programs with their own copy of SQLite',
+    )
+    .option('--no-preload', 'do not set LD_PRELOAD; the program must load the extension itself')
+    .addOption(sizeOption('--page-cache <SIZE>', "the size of each connection's page cache", 32))
+    .addOption(
+      sizeOption(
+        '--write-buffer <SIZE>',
+        'the size at which a transaction spills to a temporary file',
+        4,
+      ),
+    );
+  withServers(command, TIMEOUT_MS)
+    .addHelpText(
+      'after',
+      `
+Signals, the terminal and the exit code are passed on. --timeout limits how long a statement waits for
+an unreachable cluster, not how long the program runs.
+
+Example:
+  ${example}`,
+    )
+    .action((words: string[], options: RunCommandOptions) => run(words, options, terminal));
+}
+
+async function run(
+  [program, ...args]: readonly string[],
+  options: RunCommandOptions,
+  terminal: Terminal,
+): Promise<void> {
+  if (options.printExtension === true) return print(terminal, `${findSqliteExtension()}\n`);
+  if (options.map === undefined) throw new UsageError(`--map is missing, as in: ${example}`);
+  if (!program) throw new UsageError(`name the program after --, as in: ${example}`);
+  const { runProgram } = await import('../../run/run-program.ts');
+  const code = await runProgram({
+    program,
+    args,
+    environment: terminal.environment,
+    files: filesOf(options.map),
+    extension: findSqliteExtension(),
+    preload: options.preload,
+    cacheBytes: options.pageCache,
+    bufferBytes: options.writeBuffer,
+    servers: new ServerList(options.servers, options.dial),
+    timeoutMs: options.timeout,
+    warn: (message) => say(terminal, `dqlited: ${message}`),
+  });
+  if (code !== 0) throw new ProgramExit(code);
+}
+
+function filesOf(mappings: readonly Mapping[]): MappedFile[] {
+  const files = new Map<string, MappedFile>();
+  for (const { database, path } of mappings) {
+    const file = new MappedFile(path, database);
+    if (file.path.includes('\n')) throw new UsageError('a mapped path cannot contain a line break');
+    if (files.has(file.path)) throw new UsageError(`${path} is mapped twice: remove one --map`);
+    files.set(file.path, file);
+  }
+  return [...files.values()];
+}
+
+function addMapping(text: string, before: readonly Mapping[] = []): readonly Mapping[] {
+  const [, path, database] = /^(.+)=([^=]+)$/s.exec(text) ?? [];
+  if (path === undefined || database === undefined) {
+    throw new InvalidArgumentError('It must be a file and a database, such as ./db.sqlite3=app.');
+  }
+  return [...before, { path: parsePath(path), database }];
+}
+
+function sizeOption(flags: string, description: string, defaultMib: number): Option {
+  return new Option(flags, description)
+    .default(defaultMib * MIB, `${defaultMib}MiB`)
+    .argParser(parserOf(size(MIB, 65_536 * MIB)));
+}

@@ -1,0 +1,25 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Failure } from '../base/errors.ts';
+import { usesMusl } from './linux-system.ts';
+
+/**
+ * Returns the path of the SQLite extension that `dqlited run` needs. It is built and shipped next to
+ * the addon.
+ * @throws Failure if there is none for this machine
+ */
+export function findSqliteExtension(): string {
+  if (process.platform !== 'linux')
+    throw new Failure(`dqlited run needs Linux, and this is ${process.platform}`);
+  const folder = fileURLToPath(new URL('../../native-aio', import.meta.url));
+  const platform = `linux-${process.arch}-${usesMusl() ? 'musl' : 'gnu'}`;
+  const name = `dqlited-vfs.${platform}.so`;
+  const found = [join(folder, name), join(folder, 'npm', platform, name)].find((path) =>
+    existsSync(path),
+  );
+  if (found !== undefined) return found;
+  throw new Failure(
+    `the SQLite extension is not built: install cargo, and run "node ${join(folder, 'build.mjs')}"`,
+  );
+}

@@ -1,0 +1,34 @@
+// The server keeps some replicated state in databases of its own, so that the log, snapshots and
+// backups carry it like any other data. Clients cannot open, list or dump these databases.
+
+import { settingsDatabase, settingsSchema } from './database-settings.ts';
+
+/** The internal database that records who made each commit of raw pages. */
+export const ledgerDatabase = '.dqlited-commits';
+
+/** The only table in `ledgerDatabase`. */
+export const ledgerSchema = 'CREATE TABLE page_writers(records BLOB)';
+
+const schemas: ReadonlyMap<string, string> = new Map([
+  [settingsDatabase, settingsSchema],
+  [ledgerDatabase, ledgerSchema],
+]);
+
+/** The offset of `user_version` in the header of a database. */
+const USER_VERSION_OFFSET = 60;
+
+/** Returns true for the name of an internal database. */
+export function isInternalName(name: string): boolean {
+  return schemas.has(name);
+}
+
+/**
+ * Checks, from its first page, whether a database really is an internal one. Older releases did not
+ * reserve the names, so it may be a user's database.
+ */
+export function isInternalFile(name: string, { buffer, byteOffset, length }: Uint8Array): boolean {
+  const schema = schemas.get(name);
+  if (schema === undefined) return false;
+  const pageOne = Buffer.from(buffer, byteOffset, length);
+  return pageOne.readUInt32BE(USER_VERSION_OFFSET) > 0 && pageOne.includes(schema);
+}

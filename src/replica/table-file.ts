@@ -1,0 +1,121 @@
+// The server's internal databases are ordinary SQLite files with a single table, rooted at page 2.
+// A file's `user_version` is the version of its format. The leader builds the pages directly rather
+// than through SQL, because it has to update them while it is proposing another transaction, and no
+// SQL can run at that point. See https://www.sqlite.org/fileformat2.html
+
+import { pageBytes } from '../protocol/commands.ts';
+import { emptyDatabasePage } from '../vfs/page-one.ts';
+import { databaseHeaderBytes, interiorPage, leafPage } from '../vfs/table-cells.ts';
+
+export const rootPage = 2;
+
+/**
+ * A conservative limit on the number of children per interior page, chosen so that they always fit.
+ */
+const mostChildren = 300;
+
+/** The offsets of fields in the database header. */
+const headerOffset = { pageCount: 28, cookie: 40, schemaFormat: 44, encoding: 56, userVersion: 60 };
+
+/** A page of the table, and the largest rowid in its subtree. */
+export interface Child {
+  readonly page: Buffer;
+  readonly lastRowid: number;
+}
+
+/** The table of an internal database. */
+export interface InternalTable {
+  readonly name: string;
+  readonly schema: string;
+  readonly formatVersion: number;
+}
+
+/** Builds page 1, which holds the database header and the schema. */
+export function firstPage(
+  { formatVersion, name, schema }: InternalTable,
+  pageCount: number,
+): Buffer {
+  const page = emptyDatabasePage();
+  page.writeUInt32BE(pageCount, headerOffset.pageCount);
+  page.writeUInt32BE(1, headerOffset.cookie);
+  page.writeUInt32BE(4, headerOffset.schemaFormat);
+  page.writeUInt32BE(1, headerOffset.encoding);
+  page.writeUInt32BE(formatVersion, headerOffset.userVersion);
+  const row = leafCell(1, ['table', name, name, rootPage, schema]);
+  return withCells(page, databaseHeaderBytes, [row]);
+}
+
+/**
+ * Builds the next level of interior pages. The children are distributed evenly, because SQLite
+ * treats an interior page with a single child as corrupt.
+ */
+export function parentsOf(
+  children: readonly Pick<Child, 'lastRowid'>[],
+  firstNumber: number,
+): Child[] {
+  const length = Math.ceil(children.length / mostChildren);
+  return Array.from({ length }, (_, parent) => {
+    const from = Math.floor((parent * children.length) / length);
+    const last = Math.floor(((parent + 1) * children.length) / length) - 1;
+    const cells = children.slice(from, last).map(({ lastRowid }, at) => {
+      const cell = Buffer.from([0, 0, 0, 0, ...varint(lastRowid)]);
+      cell.writeUInt32BE(firstNumber + from + at);
+      return cell;
+    });
+    const page = withCells(Buffer.alloc(pageBytes), 0, cells, firstNumber + last);
+    return { page, lastRowid: children[last]?.lastRowid ?? 0 };
+  });
+}
+
+/**
+ * Fills in a b-tree page whose header is at `start`. If `lastChild` is given, it is an interior
+ * page.
+ */
+export function withCells(
+  page: Buffer,
+  start: number,
+  cells: readonly Buffer[],
+  lastChild?: number,
+): Buffer {
+  page[start] = lastChild === undefined ? leafPage : interiorPage;
+  let pointer = lastChild === undefined ? start + 8 : page.writeUInt32BE(lastChild, start + 8);
+  let content = pageBytes;
+  for (const cell of cells) {
+    content -= cell.length;
+    page.set(cell, content);
+    pointer = page.writeUInt16BE(content, pointer);
+  }
+  page.writeUInt16BE(cells.length, start + 3);
+  page.writeUInt16BE(content, start + 5);
+  return page;
+}
+
+/**
+ * Encodes one row as a cell of an SQLite table leaf page.
+ * @param columns the row's values. Strings are Latin-1, and integers must be below 128
+ */
+export function leafCell(rowid: number, columns: readonly Column[]): Buffer {
+  const types = columns.flatMap((column) => varint(serialType(column)));
+  const body = Buffer.concat(columns.map(bytesOf));
+  const headerBytes = 1 + types.length;
+  const head = [...varint(headerBytes + body.length), ...varint(rowid), headerBytes, ...types];
+  return Buffer.concat([Buffer.from(head), body]);
+}
+
+type Column = string | number | Uint8Array;
+
+function serialType(column: Column): number {
+  if (typeof column === 'number') return 1;
+  return (typeof column === 'string' ? 13 : 12) + 2 * column.length;
+}
+
+function bytesOf(column: Column): Uint8Array {
+  if (typeof column === 'number') return Buffer.of(column);
+  return typeof column === 'string' ? Buffer.from(column, 'latin1') : column;
+}
+
+function varint(value: number): number[] {
+  const bytes = [value & 0x7f];
+  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift(0x80 | (rest & 0x7f));
+  return bytes;
+}

@@ -1,0 +1,100 @@
+// SQLite documents the signals at which the extension commits, but not what it does with their errors.
+// These tests therefore run with several versions of SQLite. Add new versions to `drivers`.
+import t from 'tap';
+import { daemonFor } from '../support/daemon.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { SqlConnection } from '../support/sql-connection.ts';
+import { Application, drivers } from './application.ts';
+
+const daemon = await daemonFor(t, ['--max-transaction-pages', '100']);
+const tooLarge = 'INSERT INTO t VALUES (randomblob(500000))';
+const modes = [
+  ['PRAGMA synchronous=OFF'],
+  ['PRAGMA synchronous=FULL', 'PRAGMA journal_mode=MEMORY'],
+  ['PRAGMA journal_mode=OFF'],
+  ['PRAGMA journal_mode=PERSIST'],
+  ['PRAGMA journal_mode=TRUNCATE', 'PRAGMA locking_mode=EXCLUSIVE'],
+  ['PRAGMA journal_mode=DELETE', 'PRAGMA journal_mode=WAL'],
+];
+
+for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
+  await t.test(name, async (t) => {
+    const database = `app${index}`;
+    const proxy = await FaultyProxy.before(t, [daemon.address]);
+    const app = await Application.start(t, proxy.addresses, { database, driver });
+    const sql = await SqlConnection.open(daemon.port, database);
+    t.teardown(() => sql.close());
+    await sql.exec('CREATE TABLE t (v)');
+    await app.run('PRAGMA cache_size=5', 'PRAGMA busy_timeout=60000');
+
+    /** Runs a scenario on an empty table, and checks what both sides find in it afterwards. */
+    const leaves = (title, wanted, scenario) =>
+      t.test(title, async (t) => {
+        await app.rollBack();
+        await sql.exec('DELETE FROM t');
+        await scenario(t);
+        const content = "SELECT coalesce(group_concat(iif(length(v) < 20, v, 'large')), '') FROM t";
+        t.strictSame(await sql.query(content), [[wanted]], 'on the server');
+        t.equal(await app.value(content), wanted, 'in the application');
+        t.strictSame(await sql.query('PRAGMA integrity_check'), [['ok']]);
+      });
+
+    for (const mode of modes) {
+      await leaves(`a refused commit is an error after ${mode.join('; ')}`, 'next', async (t) => {
+        await t.rejects(app.run(...mode, tooLarge), { code: 13 });
+        await app.run("INSERT INTO t VALUES ('next')");
+      });
+    }
+
+    await leaves('a refused commit is an error with an attached file', '', async (t) => {
+      await app.run("ATTACH 'local.db' AS local", 'CREATE TABLE local.l (v)');
+      await app.run('BEGIN', 'INSERT INTO l VALUES (1)', tooLarge);
+      await t.rejects(app.run('COMMIT'), { code: 13 });
+      await app.rollBack();
+      await app.run('DETACH local');
+    });
+
+    await leaves('a rollback commits nothing', 'other', async () => {
+      // Any commit, even of unchanged pages, would make this reader's snapshot too old to write.
+      await sql.exec('BEGIN');
+      await sql.query('SELECT * FROM t');
+      await app.run('BEGIN', 'INSERT INTO t VALUES (randomblob(200000))', 'ROLLBACK');
+      await sql.exec("INSERT INTO t VALUES ('other')").finally(() => sql.exec('COMMIT'));
+    });
+
+    await leaves('a savepoint is undone after a cache spill', 'kept', async () => {
+      await app.run('BEGIN', "INSERT INTO t VALUES ('kept')", 'SAVEPOINT s', tooLarge);
+      await app.run('ROLLBACK TO s', 'COMMIT');
+    });
+
+    await leaves('VACUUM shrinks the database', '', async (t) => {
+      await app.run('INSERT INTO t VALUES (randomblob(200000))', 'DELETE FROM t', 'VACUUM');
+      t.strictSame(await sql.query('PRAGMA page_count'), [[2n]]);
+    });
+
+    await leaves('a commit whose response is lost succeeds once', 'marker1,other', async (t) => {
+      const action = () => sql.exec("INSERT INTO t VALUES ('other')");
+      proxy.arm({ atText: 'marker1', losesAnswer: true, action });
+      await app.run("INSERT INTO t VALUES ('marker1')");
+      t.ok(proxy.arm(undefined));
+    });
+
+    await leaves('a commit whose request is lost is sent again', 'first,marker2', async (t) => {
+      proxy.arm({ atText: 'marker2', cuts: true });
+      await app.run("INSERT INTO t VALUES ('first')", "INSERT INTO t VALUES ('marker2')");
+      t.ok(proxy.arm(undefined));
+    });
+
+    await leaves('an interrupted upload starts over', 'large', async (t) => {
+      await app.run('BEGIN', 'INSERT INTO t VALUES (randomblob(380000))');
+      proxy.arm({ afterBytes: 300_000, cuts: true });
+      await app.run('COMMIT');
+      t.ok(proxy.arm(undefined));
+    });
+
+    await t.test('the outcome is unknown if dqlited run dies during a commit', async (t) => {
+      proxy.arm({ atText: 'marker3', losesAnswer: true, action: () => app.runner.kill('SIGKILL') });
+      await t.rejects(app.run("INSERT INTO t VALUES ('marker3')"), { code: 10506 });
+    });
+  });
+}

@@ -1,0 +1,85 @@
+import { join } from 'node:path';
+import t from 'tap';
+import { builtRelease } from '../support/built-release.ts';
+import { dqlited } from '../support/command-line.ts';
+import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { sqlite } from '../support/native-sqlite.ts';
+import { Subscriber } from '../support/subscriber.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { TokenSigner } from '../support/tokens.ts';
+import { until } from '../support/until.ts';
+import { Application } from './application.ts';
+
+t.test('an application beside the other features', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const archive = join(directory, 'archive');
+  const daemon = await daemonFor(t, ['--backup-to', archive]);
+  const command = (...args: string[]) => dqlited([...args, '--servers', daemon.address]);
+  const app = await Application.start(t, [daemon.address]);
+  await app.run('CREATE TABLE old (a, b)', 'SELECT * FROM old');
+
+  await t.test('it notices a new database with the same schema cookie', async (t) => {
+    t.match(await command('database', 'drop', 'app', '--yes'), { code: 0 });
+    await command('sql', 'app', 'CREATE TABLE t (v)');
+    await t.rejects(app.run('SELECT * FROM old'), /no such table/);
+  });
+
+  await t.test('the feed and live queries report its commits', async (t) => {
+    t.match(await command('database', 'set', 'app', 'changes', 'on'), { code: 0 });
+    const base = `http://${daemon.address}/app`;
+    const feed = await Subscriber.open(t, `${base}/changes`);
+    const live = await Subscriber.open(t, `${base}/live`, 'SELECT v FROM t');
+    await Promise.all([feed.until(/./), live.until(/./)]);
+    await app.run("INSERT INTO t VALUES ('from pages')");
+    await t.resolves(Promise.all([feed.until(/from pages/), live.until(/from pages/)]));
+  });
+
+  await t.test('the ledger is hidden', async (t) => {
+    t.notMatch((await command('database', 'list')).out, /commits/);
+    t.match(await command('sql', '.dqlited-commits', 'SELECT 1'), { err: /reserved/ });
+  });
+
+  await t.test('the archive restores its commits', async (t) => {
+    await daemon.stop();
+    const file = join(directory, 'restored.db');
+    const restored = await dqlited(['restore', '--from', archive, '--database', 'app', file]);
+    t.match(restored, { code: 0 }, restored.err);
+    t.equal(sqlite(file, 'PRAGMA integrity_check', 'SELECT v FROM t'), 'ok\nfrom pages\n');
+  });
+});
+
+t.test('a token needs its own claim to write pages', async (t) => {
+  const signer = new TokenSigner();
+  const daemon = await daemonFor(t, signer.flagsWith(join(await temporaryDirectory(t), 'key')));
+  const start = (claims: object) =>
+    Application.start(t, [daemon.address], { flags: ['--auth-token', signer.token(claims)] });
+  const [writer, other] = await Promise.all([start({ dqlited_pages: true }), start({ a: 'rw' })]);
+  await writer.run('CREATE TABLE t AS SELECT 1 AS v');
+  await t.rejects(other.run('DELETE FROM t'), { code: 8 });
+  await other.untilWarning(/needs the permission "pages"/);
+  t.equal(await other.value('SELECT v FROM t'), 1);
+});
+
+t.test('a cluster with an older member refuses to serve pages', async (t) => {
+  const old = builtRelease('e44ef18a');
+  const cluster = await TestCluster.of(t, 1);
+  cluster.command = old;
+  const { address } = await cluster.add();
+  const map = `${await temporaryDirectory(t)}/app.db=app`;
+  let err = '';
+  const isRefused = async () => {
+    const result = await dqlited([
+      'run',
+      '-s',
+      cluster.addresses.join(),
+      '--map',
+      map,
+      '--',
+      'true',
+    ]);
+    err = result.err;
+    return result.code !== 0;
+  };
+  await until(isRefused, () => 'the leader has asked the new member');
+  t.match(err, `needs dqlited 0.3.0 or newer on every member: upgrade ${address}`);
+});
