@@ -466,6 +466,10 @@ export class SqliteConnection implements CoreConnection {
     return slot;
   }
 
+  guardWrites(isLockedOut: () => boolean): void {
+    this.file.isLockedOut = isLockedOut;
+  }
+
   onProgress(shouldStop: StopCheck | undefined): void {
     const hadHandler = this.shouldStop !== undefined;
     this.shouldStop = shouldStop;

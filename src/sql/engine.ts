@@ -255,6 +255,11 @@ export interface Connection {
    * statement is a write, SQLite rolls back the whole transaction. `shouldStop` must not throw.
    */
   onProgress(shouldStop: StopCheck | undefined): void;
+  /**
+   * Makes SQLite fail with SQLITE_BUSY if it starts to write while `isLockedOut` returns true. This
+   * catches statements that decide only at run time to write, such as PRAGMA optimize.
+   */
+  guardWrites(isLockedOut: () => boolean): void;
   /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
 }

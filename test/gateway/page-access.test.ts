@@ -226,3 +226,12 @@ t.test('the permission is checked again at the commit', async (t) => {
   identity.become(given);
   t.match(await writer.commit(7), /^failure 8/);
 });
+
+t.test('PRAGMA optimize does not write while a page client holds the lock', async (t) => {
+  const { a, sql } = await setUp();
+  await sql.exec('CREATE INDEX i ON t (v); INSERT INTO t VALUES (1)');
+  await a.begin();
+  await a.lock();
+  t.match(await sql.exec('PRAGMA optimize=0x10002'), /^failure 5 |^nothing/);
+  t.equal(await a.commit(7), 'pinned');
+});

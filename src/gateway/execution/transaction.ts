@@ -382,8 +382,10 @@ export class Transaction {
     const needsLock =
       (kind === 'local' && (state.keepsLock || connection.writing)) ||
       (kind === 'onThread' && (state.keepsLock || state.thread.isWriting));
-    if (needsLock) this.#writeAccess.keep();
-    else this.#writeAccess.release();
+    if (!needsLock) this.#writeAccess.release();
+    // An SQL thread does not know who has the lock, so it lets a statement that looked read-only write.
+    else if (this.#writeAccess.isLockedOut) this.abort(lockedSnapshot());
+    else this.#writeAccess.keep();
   }
 }
 

@@ -1,7 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Wait } from '../../sql/waiter.ts';
-import type { OpenWrite } from '../../vfs/files/paged-database.ts';
-import type { Database } from '../../vfs/versions/database.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { TimedWait } from '../waiting/waits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
@@ -22,16 +20,12 @@ export interface PageLockDependencies {
  */
 export class PageLock {
   readonly #deps: PageLockDependencies;
-  readonly #database: Database;
-  /** Stands in for SQLite's own write lock, which a statement such as PRAGMA optimize relies on. */
-  readonly #write: OpenWrite = { doomed: false };
   #place: Wait | undefined;
   #waitingRequest: TimedWait | undefined;
   #expiry: Timer | undefined;
 
-  constructor(deps: PageLockDependencies, database: Database) {
+  constructor(deps: PageLockDependencies) {
     this.#deps = deps;
-    this.#database = database;
   }
 
   /** True if the lock is taken by this client or reserved for it. */
@@ -47,7 +41,6 @@ export class PageLock {
     this.#expiry?.cancel();
     this.#leaveQueue();
     yield* this.#deps.writeAccess.take(0);
-    this.#database.writer ??= this.#write;
   }
 
   /** True if the client is waiting for its turn. */
@@ -84,13 +77,11 @@ export class PageLock {
   release(): void {
     this.#expiry?.cancel();
     this.#leaveQueue();
-    if (this.#database.writer === this.#write) this.#database.writer = undefined;
     this.#deps.writeAccess.release();
   }
 
   #granted(): void {
     this.#place = undefined;
-    this.#database.writer ??= this.#write;
     this.#waitingRequest?.resume();
   }
 

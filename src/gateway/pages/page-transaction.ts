@@ -53,7 +53,7 @@ export class PageTransaction {
     this.#deps = deps;
     this.#database = deps.replica.database;
     this.#snapshot = new PageSnapshot(deps);
-    this.#lock = new PageLock(deps, this.#database);
+    this.#lock = new PageLock(deps);
   }
 
   get isOpen(): boolean {

@@ -95,6 +95,7 @@ export class OpenDatabase {
         isLost: () => this.lost,
       });
     const writeAccess = createWriteAccess();
+    connection.guardWrites(() => writeAccess.isLockedOut);
     const commits = new Commits({
       machine,
       database,

@@ -43,6 +43,11 @@ export class WriteAccess {
     return this.#holdsLock;
   }
 
+  /** True if another session holds the lock. */
+  get isLockedOut(): boolean {
+    return this.#lock.held && !this.#holdsLock;
+  }
+
   /** True if `take` would return immediately. */
   get isFree(): boolean {
     const { machine } = this.#deps;

@@ -64,6 +64,8 @@ export class MainFile {
    * the database.
    */
   readOnly = false;
+  /** See `Connection.guardWrites`. */
+  isLockedOut: (() => boolean) | undefined;
   /**
    * If true, a page that is not in memory interrupts the statement. Otherwise the thread blocks on
    * the disk read.
@@ -358,7 +360,7 @@ export class MainFile {
       this.#transaction = new WriteTransaction(database, version);
       return resultCode.ok;
     }
-    if (database.writer !== undefined) return resultCode.busy;
+    if (database.writer !== undefined || this.isLockedOut?.() === true) return resultCode.busy;
     // A write transaction must start from the newest version (the head). Compare the objects rather
     // than their version numbers. When uncommitted transactions are dropped, the head is replaced
     // by an object with the same number as the committed version but a new change counter.
