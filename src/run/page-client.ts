@@ -289,6 +289,7 @@ export class PageClient {
   ): Promise<Result> {
     const deadline = this.#deadline(extraMs);
     for (let attempt = 0; ; attempt++) {
+      if (this.#connection?.closed === true) this.#disconnect();
       try {
         return await work(this.#connection ?? (await this.#connect(deadline)), deadline);
       } catch (error) {

@@ -28,6 +28,7 @@ const shellCodes = { cannotExecute: 126, notFound: 127, signalBase: 128 } as con
 
 /** Runs a program whose SQLite finds the mapped files in the cluster, and returns its exit code. */
 export async function runProgram(options: RunOptions): Promise<number> {
+  warnAboutEncoding(options);
   const service = new PageService(options);
   await service.checkCluster();
   for (const file of options.files) file.place();
@@ -40,6 +41,18 @@ export async function runProgram(options: RunOptions): Promise<number> {
     service.close();
     rmSync(directory, { recursive: true, force: true });
     relay.close();
+  }
+}
+
+/** Node.js has replaced any bytes that are not UTF-8, so the program cannot get the originals. */
+function warnAboutEncoding({ args, environment, warn }: RunOptions): void {
+  const values = [
+    ...args.map((value, at) => [`argument ${at + 1}`, value]),
+    ...Object.entries(environment).map(([name, value]) => [`the variable ${name}`, value]),
+  ];
+  for (const [name, value] of values) {
+    if (value?.includes('\ufffd'))
+      warn(`${name} may not be valid UTF-8: the program gets U+FFFD in place of any invalid bytes`);
   }
 }
 

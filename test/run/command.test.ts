@@ -78,6 +78,22 @@ db.execute("VACUUM INTO 'copy.db'")`),
   t.equal(sqlite(join(cwd, 'copy.db'), 'SELECT count(DISTINCT v) FROM forks'), '40\n');
 });
 
+t.test('a backup in another format is refused, however small it is', async (t) => {
+  const result = await run(
+    ...python(`
+db = sqlite3.connect('app.db')
+for format in ['page_size=512', 'page_size=2048', 'page_size=8192', 'encoding=utf16', 'page_size=4096']:
+    source = sqlite3.connect(':memory:')
+    source.executescript(f'PRAGMA {format}; CREATE TABLE restored (v)')
+    try:
+        source.backup(db)
+    except sqlite3.Error as error:
+        print(error.sqlite_errorcode, end=' ')
+    print(*db.execute("SELECT count(*) FROM sqlite_schema WHERE name = 'restored'").fetchone())`),
+  );
+  t.equal(result.out, '26 0\n26 0\n26 0\n26 0\n1\n');
+});
+
 t.test('a signal arrives once, whether it is sent to the command or to its group', async (t) => {
   const code = `
 wanted = {signal.SIGHUP, signal.SIGINT, signal.SIGUSR1, signal.SIGTERM}

@@ -7,7 +7,7 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { lastingPort } from '../support/ports.ts';
 
-t.test('a commit whose server dies before it responds', async (t) => {
+t.test('a commit whose server dies', async (t) => {
   const place = { directory: await temporaryDirectory(t), port: await lastingPort() };
   let daemon = await startDaemon(place);
   t.teardown(() => daemon.kill());
@@ -30,6 +30,17 @@ t.test('a commit whose server dies before it responds', async (t) => {
     daemon = await startDaemon(place);
   };
   t.equal(await commitDuring(restart), 'accepted', 'is remembered after a restart');
+
+  await client.begin();
+  await client.lock();
+  const part = {
+    numbers: [1],
+    pages: Buffer.from(await client.read(1, 1)),
+    isFirst: true,
+    isLast: true,
+  };
+  await restart();
+  t.equal(await client.commit(part), 'accepted', 'does not use a connection that has closed');
 
   const stayDown = () => {
     options.timeoutMs = 1;

@@ -86,7 +86,7 @@ async function programWith(t: Test, bug: Plantable): Promise<string> {
   const filter = (path: string) => basename(path) !== 'target';
   for (const name of ['src', 'packages/client', 'native-aio', 'package.json', 'tsconfig.json'])
     cpSync(join(root, name), join(copy, name), { recursive: true, filter });
-  for (const name of ['bin', 'scripts'])
+  for (const name of ['bin', 'scripts', 'package-lock.json'])
     cpSync(join(root, name), join(copy, name), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
   writeFileSync(join(copy, bug.file), planted(bug));

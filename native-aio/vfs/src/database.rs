@@ -277,6 +277,10 @@ impl OpenFile for Database {
     }
 
     fn truncate(&mut self, size: u64) -> Result {
+        // Restoring a backup with smaller pages can cut off page 1, and with it the sign of a commit.
+        if size == 0 || !size.is_multiple_of(PAGE_BYTES as u64) {
+            return Err(self.doom(wrong_page_size()));
+        }
         self.page_count = (size / PAGE_BYTES as u64) as u32;
         self.changes.offsets.split_off(&(self.page_count + 1));
         Ok(())
@@ -353,6 +357,6 @@ fn wrong_page_size() -> c_int {
 }
 
 fn needs_locks() -> c_int {
-    crate::warn("a mapped file cannot be opened with nolock=1 or immutable=1");
+    crate::warn("a mapped file cannot be the target of VACUUM INTO, or be opened with nolock=1 or immutable=1");
     sqlite::CANTOPEN
 }
