@@ -216,7 +216,7 @@ const ownErrors = {
   },
   reservedDatabaseName: {
     wire: 14,
-    message: 'this name is reserved for the settings of databases',
+    message: 'this name is reserved for the settings of databases or the commit ledger',
     doc: 'An OPEN request named one of the internal databases, `.dqlited-settings` or `.dqlited-commits`.',
   },
   badSetting: {

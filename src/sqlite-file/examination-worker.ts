@@ -19,7 +19,7 @@ async function examine(): Promise<void> {
     const { conversions, image, missing } = examined;
     if (!(force || missing.every(({ isVirtualTable }) => isVirtualTable))) {
       throw new Failure(
-        `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it`,
+        `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
       );
     }
     // If the file has to be rebuilt with a different page size (`image` is undefined), run the

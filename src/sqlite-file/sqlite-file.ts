@@ -84,7 +84,7 @@ export async function withSqliteFile<T>(
       ...(missing.length === 0
         ? []
         : [
-            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it`,
+            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it, except in a program that provides it under \`dqlited run\``,
           ]),
     ];
     return await work({ pageCount, pages, warnings, sound });

@@ -35,7 +35,7 @@ class PageWriter {
 
   async lock(): Promise<string> {
     const response = await this.ask('lockPages');
-    this.ledger = response.ledger;
+    this.ledger = response?.ledger;
     return show(response);
   }
 
@@ -134,6 +134,25 @@ t.test('a client keeps its place in the queue between attempts, but not for long
   t.equal(await sql.next(), undefined, 'the lock is reserved');
   await harness.advance(101);
   t.equal(show(await sql.next()), 'result 1 1');
+});
+
+t.test('a reservation makes another client fail only if it is used', async (t) => {
+  const { a, b, harness } = await setUp();
+  const reserve = () => b.ask('queueForPages', { waitMs: 0, holdMs: 100 });
+  await reserve();
+  await a.begin();
+  t.equal(await a.lock(), 'nothing');
+  await harness.advance(60);
+  await reserve();
+  await harness.advance(41);
+  t.equal(show(await a.client.next()), 'granted', 'asking again has not extended it');
+  await a.commit(1);
+
+  await reserve();
+  await a.lock();
+  await b.begin();
+  t.equal(await b.lock(), 'granted');
+  t.match(show(await a.client.next()), /^failure 5 /);
 });
 
 t.test('the outcome of a commit is known after others have written', async (t) => {

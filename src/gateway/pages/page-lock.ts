@@ -1,10 +1,20 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Wait } from '../../sql/waiter.ts';
 import type { Steps, Task } from '../waiting/task.ts';
-import { TimedWait } from '../waiting/waits.ts';
+import { TimedWait, waitForPromise } from '../waiting/waits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
 
+/** Shared by the page clients of one database. */
+export interface LockReservation {
+  /** Set while the write lock is reserved, and resolves when it has been taken or given up. */
+  settled?: Promise<void> | undefined;
+}
+
+/** A client stops waiting for a succession of other clients' reservations after this long. */
+const maxSettlingMs = 1000;
+
 export interface PageLockDependencies {
+  readonly reservation: LockReservation;
   readonly clock: Clock;
   readonly task: Task;
   readonly writeAccess: WriteAccess;
@@ -23,6 +33,10 @@ export class PageLock {
   #place: Wait | undefined;
   #waitingRequest: TimedWait | undefined;
   #expiry: Timer | undefined;
+  /** Set while the lock is reserved for this client. */
+  #settle: (() => void) | undefined;
+  /** True once the reservation has its deadline, which the client cannot extend by asking again. */
+  #isExpiryFinal = false;
 
   constructor(deps: PageLockDependencies) {
     this.#deps = deps;
@@ -38,9 +52,21 @@ export class PageLock {
    * @throws DqliteError the errors of `WriteAccess.take`
    */
   *take(): Steps {
-    this.#expiry?.cancel();
     this.#leaveQueue();
     yield* this.#deps.writeAccess.take(0);
+  }
+
+  /**
+   * Waits while the lock is merely reserved for another client. That client may have given up, and
+   * must not make this one fail although nobody is writing.
+   */
+  *untilSettled(): Steps {
+    const { clock, reservation, task } = this.#deps;
+    const deadline = clock.now() + maxSettlingMs;
+    while (reservation.settled !== undefined && !this.isHeld && clock.now() < deadline) {
+      const { settled } = reservation;
+      yield* task.pause((waiter) => waitForPromise(settled, waiter, 'the write lock'), 'notLeader');
+    }
   }
 
   /** True if the client is waiting for its turn. */
@@ -54,7 +80,7 @@ export class PageLock {
    */
   *reserve(waitMs: number): Steps {
     const { clock, task, writeAccess } = this.#deps;
-    this.#expiry?.cancel();
+    if (!this.#isExpiryFinal) this.#expiry?.cancel();
     if (!this.isHeld) this.#place ??= writeAccess.enqueue(() => this.#granted());
     if (this.isHeld) return;
     yield* task.pause((waiter) => {
@@ -71,22 +97,33 @@ export class PageLock {
 
   /** Gives up the reservation, or the place in the queue, unless the client returns within `ms`. */
   expireAfter(ms: number): void {
+    if (this.#isExpiryFinal) return;
+    this.#isExpiryFinal = this.isHeld;
     this.#expiry = this.#deps.clock.after(ms, () => this.release());
   }
 
   release(): void {
-    this.#expiry?.cancel();
     this.#leaveQueue();
     this.#deps.writeAccess.release();
   }
 
   #granted(): void {
     this.#place = undefined;
+    this.#deps.reservation.settled = new Promise((resolve) => {
+      this.#settle = resolve;
+    });
     this.#waitingRequest?.resume();
   }
 
+  /** Ends the wait in the queue, or the reservation. It does not release the lock. */
   #leaveQueue(): void {
+    this.#expiry?.cancel();
+    this.#isExpiryFinal = false;
     this.#place?.cancel();
     this.#place = undefined;
+    if (this.#settle === undefined) return;
+    this.#settle();
+    this.#settle = undefined;
+    this.#deps.reservation.settled = undefined;
   }
 }

@@ -174,6 +174,7 @@ export class OpenDatabase {
         replica,
         task,
         writeAccess: createWriteAccess(),
+        reservation: common.lockReservation,
         writers: common.pageWriters,
       });
     common.join();

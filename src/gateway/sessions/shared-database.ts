@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { IdReservations } from '../execution/id-reservations.ts';
+import type { LockReservation } from '../pages/page-lock.ts';
 import type { PageWriters } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import type { ReadConnectionBudget } from '../reads/read-connections.ts';
@@ -21,6 +22,7 @@ export class SharedDatabase {
   readonly readers: ReadConnections;
   readonly reservations: IdReservations;
   readonly pageWriters: PageWriters = new Map();
+  readonly lockReservation: LockReservation = {};
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
   /**
    * The number of conflicts in concurrent transactions, per table. A conflict is counted against
