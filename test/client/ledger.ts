@@ -1,4 +1,5 @@
 import { ClientError } from '../../packages/client/src/index.ts';
+import { isOutcomeUnknown } from '../support/unknown-outcome.ts';
 
 /** Tracks the outcomes of a program's writes, each of which has a unique number. */
 export class Ledger {
@@ -29,7 +30,7 @@ export class Ledger {
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
       if (error.retryable) this.#refused.add(number);
-      else if (['connection', 'leadershipLost'].includes(error.code)) this.#inDoubt.add(number);
+      else if (isOutcomeUnknown(error)) this.#inDoubt.add(number);
       else this.surprises.push(`${error.code}: ${error.message}`);
     }
   }

@@ -2,9 +2,9 @@ import t, { type Test } from 'tap';
 import { Connection } from '../../packages/client/src/connection.ts';
 import { connect, type Database } from '../../packages/client/src/database.ts';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { ciOnly } from '../support/settings.ts';
+import { untilAcknowledged } from '../support/unknown-outcome.ts';
 import { until } from '../support/until.ts';
 import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
@@ -103,24 +103,11 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
 }
 
 /**
- * The error codes that leave a write's outcome unknown: either the server reports that it lost
- * leadership, or the client notices that the server is unresponsive.
- */
-const inDoubt: ReadonlySet<string> = new Set(['leadershipLost', 'connection']);
-
-/**
  * Writes the latest value, retrying if the outcome is unknown. The client may still be connected to
  * the old leader, which loses leadership before it can commit.
  */
 async function writeNewest(writer: Database, value: number): Promise<void> {
-  for (;;) {
-    try {
-      await writer.exec('UPDATE newest SET value = ?', [value]);
-      return;
-    } catch (error) {
-      if (!(error instanceof ClientError && inDoubt.has(error.code))) throw error;
-    }
-  }
+  await untilAcknowledged(() => writer.exec('UPDATE newest SET value = ?', [value]));
 }
 
 /** Waits until one of the servers at `addresses` is leader. */

@@ -2,6 +2,7 @@ import { readdirSync, readlinkSync } from 'node:fs';
 import t from 'tap';
 import type { TestServer } from '../../src/testing/index.ts';
 import { packageModule } from '../support/embedded.ts';
+import { untilAcknowledged } from '../support/unknown-outcome.ts';
 
 const { startTestCluster } = await packageModule('testing');
 
@@ -17,10 +18,7 @@ t.test('a cluster for tests', async (t) => {
     const insert = () => database.exec('INSERT INTO n VALUES (?) ON CONFLICT DO NOTHING', [last]);
     // The old leader may receive the write before it learns that it was deposed, in which case the
     // outcome is unknown.
-    await insert().catch((error) => {
-      if (error.code !== 'leadershipLost') throw error;
-      return insert();
-    });
+    await untilAcknowledged(insert);
   };
   await write();
 
