@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -7,6 +6,7 @@ import { applyPatch } from '../../src/base/row-patch.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { replaceFile } from '../support/replace-file.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
 import { inSeconds, TokenSigner } from '../support/tokens.ts';
@@ -350,7 +350,7 @@ t.test('a subscription ends with the right to read, and others of the query go o
     const entries = Object.entries(rights).map(
       ([name, database]) => `${name}: { ${database}: read, password: "${password}" }\n`,
     );
-    writeFileSync(file, entries.join(''));
+    replaceFile(file, entries.join(''));
   };
   grant({ ann: 'app', bob: 'app', cid: 'app', dan: 'other' });
   const more = ['--access', file, '--max-subscriptions', '4', '--live-interval', '1h'];

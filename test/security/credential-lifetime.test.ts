@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -7,6 +6,7 @@ import t from 'tap';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
+import { replaceFile } from '../support/replace-file.ts';
 import { inSeconds, TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
@@ -44,7 +44,7 @@ function writeFiles(): string[] {
     access: [...entries].map(([name, entry]) => `${name}: ${entry}\n`).join(''),
   };
   return Object.entries(files).flatMap(([flag, content]) => {
-    writeFileSync(join(folder, flag), content);
+    replaceFile(join(folder, flag), content);
     return [`--${flag}`, join(folder, flag)];
   });
 }

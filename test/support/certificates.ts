@@ -1,4 +1,4 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type Credentials,
@@ -7,6 +7,7 @@ import {
   publicKeyOf,
   signCertificate,
 } from '../../src/security/certificates/authority.ts';
+import { replaceFile } from './replace-file.ts';
 
 /** The paths and contents of one program's TLS files. */
 export interface TestCertificate {
@@ -63,7 +64,7 @@ export class TestAuthority {
       key: join(directory, 'tls.key'),
       ca: join(directory, 'ca.crt'),
     };
-    for (const part of ['cert', 'key', 'ca'] as const) writeFileSync(files[part], texts[part]);
+    for (const part of ['cert', 'key', 'ca'] as const) replaceFile(files[part], texts[part]);
     const flags = ['--tls-cert', files.cert, '--tls-key', files.key, '--tls-ca', files.ca];
     return { files, texts, flags };
   }

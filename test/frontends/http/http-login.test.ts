@@ -1,4 +1,3 @@
-import { writeFile } from 'node:fs/promises';
 import { type RequestOptions, request } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';
@@ -7,6 +6,7 @@ import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute } from '../../support/libsql.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -17,7 +17,7 @@ const server = await authority.issue('server', true);
 const shop = await authority.issue('shop', false);
 const quick = { cost: 5, blockSize: 8, parallelism: 1 };
 const file = join(folder, 'access.yaml');
-await writeFile(
+replaceFile(
   file,
   `
 server: server
@@ -147,13 +147,13 @@ t.test('a new password in the file disconnects who knows only the old one', asyn
   const own = join(await temporaryDirectory(t), 'access.yaml');
   const entry = (password: string) =>
     `boss: { role: admin, password: "${hashPassword(password, quick)}" }`;
-  await writeFile(own, entry('old'));
+  replaceFile(own, entry('old'));
   const daemon = await daemonFor(t, [...server.flags, '--access', own]);
   const options = { servers: [daemon.address], database: 'shop', tls: { ca: server.texts.ca } };
   const boss = await connect({ ...options, user: 'boss', password: 'old' });
   await boss.session(async (session) => {
     await session.exec('CREATE TABLE t(x)');
-    await writeFile(own, entry('new'));
+    replaceFile(own, entry('new'));
     await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
     await t.rejects(session.exec('DROP TABLE t'), { message: /the password of boss was changed/ });
   });

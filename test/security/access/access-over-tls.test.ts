@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -15,6 +14,7 @@ import {
 } from '../../support/access-table.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import { failureOf } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { frame, handshake, request, text, uint64, WireConnection } from '../../support/wire.ts';
@@ -34,7 +34,7 @@ const certificates = Object.fromEntries(
   ),
 ) as Record<Role, TestCertificate>;
 const file = join(folder, 'access.yaml');
-await writeFile(file, accessFile);
+replaceFile(file, accessFile);
 const daemon = await daemonFor(t, [...certificates.server.flags, '--access', file]);
 
 const databaseAs = (role: Role, database: string) =>
@@ -116,7 +116,7 @@ t.test('the dqlite shell shows the refusals', { skip: shell.missing ?? false }, 
 
 t.test('a server that has lost its role is disconnected', async (t) => {
   const member = await authority.issue('member', true);
-  await writeFile(file, `${accessFile}member: server`);
+  replaceFile(file, `${accessFile}member: server`);
   const changed = (list: string) => () =>
     new RegExp(`"audit":"access changed".*"${list}":\\["member"\\]`).test(daemon.log());
   await until(changed('added'), daemon.log);
@@ -134,7 +134,7 @@ t.test('a server that has lost its role is disconnected', async (t) => {
   const connection = await wire(member);
   connection.send(frame(11, Buffer.concat([uint64(77), text(address)])));
   await until(() => /"audit":"connected","name":"member"/.test(daemon.log()), daemon.log);
-  await writeFile(file, accessFile);
+  replaceFile(file, accessFile);
 
   t.equal((await connection.receive(ANSWER_MS)).kind, 'closed');
   t.ok(changed('removed')(), 'not before the file has changed');

@@ -1,4 +1,3 @@
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseAccessFile } from '../../../src/security/access/access-file.ts';
@@ -10,6 +9,7 @@ import {
   parsePasswordHash,
 } from '../../../src/security/access/password-hash.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import { SqlConnection, type WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 
@@ -132,7 +132,7 @@ async function outcome(request: Promise<unknown>): Promise<string> {
 
 t.test('a changed access file applies to open connections, under load', async (t) => {
   const file = join(await temporaryDirectory(t), 'access.yaml');
-  await writeFile(file, 'nobody: { shop: write }');
+  replaceFile(file, 'nobody: { shop: write }');
   const daemon = await daemonFor(t, ['--access', file]);
   const connection = await SqlConnection.open(daemon.port, 'shop');
   await connection.exec('CREATE TABLE t(x)');
@@ -146,7 +146,7 @@ t.test('a changed access file applies to open connections, under load', async (t
       if (answer !== 'done' || stopped) return answer;
     }
   });
-  await writeFile(file, 'nobody: { shop: read }');
+  replaceFile(file, 'nobody: { shop: read }');
   const refusal = '8 nobody may only read "shop"';
   t.strictSame(
     await Promise.all(load),
@@ -156,10 +156,10 @@ t.test('a changed access file applies to open connections, under load', async (t
   const [[count]] = (await connection.query('SELECT count(*) FROM t')) as [[bigint]];
   t.ok(count > 0n);
 
-  await writeFile(file, 'nobody: {');
+  replaceFile(file, 'nobody: {');
   await until(() => /keeping the previous permissions/.test(daemon.log()), daemon.log);
   t.equal(await outcome(connection.exec('DELETE FROM t')), refusal);
-  await writeFile(file, 'ops: admin');
+  replaceFile(file, 'ops: admin');
   await until(() => /"removed":\["nobody"\]/.test(daemon.log()), daemon.log);
   const lines = daemon
     .log()

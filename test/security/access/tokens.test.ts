@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { rmSync, statSync, writeFileSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
@@ -11,6 +11,7 @@ import { TestAuthority } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, statement } from '../../support/libsql.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -251,7 +252,7 @@ t.test('the commands make keys and tokens, and a running server changes its keys
 
   const [raw] = (await readTokenKeys([join(folder, 'new.pub')])).keys();
   const statusOf = async (one: string) => (await sql(one, 'app', 'SELECT 1')).status;
-  writeFileSync(keyFile, `${signer.pem}\n${raw}\n`);
+  replaceFile(keyFile, `${signer.pem}\n${raw}\n`);
   await until(
     async () => (await statusOf(token)) === 200,
     () => 'the new key counts',
@@ -278,19 +279,19 @@ t.test('the commands make keys and tokens, and a running server changes its keys
   t.match(await run('SELECT v FROM t'), { code: 1, err: /may not open/ });
 
   const open = await HranaSocket.withStream(`ws://${leader.address}/app`, full);
-  writeFileSync(keyFile, 'no key');
+  replaceFile(keyFile, 'no key');
   await until(
     () => /keeping the previous ones/.test(leader.log()),
     () => leader.log(),
   );
   t.equal(await statusOf(full), 200);
-  writeFileSync(keyFile, String(raw));
+  replaceFile(keyFile, String(raw));
   t.match(await open.closed, /^1008 .*its key was removed/);
   t.strictSame([await statusOf(full), await statusOf(token)], [401, 200]);
-  for (const remove of [() => writeFileSync(keyFile, '# none\n'), () => rmSync(keyFile)]) {
+  for (const remove of [() => replaceFile(keyFile, '# none\n'), () => rmSync(keyFile)]) {
     for (const [change, status] of [
       [remove, 401],
-      [() => writeFileSync(keyFile, String(raw)), 200],
+      [() => replaceFile(keyFile, String(raw)), 200],
     ] as const) {
       change();
       process.kill(leader.processId, 'SIGHUP');
@@ -311,7 +312,7 @@ t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
   ];
   const file = join(folder, 'access.yaml');
   const password = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
-  writeFileSync(file, `ops: admin\nnobody: admin\nshop: { app: write, password: "${password}" }`);
+  replaceFile(file, `ops: admin\nnobody: admin\nshop: { app: write, password: "${password}" }`);
   for (const more of [[], ['--access', file]]) {
     const { address } = await daemonFor(t, [
       ...server.flags,

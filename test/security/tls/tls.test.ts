@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectWithTls } from 'node:tls';
@@ -8,6 +7,7 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -121,13 +121,13 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
     );
   const reload = () => process.kill(daemon.processId, 'SIGHUP');
 
-  writeFileSync(own.files.key, client.texts.key);
+  replaceFile(own.files.key, client.texts.key);
   reload();
   await logged('cannot load the new certificates: keeping the previous ones');
   await logged('tls.key is not the key of the certificate');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 
-  writeFileSync(own.files.cert, client.texts.cert);
+  replaceFile(own.files.cert, client.texts.cert);
   reload();
   await logged('is a client certificate');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
