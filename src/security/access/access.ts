@@ -4,6 +4,7 @@ import { networkOf } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../operations/observe/audit.ts';
@@ -53,6 +54,8 @@ export class Access {
   readonly #passwordThread = new PasswordThread();
   readonly #passwords = new PasswordChecks(this.#passwordThread.compare);
   readonly #watch: FileWatch;
+  /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
+  readonly #reloads = new SerialQueue();
   #entries: AccessEntries;
   /** Notified when a reload has changed any entry. */
   readonly changes = new Listeners();
@@ -123,7 +126,11 @@ export class Access {
   }
 
   /** Reloads the access file. */
-  async reload(): Promise<void> {
+  reload(): Promise<void> {
+    return this.#reloads.run(() => this.#reload());
+  }
+
+  async #reload(): Promise<void> {
     try {
       const entries = await readEntries(this.#path);
       const changes = changesBetween(this.#entries, entries);

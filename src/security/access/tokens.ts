@@ -3,6 +3,7 @@ import { JWSSignatureVerificationFailed } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
 import { decodeJwt } from 'jose/jwt/decode';
 import { DqliteError, UsageError } from '../../base/errors.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
@@ -42,6 +43,8 @@ export class Tokens {
   readonly #audiences: readonly string[];
   readonly #deps: AccessDependencies;
   readonly #watch: FileWatch;
+  /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
+  readonly #reloads = new SerialQueue();
   readonly #checked = new Map<string, Identity>();
   /** The keys that this server used to trust and that have since been removed. */
   readonly #removed = new Set<string>();
@@ -98,7 +101,11 @@ export class Tokens {
    * Reloads the key files. An error in one file doesn't prevent changes to the others from taking
    * effect.
    */
-  async reload(): Promise<void> {
+  reload(): Promise<void> {
+    return this.#reloads.run(() => this.#reload());
+  }
+
+  async #reload(): Promise<void> {
     for (const path of this.#paths) {
       try {
         this.#byFile.set(path, await rereadTokenKeys(path));

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
 import { UsageError } from '../../base/errors.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
 import type { ServerTlsOptions } from './server-tls.ts';
@@ -24,6 +25,8 @@ interface Loaded {
 export class HttpTls {
   readonly #options: HttpTlsOptions;
   readonly #watch: FileWatch;
+  /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
+  readonly #reloads = new SerialQueue();
   #loaded: Loaded;
 
   /** @throws UsageError if the files are unreadable or invalid */
@@ -57,7 +60,11 @@ export class HttpTls {
   }
 
   /** Reloads the certificate and key. Existing connections are unaffected. */
-  async reload(): Promise<void> {
+  reload(): Promise<void> {
+    return this.#reloads.run(() => this.#reload());
+  }
+
+  async #reload(): Promise<void> {
     const { audit, files, logger } = this.#options;
     try {
       const loaded = await load(files);

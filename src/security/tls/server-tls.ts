@@ -3,6 +3,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
@@ -43,6 +44,8 @@ export class ServerTls {
   readonly #options: ServerTlsOptions;
   readonly #dialer: TlsDialer;
   readonly #watch: FileWatch;
+  /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
+  readonly #reloads = new SerialQueue();
   readonly #timer: NodeJS.Timeout;
   #credentials: TlsCredentials;
   /**
@@ -83,7 +86,11 @@ export class ServerTls {
   }
 
   /** Reloads the certificates, and closes the connections that they no longer trust. */
-  async reload(): Promise<void> {
+  reload(): Promise<void> {
+    return this.#reloads.run(() => this.#reload());
+  }
+
+  async #reload(): Promise<void> {
     const { audit, files, logger } = this.#options;
     try {
       const credentials = await readForServer(files);
