@@ -4,6 +4,8 @@ import type { ServerSettings } from '../../src/embedded/index.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { packageModule } from '../support/embedded.ts';
 import { freePort } from '../support/server-process.ts';
+import { LATENCY_MS } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
 
 const { startServer } = await packageModule('server');
 
@@ -48,11 +50,15 @@ t.test('an application talks to its own server without a socket', async (t) => {
 t.test('it goes on with the other servers when its own has ended', async (t) => {
   const all = await Promise.all([1, 2, 3].map(() => settingsFor(t)));
   const cluster = all.map(({ address }) => address);
-  const settings = { cluster, networkLatency: 30 };
+  const settings = { cluster, networkLatency: LATENCY_MS };
   const servers = await Promise.all(all.map((own) => startServer({ ...own, ...settings })));
   t.teardown(() => Promise.all(servers.map((server) => server.stop())));
   const database = await servers[0]?.connect('app');
   await database?.exec('CREATE TABLE n (v)');
+  await until(
+    () => servers.some((server) => server.isLeader),
+    () => 'the application hears that its server leads',
+  );
   const leader = servers.find((server) => server.isLeader);
   const own = await leader?.connect('app');
   t.equal(await socketsDuring(async () => own?.exec('INSERT INTO n VALUES (1)')), 0);

@@ -7,9 +7,9 @@ import { MixedCluster } from './mixed-cluster.ts';
 t.setTimeout(180_000);
 
 const rows = 1000;
-/** Builds a statement that changes about a thousand pages. */
+/** Builds an idempotent statement that changes about a thousand pages. */
 const fill = (from: number): string =>
-  `WITH RECURSIVE n(i) AS (SELECT ${from} UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) INSERT INTO t SELECT i, randomblob(3500) FROM n`;
+  `WITH RECURSIVE n(i) AS (SELECT ${from} UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) REPLACE INTO t SELECT i, randomblob(3500) FROM n`;
 
 t.test(
   'a C server can join after a large transaction, and take part in the next ones',
@@ -20,7 +20,7 @@ t.test(
     const cluster = await MixedCluster.create(t, { firstPort: 22900, snapshotEvery: 100_000 });
     await cluster.add('dqlited');
     await cluster.add('dqlited');
-    await cluster.exec('one', 'CREATE TABLE t (id INTEGER PRIMARY KEY, b BLOB)');
+    await cluster.exec('one', 'CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, b BLOB)');
     await cluster.exec('one', fill(1));
     await cluster.add('C');
     await cluster.exec('one', fill(1 + rows));

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
+import { untilAcknowledged } from '../support/unknown-outcome.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
 t.setTimeout(120_000);
@@ -16,12 +17,13 @@ t.test(
     const servers = cluster.members.map(({ address }) => address);
     const database = await connect({ servers, database: 'app', readFrom: 'all' });
     t.teardown(() => database.close());
-    await database.exec('CREATE TABLE t (v)');
+    await untilAcknowledged(() => database.exec('CREATE TABLE IF NOT EXISTS t (v)'));
     let v = 0;
     for (const leader of [c, ours]) {
       await cluster.lead(leader);
       for (const end = v + 20; v < end; ) {
-        await database.exec('INSERT INTO t VALUES (?)', [++v]);
+        v++;
+        await untilAcknowledged(() => database.exec('INSERT INTO t VALUES (?)', [v]));
         const row = await database.query('SELECT max(v) AS v FROM t').first();
         t.equal(row?.v, v, `${leader.kind} leads`);
       }

@@ -9,6 +9,7 @@ import { readCluster, readIdentity } from '../../src/storage/directory/app-files
 import { errorLines, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
+import { untilAcknowledged } from '../support/unknown-outcome.ts';
 import { disagreements } from './images.ts';
 import { LATENCY_MS } from './mixed-cluster.ts';
 import { startOn } from './start-on.ts';
@@ -120,7 +121,7 @@ for (const [i, sample] of samples.entries()) {
         rows,
         `${name}: ${query}`,
       );
-      await database.exec('CREATE TABLE IF NOT EXISTS after (v)');
+      await untilAcknowledged(() => database.exec('CREATE TABLE IF NOT EXISTS after (v)'));
       const images = disagreements(servers, name, 'SELECT count(*) FROM after', '0');
       t.same(await images, [], `after a write all servers hold the same bytes of ${name}`);
     }
@@ -174,7 +175,7 @@ t.test('the directory of a go-dqlite application needs no flag but --data-dir', 
   );
   const database = await connect({ servers, database: 'app' });
   t.teardown(() => database.close());
-  await database.exec('CREATE TABLE a (v)');
+  await untilAcknowledged(() => database.exec('CREATE TABLE IF NOT EXISTS a (v)'));
   t.same(
     (await readCluster(join(base, 'n2')))?.map(({ id, address }) => ({ id, address })),
     known,

@@ -10,6 +10,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, type ServerProcess, startServer } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
 t.test(
@@ -195,25 +196,34 @@ t.test('when the port is in use, the error says what to do', async (t) => {
 });
 
 t.test('three servers form a cluster that survives the loss of its leader', async (t) => {
-  const [first, second, third] = await cluster(t);
-  const servers = [first.address, second.address, third.address];
-  const members = new Cluster([first.address]);
+  const all = await cluster(t);
+  const servers = all.map(({ address }) => address);
+  const members = new Cluster(servers);
   while ((await members.members()).members.some(({ role }) => role !== 'voter')) {
     await setImmediate();
   }
-  const database = await connect({ servers, database: 'app' });
+  // With these short timeouts, an election can interrupt any write.
+  const database = await connect({ servers, database: 'app', exactlyOnce: true });
   t.teardown(() => database.close());
-  await database.exec('CREATE TABLE a (v); INSERT INTO a VALUES (1)');
+  await database.exec('CREATE TABLE a (v)');
+  await database.exec('INSERT INTO a VALUES (1)');
 
-  await first.kill();
+  const lost = await members.leader();
+  await all.find(({ address }) => address === lost)?.kill();
   await database.exec('INSERT INTO a VALUES (2)');
   t.strictSame(await database.query('SELECT v FROM a').all(), [{ v: 1 }, { v: 2 }]);
 
-  const leader = await new Cluster(servers).leader();
-  const stopping = leader === second.address ? second : third;
-  const other = stopping === second ? third : second;
-  const status = await askControl(other.directory, 'status', 5000);
-  t.match(status, { role: 'voter', state: 'follower', leader: { address: leader } });
+  let [stopping, other] = all.filter(({ running }) => running) as [Member, Member];
+  let status = await askControl(other.directory, 'status', 5000);
+  await until(
+    async () => {
+      if ((await members.leader()) === other.address) [stopping, other] = [other, stopping];
+      status = await askControl(other.directory, 'status', 5000);
+      return status.leader?.address === stopping.address;
+    },
+    () => 'one survivor follows the other',
+  );
+  t.match(status, { role: 'voter', state: 'follower', leader: { address: stopping.address } });
   t.equal(status.servers.length, 3);
   await stopping.kill();
   const alone = await untilLeaderless(other.directory);

@@ -11,7 +11,9 @@ t.test('a cluster for tests', async (t) => {
   t.teardown(() => cluster.stop());
   const database = await cluster.connect('app');
   t.teardown(() => database.close());
-  await database.exec('CREATE TABLE n (v INTEGER PRIMARY KEY)');
+  await untilAcknowledged(() =>
+    database.exec('CREATE TABLE IF NOT EXISTS n (v INTEGER PRIMARY KEY)'),
+  );
   let last = 0;
   const write = async () => {
     last++;
