@@ -4,6 +4,7 @@ import type { Test } from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, launchServer, type ServerProcess } from '../support/server-process.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 /** Servers that share one `--cluster` list, and differ only in their addresses. */
@@ -25,7 +26,7 @@ export class Listed {
   }
 
   private constructor(t: Test, base: string, ports: number[], flags: readonly string[]) {
-    this.#flags = flags;
+    this.#flags = [...noDiskHandover, ...flags];
     this.#t = t;
     this.#base = base;
     this.#ports = ports;

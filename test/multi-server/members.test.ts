@@ -68,10 +68,9 @@ t.test('a transfer to the current leader succeeds at once', async (t) => {
 });
 
 t.test('a voter whose data directory was emptied gets the log again', async (t) => {
-  // Disable the automatic leadership handover on a slow disk. The test needs the same leader
-  // throughout, because a new one would not know that the wiped member had acknowledged entries
-  // before.
-  const cluster = await TestCluster.of(t, 3, ['--slow-disk-handover', '0']);
+  // The test needs the same leader throughout, because a new one would not know that the wiped
+  // member had acknowledged entries before.
+  const cluster = await TestCluster.of(t, 3);
   const database = new Database({ servers: cluster.addresses, database: 'app' });
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t (n INTEGER)');
@@ -94,7 +93,7 @@ t.test('a voter whose data directory was emptied gets the log again', async (t) 
 });
 
 t.test('a voter that does not follow is reported as a problem', async (t) => {
-  const cluster = await TestCluster.of(t, 3, ['--slow-disk-handover', '0']);
+  const cluster = await TestCluster.of(t, 3);
   const leader = await cluster.leader();
   const silent = cluster.nodes.find((node) => node !== leader) as Node;
   await silent.process.kill();

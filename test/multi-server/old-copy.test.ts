@@ -76,7 +76,7 @@ async function copyOf(servers: Listed, at: number): Promise<() => Promise<void>>
  * Starts a cluster with two empty tables on all servers. The first server in `order` is the leader.
  */
 async function started(t: Test, flags: readonly string[] = []) {
-  const servers = await Listed.of(t, 3, ['--slow-disk-handover', '0', ...flags]);
+  const servers = await Listed.of(t, 3, flags);
   await servers.startAll();
   await untilThreeVoters(servers);
   await write(servers.addresses, 'CREATE TABLE t (v); CREATE TABLE u (v)');

@@ -19,7 +19,7 @@ const WITNESS = 2;
 const rounds = numberSetting('WITNESS_ROUNDS', { short: 1, full: 2 });
 
 async function started(t: Test) {
-  const servers = await Listed.of(t, 3, ['--slow-disk-handover', '0']);
+  const servers = await Listed.of(t, 3);
   servers.ownFlags.set(WITNESS, ['--witness']);
   await servers.startAll();
   const { members } = await untilThreeVoters(servers);

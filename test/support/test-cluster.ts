@@ -16,6 +16,11 @@ import { until } from './until.ts';
 export const LATENCY_MS = numberSetting('LATENCY_MS', 200);
 /** The election timeout that results from this latency. */
 export const ELECTION_TIMEOUT_MS = 15 * LATENCY_MS;
+/**
+ * Disables the slow-disk handover. All tests share one disk, so their load can make a leader's disk
+ * look slow and cause a leader change that the test does not expect.
+ */
+export const noDiskHandover = ['--slow-disk-handover', '0'] as const;
 const DEADLINE_MS = 60_000;
 
 /** One server of a cluster. `process` changes when the server restarts. */
@@ -44,7 +49,8 @@ export class TestCluster {
   private constructor(t: Test, base: string, flags: readonly string[]) {
     this.#t = t;
     this.#base = base;
-    this.#flags = ['--network-latency', String(LATENCY_MS), '--role-interval', '200', ...flags];
+    const timing = ['--network-latency', String(LATENCY_MS), '--role-interval', '200'];
+    this.#flags = [...timing, ...noDiskHandover, ...flags];
   }
 
   /**
@@ -68,6 +74,8 @@ export class TestCluster {
     cluster.dial = dial;
     for (let i = 0; i < count; i++) await cluster.add();
     await cluster.untilRoles({ voter: Math.min(count, 3) });
+    // The leader lists a voter before that server has received its promotion.
+    await cluster.untilApplied(cluster.nodes.slice(0, 3));
     return cluster;
   }
 
