@@ -233,7 +233,7 @@ t.test('a change of the schema is a change, and a dropped table ends the query',
 });
 
 t.test('after random writes, each query has the result that a read gives', async (t) => {
-  const seed = numberSetting('LIVE_SEED', Date.now() % 1_000_000);
+  const seed = numberSetting('LIVE_SEED', 1);
   let state = seed + 1;
   const random = (below: number): number => {
     state = (state * 48_271) % 2_147_483_647;

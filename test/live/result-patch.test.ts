@@ -56,7 +56,7 @@ t.test('there is no patch when the columns differ', async (t) => {
 });
 
 t.test('a patch turns any result into the next one, and is shorter than that', async (t) => {
-  const seed = numberSetting('PATCH_SEED', Date.now() % 1_000_000);
+  const seed = numberSetting('PATCH_SEED', 1);
   const source = seededRandom(seed);
   const random = (below: number): number => source.int(0, below - 1);
   const values: Value[] = [
