@@ -11,9 +11,11 @@ import { encodeFrames } from '../../src/protocol/commands.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
+import { replaceFile } from '../support/replace-file.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
+import { breakArchive } from './break-archive.ts';
 import { directoryPlace, sqlite3 } from './restored.ts';
 
 t.setTimeout(600_000);
@@ -151,7 +153,7 @@ t.test('moments stay in order when the clock is wrong for one write', async (t) 
   const one = await site(t);
   const library = execFileSync('dpkg', ['--listfiles', 'libfaketime'], { encoding: 'utf8' });
   const file = join(one.folder, 'clock');
-  writeFileSync(file, '+0\n');
+  replaceFile(file, '+0\n');
   await one.start([], {
     LD_PRELOAD: /^.*libfaketimeMT.*$/m.exec(library)[0],
     FAKETIME_TIMESTAMP_FILE: file,
@@ -160,7 +162,7 @@ t.test('moments stay in order when the clock is wrong for one write', async (t) 
     FAKETIME_DONT_FAKE_MONOTONIC: '1',
   });
   const setClock = async (seconds) => {
-    writeFileSync(file, `${seconds < 0 ? '' : '+'}${seconds}\n`);
+    replaceFile(file, `${seconds < 0 ? '' : '+'}${seconds}\n`);
     const shown = async () => (await one.sql('SELECT unixepoch() AS now'))[0].now;
     await until(
       async () => Math.abs((await shown()) - seconds - Date.now() / 1000) < 600,
@@ -185,8 +187,7 @@ t.test('moments stay in order when the clock is wrong for one write', async (t) 
     t.match(await one.restored(...during), /clock jumped over/);
     expected.push('c');
   }
-  rmSync(one.to, { recursive: true });
-  writeFileSync(one.to, '');
+  await breakArchive(one.to);
   await until(
     async () => (await one.status()).ageMs > 3000,
     () => 'an archive that cannot be written gets old',

@@ -306,13 +306,19 @@ t.test(
   async (t) => {
     const silent = createServer(() => {}).listen(21490, '127.0.0.1');
     t.teardown(() => silent.close());
-    const calling = connect({
-      servers: ['127.0.0.1:21490', '127.0.0.1:21491'],
-      database: 'app',
-      timeoutMs: 400,
-    });
+    const servers = ['127.0.0.1:21490', '127.0.0.1:21491'];
+    const call = () => clientErrorOf(connect({ servers, database: 'app', timeoutMs: 400 }));
 
-    const error = await clientErrorOf(calling);
+    // The error describes the last attempt, which the deadline may interrupt before the refusal.
+    let error = await call();
+    await until(
+      async () => {
+        if (!error.message.includes('21491: no answer')) return true;
+        error = await call();
+        return false;
+      },
+      () => `the client sees the refusal: ${error.message}`,
+    );
     t.match(error, { code: 'noLeader', retryable: true });
     t.match(error.message, /127\.0\.0\.1:21490: no answer/);
     t.match(error.message, /127\.0\.0\.1:21491: connection refused/);

@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
@@ -19,10 +19,8 @@ const slowly = (result: string): string => `SELECT ${result} FROM t WHERE (WITH 
 t.test('a large database is there after kill -9, and C dqlite can read it, too', async (t) => {
   const directory = await temporaryDirectory(t);
   const port = await lastingPort();
-  const sizeOf = (name: string): number => {
-    const found = readdirSync(directory).includes(name);
-    return found ? statSync(join(directory, name)).size : 0;
-  };
+  const sizeOf = (name: string): number =>
+    statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
   let server = await startDaemon({ directory, port, flags });
   t.teardown(() => server.kill());
   let connection = await SqlConnection.open(server.port, 'large');

@@ -138,10 +138,11 @@ t.test('a leader with a slow disk hands leadership over', { skip: noStrace }, as
     moved = true;
   });
   await Promise.all([watching, load(servers, rows, () => !moved)]);
-  const { id } = (await leaderOf(servers)) as Server;
+  const successor = (await leaderOf(servers)) as Server;
+  const { id } = successor;
   t.not(id, slow.id);
 
-  const { term } = await statusOf(slow);
+  const { term } = await statusOf(successor);
   const perSecond = await rate(servers, rows, 3000);
   t.match(await statusOf(slow), { term, leader: { id } }, 'the new leader stays the leader');
   const found = await countRows(servers);

@@ -181,7 +181,15 @@ async function leadByDqlited(cluster: MixedCluster, victim: Member): Promise<voi
 async function restartBehind(t: Test, cluster: MixedCluster, victim: Member): Promise<void> {
   const leader = await cluster.leader();
   const { lastIndex } = await inspectDataDirectory(victim.directory);
-  const kept = await firstEntry(leader);
+  // The leader compacts its log in the background.
+  let kept = 0;
+  await until(
+    async () => {
+      kept = await firstEntry(leader);
+      return kept > lastIndex + 1;
+    },
+    () => `the leader removes entry ${lastIndex + 1}, but its log begins with ${kept}`,
+  );
   t.ok(
     kept > lastIndex + 1,
     `the leader's log begins with entry ${kept}, the victim's ends with ${lastIndex}`,

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { clusterText } from '../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
+import { breakArchive } from '../archive/break-archive.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
@@ -148,20 +149,7 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   t.match(expired, /^next: .*cert rotate/m);
   t.notMatch(expired, /cert renew/);
   setDays(0);
-  await until(
-    () => {
-      try {
-        rmSync(archive, { recursive: true, force: true });
-        writeFileSync(archive, 'a file in place of the directory');
-        return true;
-      } catch {
-        // Removing the archive directory failed because the server has just written to it again, so
-        // retry.
-        return false;
-      }
-    },
-    () => 'the archive is gone',
-  );
+  await breakArchive(archive);
   await shows(t, server, ['archive_failing']);
   process.kill(daemon.processId, 'SIGUSR2');
   await shows(t, server, ['archive_failing', 'archive_lagging']);

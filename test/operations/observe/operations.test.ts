@@ -30,6 +30,10 @@ t.test('the commands that look into a running server, and change it', async (t) 
   t.match(await run('kill', id), { code: 0, err: /the statement was interrupted/ });
   await failure;
   const ended = { name: 'a command on this machine', connection: Number(id), ended: 'statement' };
+  await until(
+    () => auditOf(daemon.log(), 'client interrupted').length > 0,
+    () => daemon.log(),
+  );
   t.match(auditOf(daemon.log(), 'client interrupted'), [ended]);
   t.match(await run('kill', id), { code: 1, err: /has no running statement/ });
   t.match(await run('kill', '999'), { code: 1, err: /no such connection/ });
