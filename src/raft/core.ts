@@ -76,7 +76,7 @@ export interface Core {
   /**
    * The state of local snapshotting. No snapshot is taken while `gate` is closed.
    * - `taking`: a snapshot is being written.
-   * - `retryAt`: the next one must wait until this index has been applied.
+   * - `failedAt`: the state of the log when the last attempt failed.
    * - `sizeBytes`: the size of the last one.
    * - `wanted`: the next one has been requested ahead of schedule.
    * - `replaces`: files on disk are corrupt, so the next one is due even if nothing has been
@@ -84,7 +84,7 @@ export interface Core {
    */
   readonly snapshots: {
     taking: boolean;
-    retryAt: Index;
+    failedAt?: { appliedIndex: Index; snapshotIndex: Index; bytesSinceSnapshot: number };
     sizeBytes: number;
     wanted: boolean;
     replaces: boolean;

@@ -143,7 +143,6 @@ export class Raft {
       durableWrite: 0,
       snapshots: {
         taking: false,
-        retryAt: 0 as Index,
         sizeBytes: 0,
         wanted: false,
         replaces: false,

@@ -33,14 +33,27 @@ function isGoodSnapshotPoint({ log, options, unappliedBytes }: Core): boolean {
 }
 
 /**
+ * A failed snapshot is retried once the log has grown by a quarter of either threshold. Counting only
+ * entries is not enough: a few large ones fill the disk and the page cache, and writers then wait for
+ * the snapshot instead of adding entries.
+ */
+function isBackingOff({ appliedIndex, log, options, snapshots: { failedAt } }: Core): boolean {
+  return (
+    failedAt?.snapshotIndex === log.snapshotIndex &&
+    appliedIndex - failedAt.appliedIndex < Math.max(1, options.snapshotThreshold / 4) &&
+    log.bytesSinceSnapshot - failedAt.bytesSinceSnapshot < options.snapshotThresholdBytes / 4
+  );
+}
+
+/**
  * Returns whether enough entries have been applied since the last snapshot to take another (Raft
  * paper, section 7). The entries must be durable locally. Otherwise, a crash could leave the
  * snapshot ahead of the log, which looks like log corruption.
  */
 function isDue(core: Core): boolean {
   const { appliedIndex, log, options, snapshots } = core;
-  const { gate, replaces, retryAt, taking, wanted } = snapshots;
-  if (taking || !gate.isOpen || appliedIndex < retryAt) return false;
+  const { gate, replaces, taking, wanted } = snapshots;
+  if (taking || !gate.isOpen || isBackingOff(core)) return false;
   // Skip the snapshot if nothing has been applied since the last one, unless it is needed to
   // replace corrupt files. The size checks below would not catch this case, because after a restart
   // the log may be long even though none of it has been applied yet.
@@ -83,8 +96,8 @@ export function onSnapshotTaken(core: Core, meta: SnapshotMeta | undefined, size
   snapshots.taking = false;
   if (meta !== undefined) snapshots.sizeBytes = sizeBytes;
   if (meta === undefined) {
-    const pause = Math.max(1, Math.ceil(options.snapshotThreshold / 4));
-    snapshots.retryAt = (core.appliedIndex + pause) as Index;
+    const { bytesSinceSnapshot, snapshotIndex } = log;
+    snapshots.failedAt = { appliedIndex: core.appliedIndex, snapshotIndex, bytesSinceSnapshot };
   } else if (meta.index > log.snapshotIndex) {
     log.compact(meta, options.snapshotTrailing, options.snapshotTrailingBytes, neededFrom(core));
     endCatchUps(core, meta);

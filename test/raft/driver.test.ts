@@ -355,6 +355,26 @@ t.test('a snapshot that cannot be written is released, and a later one succeeds'
   t.equal(bench.driver.status()?.snapshotIndex, 4);
 });
 
+t.test('a failed snapshot is retried after few entries if they are large', async (t) => {
+  const bench = new Bench(
+    { 1: 'voter' },
+    { snapshotThreshold: 4096, snapshotThresholdBytes: 4000 },
+  );
+  const leadership = await bench.lead();
+  const write = async (bytes: number) => {
+    const proposals = [{ ticket: bytes, command: Buffer.alloc(bytes) }];
+    bench.driver.request({ type: 'propose', term: leadership, proposals });
+    await bench.finish();
+    return bench.snapshots.length;
+  };
+  bench.snapshotFails = true;
+  t.equal(await write(4000), 1);
+  bench.snapshotFails = false;
+  t.equal(await write(8), 1, 'not after every entry');
+  t.equal(await write(1000), 2);
+  t.equal(bench.driver.status()?.snapshotIndex, 4);
+});
+
 t.test('a received snapshot is released when the disk and the state machine have it', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter' });
   await bench.driver.start();
