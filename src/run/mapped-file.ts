@@ -37,6 +37,8 @@ export class MappedFile {
   readonly shown: string;
   /** The absolute path, without symbolic links. */
   readonly path: string;
+  /** The absolute path with its symbolic links, which may change while the program runs. */
+  readonly alias: string;
   readonly database: string;
   /** True once the program has opened the file through the extension. */
   wasOpened = false;
@@ -45,6 +47,7 @@ export class MappedFile {
   /** @throws UsageError if the path cannot be mapped */
   constructor(shown: string, database: string) {
     this.shown = shown;
+    this.alias = isAbsolute(shown) ? shown : `${process.cwd()}/${shown}`;
     this.database = database;
     this.path = this.#explaining(() => resolved(shown));
     this.#explaining(() => this.#hasPlaceholder());

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { PageService, type PageServiceOptions } from './page-service.ts';
@@ -82,7 +82,8 @@ async function supervise(
  */
 function privateDirectory(): string {
   const preferred = resolve(tmpdir());
-  return mkdtempSync(join(/^[\w./-]{1,80}$/.test(preferred) ? preferred : '/tmp', 'dqlited-run-'));
+  const isUsable = /^[\w./-]{1,80}$/.test(preferred) && existsSync(preferred);
+  return mkdtempSync(join(isUsable ? preferred : '/tmp', 'dqlited-run-'));
 }
 
 /** Returns the program's environment. native-aio/vfs/src/settings.rs reads DQLITED_RUN. */
@@ -94,6 +95,8 @@ function environmentOf(options: RunOptions, directory: string): Environment {
     cacheBytes,
     bufferBytes,
     ...files.map(({ path }) => path),
+    '',
+    ...files.filter(({ alias, path }) => alias !== path).map(({ alias }) => alias),
   ];
   const common = { ...environment, DQLITED_EXTENSION: extension, DQLITED_RUN: settings.join('\n') };
   if (!preload) return common;

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
@@ -57,6 +57,16 @@ t.test('a program without the extension gets an error and advice', async (t) => 
   t.throws(() => sqlite(join(cwd, 'app.db'), 'CREATE TABLE t (v)'), /file is not a database/);
 });
 
+t.test('the sqlite3 shell can load the extension itself', async (t) => {
+  const script =
+    'sqlite3 -cmd ".load $DQLITED_EXTENSION" -cmd ".open app.db" "" "PRAGMA quick_check"';
+  t.strictSame(await run('--no-preload', '--', 'sh', '-c', script), {
+    code: 0,
+    out: 'ok\n',
+    err: '',
+  });
+});
+
 t.test('forked workers share the database, and other files stay local', async (t) => {
   const result = await run(
     ...python(`
@@ -92,6 +102,28 @@ for format in ['page_size=512', 'page_size=2048', 'page_size=8192', 'encoding=ut
     print(*db.execute("SELECT count(*) FROM sqlite_schema WHERE name = 'restored'").fetchone())`),
   );
   t.equal(result.out, '26 0\n26 0\n26 0\n26 0\n1\n');
+});
+
+t.test('a changed symbolic link does not lead to a local database', async (t) => {
+  for (const name of ['one', 'two']) mkdirSync(join(cwd, name));
+  symlinkSync('one', join(cwd, 'current'));
+  const use = "sqlite3 current/linked.db 'CREATE TABLE t (v); SELECT 1'";
+  const script = `${use}; ln -sfn two current; ${use}`;
+  const result = await run('--map', 'current/linked.db=linked', '--', 'sh', '-c', script);
+  t.match(result, { code: 1, out: /^1$/m, err: /has changed: restart dqlited run/ });
+  t.notOk(existsSync(join(cwd, 'two/linked.db')));
+});
+
+t.test('the program may reuse the descriptors of closed connections', async (t) => {
+  const result = await run(
+    ...python(`
+sqlite3.connect('app.db').close()
+os.closerange(3, 100)
+own = [os.open('/dev/null', os.O_RDONLY) for _ in range(5)]
+sqlite3.connect('app.db').execute('SELECT * FROM sqlite_schema')
+print(all(os.path.samefile(one, '/dev/null') for one in own))`),
+  );
+  t.strictSame(result, { code: 0, out: 'True\n', err: '' });
 });
 
 t.test('a signal arrives once, whether it is sent to the command or to its group', async (t) => {

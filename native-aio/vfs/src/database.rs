@@ -357,6 +357,8 @@ fn wrong_page_size() -> c_int {
 }
 
 fn needs_locks() -> c_int {
-    crate::warn("a mapped file cannot be the target of VACUUM INTO, or be opened with nolock=1 or immutable=1");
+    crate::warn(
+        "a mapped file cannot be the target of VACUUM INTO, or be opened with nolock=1 or immutable=1",
+    );
     sqlite::CANTOPEN
 }

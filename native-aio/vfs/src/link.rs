@@ -79,9 +79,13 @@ impl Link {
         Ok(link)
     }
 
+    pub fn is_connected(&self) -> bool {
+        self.socket.as_ref().is_some_and(PrivateFile::is_open)
+    }
+
     /// Starts a transaction on the newest committed version.
     pub fn begin(&mut self) -> Result<Change> {
-        if self.socket().is_err() {
+        if !self.is_connected() {
             self.connect()?;
         }
         let Reply { a: page_count, b: invalid, payload } = self.call(Operation::Begin, 0, 0, &[])?;

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::fs::File;
-use std::mem::ManuallyDrop;
+use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
@@ -12,9 +12,30 @@ use crate::link::Link;
 /// Django and PHP open a connection for every request, so this many links are kept, with their caches.
 const MAX_IDLE_LINKS: usize = 8;
 
+/// A descriptor, and the file that it was opened for. A program that has no open database may close all
+/// its descriptors, including those of idle links, and reuse their numbers.
+#[derive(Clone, Copy, PartialEq)]
+struct Descriptor {
+    number: RawFd,
+    inode: Option<(libc::dev_t, libc::ino_t)>,
+}
+
+impl Descriptor {
+    fn of(number: RawFd) -> Self {
+        let mut status = MaybeUninit::uninit();
+        // SAFETY: `fstat` initializes the structure if it succeeds.
+        let status = unsafe { (libc::fstat(number, status.as_mut_ptr()) == 0).then(|| status.assume_init()) };
+        Self { number, inode: status.map(|status| (status.st_dev, status.st_ino)) }
+    }
+
+    fn is_unchanged(&self) -> bool {
+        *self == Self::of(self.number)
+    }
+}
+
 struct Shared {
     /// The descriptors of all `PrivateFile`s.
-    descriptors: Vec<RawFd>,
+    descriptors: Vec<Descriptor>,
     /// The links of closed connections, oldest first.
     idle_links: Vec<Link>,
 }
@@ -37,13 +58,20 @@ fn shared() -> MutexGuard<'static, Shared> {
 /// parent's transaction, or keep the write lock alive after the parent has died.
 pub struct PrivateFile {
     file: ManuallyDrop<File>,
+    descriptor: Descriptor,
     generation: u32,
 }
 
 impl PrivateFile {
     pub fn new(file: File) -> Self {
-        shared().descriptors.push(file.as_raw_fd());
-        Self { file: ManuallyDrop::new(file), generation: GENERATION.load(Ordering::Relaxed) }
+        let descriptor = Descriptor::of(file.as_raw_fd());
+        shared().descriptors.push(descriptor);
+        Self { file: ManuallyDrop::new(file), descriptor, generation: GENERATION.load(Ordering::Relaxed) }
+    }
+
+    /// Returns false if the file has been closed by a fork, or by the program.
+    pub fn is_open(&self) -> bool {
+        self.get().is_some() && self.descriptor.is_unchanged()
     }
 
     /// Returns the file, or `None` if it belongs to an ancestor of this process.
@@ -54,11 +82,15 @@ impl PrivateFile {
 
 impl Drop for PrivateFile {
     fn drop(&mut self) {
-        let Some(own) = self.get().map(File::as_raw_fd) else { return };
+        if self.get().is_none() {
+            return;
+        }
         let mut shared = shared();
-        shared.descriptors.retain(|&descriptor| descriptor != own);
-        // SAFETY: the file is not used again.
-        unsafe { ManuallyDrop::drop(&mut self.file) }
+        shared.descriptors.retain(|&descriptor| descriptor != self.descriptor);
+        if self.descriptor.is_unchanged() {
+            // SAFETY: the file is not used again.
+            unsafe { ManuallyDrop::drop(&mut self.file) }
+        }
     }
 }
 
@@ -81,9 +113,9 @@ extern "C" fn in_parent() {
 extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
     let Ok(Some(mut shared)) = FORK_GUARD.try_with(RefCell::take) else { return };
-    for descriptor in shared.descriptors.drain(..) {
+    for descriptor in shared.descriptors.drain(..).filter(Descriptor::is_unchanged) {
         // SAFETY: the owner belongs to the previous generation, and so neither uses nor closes it.
-        unsafe { libc::close(descriptor) };
+        unsafe { libc::close(descriptor.number) };
     }
 }
 

@@ -10,6 +10,8 @@ pub struct Settings {
     pub buffer_bytes: usize,
     /// The mapped files, as absolute paths without symbolic links.
     pub files: Vec<PathBuf>,
+    /// The paths that the user wrote, where they differ from `files`.
+    pub aliases: Vec<PathBuf>,
 }
 
 /// Returns the settings, or `None` if this process does not run under `dqlited run`.
@@ -25,6 +27,7 @@ fn parse(text: &str) -> Option<Settings> {
         preload: lines.next()? == "1",
         cache_bytes: lines.next()?.parse().ok()?,
         buffer_bytes: lines.next()?.parse().ok()?,
-        files: lines.map(PathBuf::from).collect(),
+        files: lines.by_ref().take_while(|line| !line.is_empty()).map(PathBuf::from).collect(),
+        aliases: lines.map(PathBuf::from).collect(),
     })
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_char, c_int, c_void, CStr, OsStr};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::database::Database;
 use crate::journal::Journal;
@@ -15,6 +15,9 @@ pub const NAME: &CStr = c"dqlited";
 
 /// The size of the placeholder at a mapped path. See src/run/mapped-file.ts.
 const PLACEHOLDER_BYTES: u64 = 1000;
+
+/// Linux follows at most this many symbolic links in a path.
+const MAX_LINKS: usize = 40;
 
 struct Shim {
     base: *mut Vfs,
@@ -92,14 +95,36 @@ impl Shim {
         database.is_some_and(|database| self.mapped(database).is_some())
     }
 
+    /// Refuses an unmapped database that a mapped path has come to lead to, because a symbolic link has
+    /// changed. The application would take that local file for the database in the cluster.
+    fn refuses(&self, name: &[u8]) -> bool {
+        let path = Path::new(OsStr::from_bytes(name));
+        let leads_here =
+            |alias: &&PathBuf| destination(alias).is_some_and(|end| Some(end) == destination(path));
+        let Some(alias) = self.settings.aliases.iter().find(leads_here) else { return false };
+        crate::warn(&format!("a symbolic link in {} has changed: restart dqlited run", alias.display()));
+        true
+    }
+
     fn open_database(&self, index: usize) -> sqlite::Result<Database> {
         // If the placeholder has been disturbed, a new link makes `dqlited run` restore it or refuse.
         let is_intact =
             self.settings.files[index].metadata().is_ok_and(|file| file.len() == PLACEHOLDER_BYTES);
         let idle = if is_intact { process::take_idle_link(index) } else { None };
-        let link = idle.map_or_else(|| Link::open(self.settings, index), Ok)?;
+        let link = idle.filter(Link::is_connected).map_or_else(|| Link::open(self.settings, index), Ok)?;
         Ok(Database::new(self.api, self.settings, link))
     }
+}
+
+/// Resolves the symbolic links in a path whose last component may not exist yet.
+fn destination(path: &Path) -> Option<PathBuf> {
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        let directory = path.parent()?.canonicalize().ok()?;
+        let Ok(target) = path.read_link() else { return Some(directory.join(path.file_name()?)) };
+        path = directory.join(target);
+    }
+    None
 }
 
 unsafe fn bytes_of<'a>(name: *const c_char) -> &'a [u8] {
@@ -124,6 +149,8 @@ unsafe extern "C" fn open(
             Ok(database) => file::attach(file, database),
             Err(code) => return code,
         }
+    } else if flags & sqlite::OPEN_MAIN_DB != 0 && shim.refuses(bytes_of(name)) {
+        return sqlite::CANTOPEN;
     } else if flags & sqlite::OPEN_MAIN_JOURNAL != 0 && shim.is_companion(name) {
         file::attach(file, Journal::new(shim.settings.buffer_bytes));
     } else if flags & sqlite::OPEN_WAL != 0 && shim.is_companion(name) {

@@ -93,7 +93,8 @@ function filesOf(mappings: readonly Mapping[]): MappedFile[] {
   const files = new Map<string, MappedFile>();
   for (const { database, path } of mappings) {
     const file = new MappedFile(path, database);
-    if (file.path.includes('\n')) throw new UsageError('a mapped path cannot contain a line break');
+    if ((file.path + file.alias).includes('\n'))
+      throw new UsageError('a mapped path cannot contain a line break');
     if (files.has(file.path)) throw new UsageError(`${path} is mapped twice: remove one --map`);
     files.set(file.path, file);
   }
