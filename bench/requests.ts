@@ -103,16 +103,20 @@ function connect(): RequestLoop {
   return session;
 }
 
-function exec(session: RequestLoop, sql: string, ...values: Parameter[]): void {
+async function exec(session: RequestLoop, sql: string, ...values: Parameter[]): Promise<void> {
   session.receive(request.execSql(sql, values));
-  consensus.commit();
+  // On a busy machine, the request may yield to the event loop before it proposes its write.
+  while (session.session.task.busy) {
+    await new Promise((resolve) => setImmediate(resolve));
+    consensus.commit();
+  }
   consensus.proposed.length = 0;
 }
 
 const session = connect();
 const others = Array.from({ length: 64 }, connect);
-exec(session, 'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, n INTEGER)');
-exec(
+await exec(session, 'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, n INTEGER)');
+await exec(
   session,
   `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < ${rows})
    INSERT INTO t SELECT x, 'value number ' || x || ' with some more text to make a row that is as long as the ones of the load program: a hundred', x FROM c`,
