@@ -127,6 +127,7 @@ export class ParameterCursor {
   get rest(): Parameters {
     const { types, values } = this.#source;
     const at = values.length - this.#values.remaining;
+    if (at === 0 && this.#next === 0) return { types, values };
     return { types: types.subarray(this.#next), values: values.subarray(at) };
   }
 

@@ -170,3 +170,20 @@ t.test('with limits of 0 no statement is cached', async (t) => {
   t.equal(show(await client.next()), 'rows 1 done');
   t.equal(harness.gateway.shared.statementCaches.count, 0);
 });
+
+t.test('a cached read in a transaction is reusable after a failure or a long result', async (t) => {
+  const { client, compiled } = await prepared();
+  const select = 'SELECT abs(value) FROM json_each(?)';
+  const many = Array.from({ length: 5000 }, (_, i) => i);
+  await client.exec('BEGIN');
+  await client.exec('INSERT INTO t VALUES (1, 2)');
+  compiled.length = 0;
+  const expected = await client.query(select, JSON.stringify(many));
+  t.match(expected, /4999$/);
+  t.match(await client.query(select, '[-9223372036854775808]'), /integer overflow/);
+  t.equal(await client.query(select, JSON.stringify(many)), expected);
+  t.equal(await client.query(select, '[-7]'), '7');
+  t.same(compiled, [select]);
+  await client.exec('COMMIT');
+  t.equal(await client.query('SELECT a, b FROM t'), '1|2');
+});

@@ -1,6 +1,7 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { leadingTokens, mainKeyword } from '../../base/sql-kinds.ts';
+import { mainKeyword } from '../../base/sql-kinds.ts';
+import { atFirstToken } from '../../base/sql-statements.ts';
 import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
@@ -207,7 +208,9 @@ export class ConcurrentTransaction {
   }
 
   #startsConcurrent({ sql }: Statement): boolean {
-    const [, mode] = leadingTokens(sql, 2);
+    const lexer = atFirstToken(sql);
+    lexer.next();
+    const mode = lexer.keyword();
     return mode === 'CONCURRENT' || (mode !== 'EXCLUSIVE' && this.#context.convertsBegin());
   }
 

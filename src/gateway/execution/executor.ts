@@ -41,7 +41,8 @@ export type BegunRead = Attempt | PausedRead;
  * on an SQL thread; an explicit transaction moves with it and stays there until it ends. A
  * concurrent transaction runs on the main thread until it needs the write lock.
  *
- * Every statement that can affect a transaction passes through `#statement`.
+ * Every statement that can affect a transaction reports its outcome to it, in `#statement` or in
+ * `queryInTransaction`.
  */
 export class Executor {
   readonly #context: ExecutionContext;
@@ -66,6 +67,33 @@ export class Executor {
     const { conditions, transaction } = this.#context;
     const mayBegin = transaction.state.kind === 'none' && conditions.proven;
     return mayBegin ? this.#reads.attemptShared(text, parameters, true) : undefined;
+  }
+
+  /**
+   * Runs a query in a transaction that is open on the main thread. Like `readAtOnce`, it avoids
+   * generators for a read that need not wait. Returns undefined if all rows have been sent, and
+   * otherwise the remaining steps, which the caller must start immediately.
+   */
+  queryInTransaction(call: OwnCall): Steps<Answer> | undefined {
+    const { conditions, connection, transaction } = this.#context;
+    const mayBegin =
+      !mayControl(call.statement) &&
+      streams(call) &&
+      conditions.proven &&
+      // SQLite may have rolled back between statements, which `run` reports.
+      !connection.autocommit &&
+      this.#concurrent.planFor(call, undefined) === 'run';
+    if (!mayBegin) return this.run(call);
+    let begun: BegunRead;
+    try {
+      begun = this.#reads.attempt(call, true);
+    } catch (error) {
+      this.#reportFailure(undefined, error);
+      throw error;
+    }
+    if (begun.kind !== 'done') return this.#finishRead(call, begun);
+    transaction.succeeded(undefined);
+    return undefined;
   }
 
   /**
@@ -174,18 +202,26 @@ export class Executor {
 
   /** Runs the steps of one statement and reports the outcome to the transaction. */
   *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
-    const { running, transaction } = this.#context;
     let result: Result;
     try {
       result = yield* steps;
     } catch (error) {
-      // Only a DqliteError needs to be reported to the transaction. Any other error is fatal to the
-      // session, the engine or the process, and so ends the transaction anyway.
-      if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
+      this.#reportFailure(control, error);
       throw error;
     }
-    transaction.succeeded(control);
+    this.#context.transaction.succeeded(control);
     return result;
+  }
+
+  #reportFailure(control: Control, error: unknown): void {
+    const { running, transaction } = this.#context;
+    // Only a DqliteError needs to be reported to the transaction. Any other error is fatal to the
+    // session, the engine or the process, and so ends the transaction anyway.
+    if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
+  }
+
+  *#finishRead(call: OwnCall, begun: BegunRead): Steps<Answer> {
+    return (yield* this.#statement(undefined, this.#runToCompletion(call, begun))) ?? withoutRows;
   }
 
   *#run(call: OwnCall, control: Control): Steps<Answer> {
@@ -408,6 +444,9 @@ export class Executor {
 }
 
 function controlOf(statement: Statement): Control {
-  const mayControl = statement.controls || statement instanceof RemoteStatement;
-  return mayControl ? transactionControlOf(statement.sql) : undefined;
+  return mayControl(statement) ? transactionControlOf(statement.sql) : undefined;
+}
+
+function mayControl(statement: Statement): boolean {
+  return statement.controls || statement instanceof RemoteStatement;
 }

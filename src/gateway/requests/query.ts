@@ -21,20 +21,68 @@ export function query(session: Session, request: Query): Steps | undefined {
   if (!session.ready) return queryInSteps(session, request, undefined);
   const open = session.database(request.database);
   const text = sharedTextOf(session, open, request);
+  const { kind } = open.transaction.state;
+  if (kind === 'local' || kind === 'concurrent') {
+    return queryInTransaction(session, open, request, text);
+  }
   const begun = text === undefined ? undefined : open.executor.readAtOnce(text, request.parameters);
   return begun?.kind === 'done' ? undefined : queryInSteps(session, request, begun);
+}
+
+/** Handles a query in a transaction on the main thread, without generators if it is a short read. */
+function queryInTransaction(
+  session: Session,
+  open: OpenDatabase,
+  request: Query,
+  text: string | undefined,
+): Steps | undefined {
+  const { executor, statements } = open;
+  const cached = 'sql' in request && text !== undefined ? statements.texts.take(text) : undefined;
+  const statement = 'sql' in request ? cached : statements.byId(request.statement);
+  if (statement === undefined) return queryInSteps(session, request, undefined);
+  const cursor = new ParameterCursor(request.parameters);
+  let steps: Steps<Answer> | undefined;
+  try {
+    steps = executor.queryInTransaction({ statement, cursor, isLast: true, wantsRows: true });
+  } finally {
+    if (steps === undefined && cached !== undefined) statements.texts.giveBack(text, cached);
+  }
+  return steps && finishInTransaction(session, open, steps, text, cached);
+}
+
+/** @param cached the statement, if it has to be returned to the cache under the key `text` */
+function* finishInTransaction(
+  session: Session,
+  open: OpenDatabase,
+  steps: Steps<Answer>,
+  text: string | undefined,
+  cached: Statement | undefined,
+): Steps {
+  let answer: Answer;
+  try {
+    answer = yield* steps;
+  } finally {
+    if (cached !== undefined) open.statements.texts.giveBack(text, cached);
+  }
+  yield* respond(session, open, answer);
 }
 
 function* queryInSteps(session: Session, request: Query, begun: BegunRead | undefined): Steps {
   if (begun === undefined && !session.ready) yield* session.untilReady();
   const open = session.database(request.database);
-  const { conditions, executor, statements } = open;
+  const { executor, statements } = open;
   const text = sharedTextOf(session, open, request);
   const sql = (): Uint8Array =>
     'sql' in request ? request.sql : statements.byId(request.statement).sql;
-  const { isSent, rows } =
+  const answer =
     (yield* executor.queryText(sql, text, request.parameters, begun)) ??
     (yield* queryOwn(open, request, text));
+  yield* respond(session, open, answer);
+}
+
+/** Sends the rows that the statement has not streamed itself. */
+function* respond(session: Session, open: OpenDatabase, { isSent, rows }: Answer): Steps {
+  const { conditions } = open;
   if (isSent) return;
   if (!conditions.mayAnswer) {
     session.requestBytes += rows?.length ?? 0;
