@@ -1,6 +1,7 @@
 import { lengthOf } from '../formats/cells.ts';
 import { encodeParameters, type Parameters } from '../protocol/parameters.ts';
 import type { Value } from '../protocol/values.ts';
+import { Writer } from '../protocol/words.ts';
 import { inSlices } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { encodeLong, LONG_BYTES } from './long-values.ts';
@@ -29,12 +30,19 @@ const VALUE_BYTES = 64;
  * Binds the statement's values and runs it.
  * @throws MissingValue, and the same errors as `ClientSession.run`
  */
-export async function runBound(
+export function runBound(
   session: ClientSession,
   statement: Bound,
   reader: RowsReader,
 ): Promise<Ran> {
-  return session.run(statement.sql, await parametersOf(session, statement), reader);
+  const { named, sql, values } = statement;
+  if (named.size === 0 && !areLong(values)) {
+    // The bytes are short-lived, so they can use the writers' shared slab, which saves an allocation.
+    return session.run(sql, encodeParameters(values, new Writer()), reader);
+  }
+  return parametersOf(session, statement).then((parameters) =>
+    session.run(sql, parameters, reader),
+  );
 }
 
 /**
@@ -45,8 +53,11 @@ export async function runBound(
 export async function parametersOf(session: ClientSession, statement: Bound): Promise<Parameters> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
-  const isLong = bound.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
-  return isLong ? inSlices(encodeLong(bound)) : encodeParameters(bound);
+  return areLong(bound) ? inSlices(encodeLong(bound)) : encodeParameters(bound);
+}
+
+function areLong(values: readonly Value[]): boolean {
+  return values.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
 }
 
 /** Estimates the memory used by a statement parsed from JSON, excluding its strings. */

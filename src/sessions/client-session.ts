@@ -399,7 +399,8 @@ export class ClientSession {
       const isPortable = this.portableState !== undefined;
       const { inTransaction } = this;
       if (isPortable) this.#leaveOutdatedSession();
-      const session = this.#session?.usable === true ? this.#session : await this.#take();
+      const session =
+        this.#session?.usable === true ? this.#session : (this.#takeIdle() ?? (await this.#take()));
       try {
         const answer = await ask(session);
         this.#state = session.state;
@@ -439,6 +440,15 @@ export class ClientSession {
     if (this.#session === undefined || !this.#sessions.leader.isOutdated(this.#session)) return;
     this.#session.close();
     this.#session = undefined;
+  }
+
+  /** Like `#take`, for a client without state. Returns undefined if `#take` is needed. */
+  #takeIdle(): WireSession | undefined {
+    if (this.#closed || this.portableState !== newState) return undefined;
+    this.#session = this.#sessions.leader.takeIdle(this.#opening);
+    // Without settings, there is no round trip to wait for.
+    void this.#session?.adopt(newState);
+    return this.#session;
   }
 
   /** Acquires a session on the leader and restores this client's state in it. */

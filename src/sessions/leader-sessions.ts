@@ -28,10 +28,14 @@ export class LeaderSessions {
    * database
    */
   async take(opening: SessionTarget): Promise<WireSession> {
+    return this.takeIdle(opening) ?? this.#open(opening);
+  }
+
+  /** Like `take`, but returns undefined instead of opening a session. */
+  takeIdle(opening: SessionTarget): WireSession | undefined {
     for (;;) {
       const session = this.#idle.take(opening);
-      if (session === undefined) return this.#open(opening);
-      if (!this.isOutdated(session)) return session;
+      if (session === undefined || !this.isOutdated(session)) return session;
       session.close();
     }
   }

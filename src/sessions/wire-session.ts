@@ -188,8 +188,12 @@ export class WireSession implements LinkUser {
     this.#send({ kind: 'run', database: 0n, sql: Buffer.from(sql), parameters });
     this.#statement = 'running';
     let refusal: { readonly error: unknown } | undefined;
-    let response = await this.#next();
-    for (; response.kind === 'describedRows'; response = await this.#next()) {
+    let response = this.#nextIfBuffered() ?? (await this.#next());
+    for (
+      ;
+      response.kind === 'describedRows';
+      response = this.#nextIfBuffered() ?? (await this.#next())
+    ) {
       if (this.#isStopped()) continue;
       this.#link?.taken?.();
       try {
@@ -294,6 +298,28 @@ export class WireSession implements LinkUser {
     if (pragmaOf(sql)?.argument !== undefined) this.state = { ...this.state, irreplaceable: 1 };
   }
 
+  /**
+   * Returns the next response if it is short and has already arrived, as is usual on the leader. If
+   * this returns undefined, await `#next`.
+   */
+  #nextIfBuffered(): Response | undefined {
+    if (this.#release !== undefined) return undefined;
+    if (this.#framer.nextBodyBytes >= Math.min(LONG_BYTES, RESERVED_FROM_BYTES)) return undefined;
+    const frame = this.#framer.next();
+    return frame && this.#unlessInternal(decodeResponse(frame), frame.type);
+  }
+
+  /** Consumes a response that only concerns the session's state, and returns any other. */
+  #unlessInternal(response: Response | undefined, type: number): Response | undefined {
+    if (response === undefined) throw this.#outOfStep(`an unknown answer (type ${type})`);
+    if (this.#setsCounts) {
+      this.#setsCounts = false;
+      if (response.kind !== 'empty') throw this.#outOfStep(`${response.kind} instead of empty`);
+    } else if (response.kind === 'sessionState') this.state = response;
+    else return response;
+    return undefined;
+  }
+
   async #next(): Promise<Response> {
     this.#release?.();
     this.#release = undefined;
@@ -312,12 +338,8 @@ export class WireSession implements LinkUser {
           frame.body.length > LONG_BYTES
             ? await inSlices(decodeLong(frame))
             : decodeResponse(frame);
-        if (response === undefined) throw this.#outOfStep(`an unknown answer (type ${frame.type})`);
-        if (this.#setsCounts) {
-          this.#setsCounts = false;
-          if (response.kind !== 'empty') throw this.#outOfStep(`${response.kind} instead of empty`);
-        } else if (response.kind === 'sessionState') this.state = response;
-        else return response;
+        const wanted = this.#unlessInternal(response, frame.type);
+        if (wanted !== undefined) return wanted;
         continue;
       }
       if (this.#ended) {

@@ -74,7 +74,8 @@ export class Exchange {
     limit = { bytes: this.#maxBodyBytes, setting: '--max-message-size' },
   ): Promise<Buffer> {
     const { memory, request } = this;
-    return inUtf8(await this.trip.readBody(limit, memory), request.headers, memory);
+    const body = this.trip.readBody(limit, memory);
+    return inUtf8(body instanceof Promise ? await body : body, request.headers, memory);
   }
 
   /**

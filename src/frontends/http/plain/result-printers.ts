@@ -57,9 +57,9 @@ class RowsOrCounts implements ResultPrinter {
     return this.#rows.row(values);
   }
 
-  async end(ran: Ran): Promise<void> {
-    await this.#rows.end();
-    if (this.#hasNoColumns) await this.#writeCounts(ran);
+  end(ran: Ran): Promise<void> {
+    const ended = this.#rows.end();
+    return this.#hasNoColumns ? ended.then(() => this.#writeCounts(ran)) : ended;
   }
 
   async #writeCounts({ lastInsertId, rowsAffected }: Ran): Promise<void> {

@@ -45,11 +45,13 @@ export async function statementsFrom(
   maxStatementBytes: number,
 ): Promise<Statements> {
   const body = await exchange.body();
-  const statements = await syncOrInSlices(
-    isJson(body, exchange)
-      ? fromJson(await parseJson(body, exchange.memory), exchange)
-      : fromText(body, maxStatementBytes, exchange),
+  const json = isJson(body, exchange) ? parseJson(body, exchange.memory) : undefined;
+  const parsed = syncOrInSlices(
+    json === undefined
+      ? fromText(body, maxStatementBytes, exchange)
+      : fromJson(json instanceof Promise ? await json : json, exchange),
   );
+  const statements = parsed instanceof Promise ? await parsed : parsed;
   if (statements.count > 0 || statements.isLibsql) return statements;
   throw malformed('the request has no SQL statement: send one as its body');
 }
