@@ -30,12 +30,15 @@ export function toJson(value: Json, indent = ''): string {
   return members.length === 0 ? '{}' : `{\n${members.join(',\n')}\n${indent}}`;
 }
 
+/** Matches a double quote, a backslash, and every character that is not printable ASCII. */
+const mayNeedEscape = /[^ !#-[\]-~]/;
+
 /**
  * Serializes a string as JSON that is safe to print on a terminal and to read line by line (see
  * `escapedBreaks`).
  */
 export function jsonText(text: string): string {
-  return escapedBreaks(JSON.stringify(text));
+  return mayNeedEscape.test(text) ? escapedBreaks(JSON.stringify(text)) : `"${text}"`;
 }
 
 /**

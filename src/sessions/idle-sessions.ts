@@ -72,7 +72,12 @@ export class IdleSessions {
   }
 }
 
+/** The last result of `keyOf`. A new string would have to be hashed again for each lookup. */
+let latest: (SessionTarget & { readonly key: string }) | undefined;
+
 function keyOf({ database, identity }: SessionTarget): string {
+  if (latest?.identity === identity && latest.database === database) return latest.key;
   // NUL is a safe separator, since it cannot occur in a name.
-  return `${clientKey(identity)}\0${database}`;
+  latest = { database, identity, key: `${clientKey(identity)}\0${database}` };
+  return latest.key;
 }

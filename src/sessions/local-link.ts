@@ -41,8 +41,10 @@ export class LocalLink implements Link, Output {
     this.#requests.session.updateMemory();
   }
 
-  write({ buffer, byteOffset, length }: Uint8Array): boolean {
-    this.#user.received(Buffer.from(buffer, byteOffset, length));
+  write(bytes: Uint8Array): boolean {
+    this.#user.received(
+      Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
+    );
     return false;
   }
 

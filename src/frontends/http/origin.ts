@@ -1,4 +1,5 @@
 import { isIP, type Socket } from 'node:net';
+import { memoize } from '../../base/memoize.ts';
 import { HttpError } from './http-error.ts';
 import type { RequestHead } from './request-head.ts';
 import type { RoundTrip } from './round-trip.ts';
@@ -42,12 +43,10 @@ export function refuseForeignPages(request: RequestHead, site: Site): void {
       'this server takes no requests from other web pages: see --http-origin',
     );
   }
-  const name = hostNameOf(request);
+  const { isPublicName, name } = parseHost(host);
   const fits = (known: string): boolean =>
     known.startsWith('*.') ? name.endsWith(known.slice(1)) : name === known;
-  const isKnown =
-    name === '' || isIP(name) !== 0 || privateName.test(name) || site.hosts.some(fits);
-  if (!isKnown && !isEncrypted(request.socket)) {
+  if (isPublicName && !site.hosts.some(fits) && !isEncrypted(request.socket)) {
     const message = `without TLS this server does not answer as "${name}": use its IP address, or add the name to --http-host`;
     throw new HttpError(421, 'UNKNOWN_HOST', message);
   }
@@ -75,11 +74,16 @@ export function admitListedPage(trip: RoundTrip, site: Site): boolean {
 
 /** Returns the host name or IP address from the `Host` header, in lowercase. */
 export function hostNameOf({ headers: { host = '' } }: RequestHead): string {
-  return host
+  return parseHost(host).name;
+}
+
+const parseHost = memoize((host) => {
+  const name = host
     .replace(/\.?(:\d+)?$/, '')
     .replace(/^\[|\]$/g, '')
     .toLowerCase();
-}
+  return { name, isPublicName: name !== '' && isIP(name) === 0 && !privateName.test(name) };
+});
 
 /** Returns true if the socket uses TLS. */
 export function isEncrypted(socket: Socket): boolean {

@@ -61,7 +61,7 @@ const MAX_REMEMBERED_LENGTH = 200;
 export class Router<R extends RoutePattern = Route> {
   /** The rows, grouped by the number of segments in their path. */
   readonly #rows = new Map<number, Row<R>[]>();
-  /** Caches matches by method and path, since clients request the same few paths over and over. */
+  /** Caches the last match of each path, since clients request the same few paths over and over. */
   readonly #found = new Map<string, Match<R>>();
   /** The first segments that are reserved, and so cannot name a database. */
   readonly #taken = new Set<string>();
@@ -82,13 +82,12 @@ export class Router<R extends RoutePattern = Route> {
    * does allow, or an empty list if the path is unknown.
    */
   find(method: string, path: string): Match<R> | readonly Method[] {
-    const request = `${method} ${path}`;
-    const known = this.#found.get(request);
-    if (known !== undefined) return known;
+    const known = this.#found.get(path);
+    if (known?.route.method === method) return known;
     const found = this.#search(method, path);
     if ('route' in found && path.length < MAX_REMEMBERED_LENGTH) {
       if (this.#found.size >= MAX_REMEMBERED) this.#found.clear();
-      this.#found.set(request, found);
+      this.#found.set(path, found);
     }
     return found;
   }

@@ -22,11 +22,13 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
   const open = session.database(request.database);
   const { connection } = open;
   const before = connection.counts().totalChanges;
-  const steps = query(session, { ...request, kind: 'querySql', schema: 1 });
+  const { database, parameters, sql } = request;
+  const steps = query(session, { kind: 'querySql', schema: 1, database, sql, parameters });
   if (steps !== undefined) yield* steps;
   const counts = connection.counts();
   const { changes, lastInsertRowid, totalChanges } = counts;
   session.replies.reportState(open, counts);
+  const { bound, inTransaction } = stateOf(open);
   session.reply({
     kind: 'ran',
     lastInsertId: lastInsertRowid,
@@ -34,7 +36,8 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
     // the count from the most recent INSERT, UPDATE or DELETE.
     rowsAffected:
       totalChanges !== before && changesRows.has(mainKeyword(request.sql)) ? changes : 0n,
-    ...stateOf(open),
+    inTransaction,
+    bound,
     index: session.shared.machine.appliedIndex,
   });
 }

@@ -159,5 +159,6 @@ export class StatementCache {
  */
 export function cacheKey(sql: Uint8Array, maxTextBytes: number): string | undefined {
   if (sql.length > maxTextBytes) return undefined;
-  return Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');
+  const bytes = Buffer.isBuffer(sql) ? sql : Buffer.from(sql.buffer, sql.byteOffset, sql.length);
+  return bytes.toString('latin1');
 }

@@ -1,6 +1,7 @@
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
+import { memoize } from '../../../base/memoize.ts';
 import type { RequestHead } from '../request-head.ts';
 
 /**
@@ -36,6 +37,9 @@ const specialHeaders: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'upgrade',
 ]);
+
+/** V8 has to intern each new string that is used as a property name, so reuse the strings. */
+const lowercaseName = memoize((name) => name.toLowerCase());
 
 /** The head of an ordinary request, in which no header is repeated. */
 class OrdinaryHead implements RequestHead {
@@ -158,7 +162,7 @@ export class RequestParser {
 function ordinaryHeaders(fields: readonly string[]): IncomingHttpHeaders | undefined {
   const headers: IncomingHttpHeaders = {};
   for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase();
+    const name = lowercaseName(fields[i] as string);
     // `in` also catches names such as `__proto__`.
     if (name in headers || specialHeaders.has(name)) return undefined;
     headers[name] = fields[i + 1];

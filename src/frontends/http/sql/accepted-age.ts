@@ -17,12 +17,12 @@ export const seenHeader = 'dqlited-seen';
  * @throws HttpError
  */
 export function freshnessOf({ query, request }: Pick<Exchange, 'query' | 'request'>): Freshness {
-  const given = (name: string): string | undefined => {
-    const header = request.headers[`dqlited-${name}`];
+  const given = (name: string, headerName: string): string | undefined => {
+    const header = request.headers[headerName];
     return query.get(name) ?? (typeof header === 'string' ? header : undefined);
   };
-  const staleness = given('max-staleness');
-  const seen = given('seen');
+  const staleness = given('max-staleness', 'dqlited-max-staleness');
+  const seen = given('seen', seenHeader);
   if (staleness === undefined && seen === undefined) return newest;
   return {
     maxStalenessMs: staleness === undefined ? Number.MAX_SAFE_INTEGER : durationMs(staleness),
