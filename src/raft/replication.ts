@@ -105,6 +105,10 @@ function beatOne(
 function sendEntries(core: Core, leader: Leader, server: Server, progress: Progress): boolean {
   const { log, options } = core;
   if (progress.next > log.lastIndex || progress.state === 'snapshot') return false;
+  if (needsNewerSnapshot(core, server, progress)) {
+    if (!core.snapshots.taking) core.snapshots.wanted = true;
+    return false;
+  }
   if (!hasEntries(core, progress.next)) {
     if (!progress.lacksSpace && shipSnapshot(core, leader, server, progress)) {
       sendHistoryProbes(core, leader, server, progress);
@@ -123,6 +127,16 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
   if (progress.state === 'probe') progress.probeEnd = lastIndex;
   else progress.addInflight(lastIndex, bytesOf(entries), core.now);
   return true;
+}
+
+/**
+ * Returns whether an empty C dqlite server must wait for a snapshot that covers the entries that it
+ * cannot decode. The leader that added the server took such a snapshot, but a later leader may have
+ * none. A voter never waits, because the entries might not commit without it.
+ */
+function needsNewerSnapshot({ log }: Core, server: Server, progress: Progress): boolean {
+  if (progress.next !== 1 || progress.echoesRounds || server.role === 'voter') return false;
+  return log.lastExtensionIndex > log.snapshotIndex;
 }
 
 /** The maximum number of entries that `sendHistoryProbes` sends probes for. */

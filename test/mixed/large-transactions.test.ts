@@ -31,3 +31,22 @@ t.test(
     t.strictSame(cluster.losses(), []);
   },
 );
+
+t.test(
+  'a C server gets a large transaction from a leader other than the one that added it',
+  { skip: cNodeMissing() ?? false },
+  async (t) => {
+    const cluster = await MixedCluster.create(t, { firstPort: 22910, snapshotEvery: 100_000 });
+    const first = await cluster.add('dqlited');
+    const second = await cluster.add('dqlited');
+    await cluster.exec('one', 'CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, b BLOB)');
+    await cluster.exec('one', fill(1));
+    await cluster.lead(first);
+    const c = await cluster.add('C', 'spare');
+    await cluster.lead(second);
+    await cluster.assign(c, 'voter');
+    const addresses = cluster.members.map(({ address }) => address);
+    t.strictSame(await disagreements(addresses, 'one', 'SELECT count(*) FROM t', `${rows}`), []);
+    t.strictSame(cluster.losses(), []);
+  },
+);
