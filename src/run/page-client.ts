@@ -233,7 +233,9 @@ export class PageClient {
     const { outcome } = await this.#withRetries((connection, deadline) =>
       connection.ask(request, 'outcome', deadline),
     ).catch((error: Error) => {
-      throw new OutcomeUnknown(error.message);
+      throw new OutcomeUnknown(
+        `no quorum has confirmed it (${error.message}); see \`dqlited status\``,
+      );
     });
     if (outcome === 'stored' || outcome === 'absent') return outcome === 'stored';
     throw new OutcomeUnknown('the cluster no longer remembers it');

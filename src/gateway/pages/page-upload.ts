@@ -91,10 +91,12 @@ export class PageUpload {
   #checkLimits(morePages: number): void {
     const { head, store } = this.#database;
     const { capacityOnDisk, limits } = store;
+    // If pages can spill, they only pile up in memory when the disk has no room for them.
+    const noRoom = store.memory.deps.createSpillFile ? 'temporaryDiskFull' : 'memoryFull';
     const refusal =
       refusalOfChange(limits, capacityOnDisk, this.slots.length + morePages - 1) ??
       refusalOfGrowth(limits, capacityOnDisk, head.pageCount, this.#pageCount) ??
-      (morePages > store.capacity.changes ? 'memoryFull' : undefined);
+      (morePages > store.capacity.changes ? noRoom : undefined);
     if (refusal !== undefined) throw DqliteError.of(refusal);
   }
 
