@@ -71,6 +71,7 @@ const longFiles = [
   'server/added-sql',
   'server/statement-limits',
   'feed/feed',
+  'feed/segment',
   'feed/exact-copy',
   'feed/events',
   'feed/upgrade',

@@ -1,4 +1,4 @@
-import { appendFile, open, rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { lineBytes } from './payload.ts';
 import { DamagedFeedError, encodeRecord, type FeedRecord, headBytes, sizeAt } from './record.ts';
 
@@ -40,6 +40,8 @@ export interface SegmentFolder {
 const writeBytes = 256 * 1024;
 /** Above this many unwritten bytes, the writer must wait for the disk. */
 const mostUnwrittenBytes = 8 * writeBytes;
+/** While the disk is full, a segment keeps up to this many unwritten bytes before it gives up. */
+const mostRefusedBytes = 32 * writeBytes;
 
 /**
  * A file that holds one database's change records for a range of the Raft log. The file is
@@ -73,6 +75,8 @@ export class Segment implements SegmentState {
   #recentStart: number;
   /** The records that have not yet been passed to a write. */
   #unwritten: Buffer[] = [];
+  /** The records that did not fit on the disk. The next write retries them. */
+  #refused: { readonly records: readonly Buffer[]; readonly error: unknown } | undefined;
   #takenBytes: number;
   #writtenBytes: number;
   #syncedBytes: number;
@@ -134,16 +138,38 @@ export class Segment implements SegmentState {
    */
   write(): void {
     this.#forgetWritten();
-    if (this.#unwritten.length === 0) return;
+    if (this.#unwritten.length === 0 && this.#refused === undefined) return;
     const records = this.#unwritten;
     const end = this.length;
     this.#unwritten = [];
     this.#takenBytes = end;
-    void this.#inOrder(async (path) => {
+    void this.#inOrder((path) => this.#appendToFile(path, records, end));
+  }
+
+  /**
+   * Appends records, and keeps them for a retry if the disk is full. Replicas tend to fill up
+   * together, so no other server could fill the gap that dropping them would leave.
+   */
+  async #appendToFile(path: string, added: readonly Buffer[], end: number): Promise<void> {
+    const refused = this.#refused;
+    const records = refused?.records.concat(added) ?? added;
+    try {
       if (this.#writtenBytes === 0) await this.#folder.create();
-      await appendFile(path, joinedRecords(records), { mode: 0o600 });
+      const file = await open(path, 'a', 0o600);
+      try {
+        if (refused !== undefined) await file.truncate(this.#writtenBytes);
+        await file.appendFile(joinedRecords(records));
+      } finally {
+        await file.close();
+      }
       this.#writtenBytes = end;
-    });
+      this.#refused = undefined;
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      const isFull = code === 'ENOSPC' || code === 'EDQUOT';
+      if (!isFull || end - this.#writtenBytes > mostRefusedBytes) throw error;
+      this.#refused = { records, error };
+    }
   }
 
   /** Resolves once all appended records are durable, or the segment has been removed. */
@@ -151,6 +177,7 @@ export class Segment implements SegmentState {
     this.write();
     if (this.#syncedBytes === this.length) return this.#work;
     return this.#inOrder(async (path) => {
+      if (this.#refused !== undefined) throw this.#refused.error;
       const file = await open(path, 'r+');
       await file.datasync().finally(() => file.close());
       this.#syncedBytes = this.#writtenBytes;
@@ -185,6 +212,7 @@ export class Segment implements SegmentState {
     if (this.isRemoved) return this.#work;
     this.isRemoved = true;
     this.#recent = [];
+    this.#refused = undefined;
     this.#unwritten = [];
     if (this.length === 0) return this.#work;
     // If this fails, the file is deleted on the next startup.

@@ -72,6 +72,12 @@ for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
       t.strictSame(await sql.query('PRAGMA page_count'), [[2n]]);
     });
 
+    await leaves('auto_vacuum shrinks it too', '', async (t) => {
+      await app.run('PRAGMA auto_vacuum=FULL', 'VACUUM');
+      await app.run('INSERT INTO t VALUES (randomblob(200000))', 'DELETE FROM t');
+      t.strictSame(await sql.query('PRAGMA page_count'), [[3n]]);
+    });
+
     await leaves('a commit whose response is lost succeeds once', 'marker1,other', async (t) => {
       const action = () => sql.exec("INSERT INTO t VALUES ('other')");
       proxy.arm({ atText: 'marker1', losesAnswer: true, action });

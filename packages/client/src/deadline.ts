@@ -95,7 +95,7 @@ export class Alarm {
   #start(): void {
     clearTimeout(this.#timer);
     this.#timerEndsAt = this.#at;
-    const restMs = Math.min(this.#at - performance.now(), LONGEST_TIMER_MS);
+    const restMs = Math.min(Math.max(0, this.#at - performance.now()), LONGEST_TIMER_MS);
     this.#timer = setTimeout(() => this.#onTimer(), restMs);
   }
 

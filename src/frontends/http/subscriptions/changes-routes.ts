@@ -161,7 +161,7 @@ function failureOf(
       return gone('the cursor is of another database, or of another history of the cluster');
     case 'expired':
       return gone(
-        'the changes behind the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off',
+        'the changes behind the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off, or no server could store them',
       );
     case 'untyped':
       return gone(
