@@ -1,12 +1,18 @@
 // SQLite documents the signals at which the extension commits, but not what it does with their errors.
 // These tests therefore run with several versions of SQLite. Add new versions to `drivers`.
 import t from 'tap';
-import { daemonFor } from '../support/daemon.ts';
+import { dqlited } from '../support/command-line.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
+import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
 
-const daemon = await daemonFor(t, ['--max-transaction-pages', '100']);
+const directory = await temporaryDirectory(t);
+const daemon = await startDaemon({ directory, flags: ['--max-transaction-pages', '100'] });
+t.teardown(() => daemon.kill());
+const isWriterWaiting = async () =>
+  (await dqlited(['sessions', '--data-dir', directory])).out.includes('VALUES (');
 const tooLarge = 'INSERT INTO t VALUES (randomblob(500000))';
 const modes = [
   ['PRAGMA synchronous=OFF'],
@@ -90,6 +96,37 @@ for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
       await app.run("INSERT INTO t VALUES ('first')", "INSERT INTO t VALUES ('marker2')");
       t.ok(proxy.arm(undefined));
     });
+
+    /** Loses a commit on its way, and lets another client write before it can be sent again. */
+    const overtaken = async (...statements: string[]) => {
+      let written: Promise<unknown> | undefined;
+      const action = async () => {
+        written = sql.exec("INSERT INTO t VALUES ('other')");
+        await until(isWriterWaiting, () => 'the other client waits for the lock');
+      };
+      proxy.arm({ atText: 'marker4', cuts: true, action });
+      await app.run(...statements).finally(() => written);
+    };
+    const insert = "INSERT INTO t VALUES ('marker4')";
+
+    await leaves('a commit that is overtaken can be rolled back', 'other', async (t) => {
+      await t.rejects(overtaken('BEGIN', insert, 'COMMIT'), { code: 5 });
+      await app.run('ROLLBACK');
+    });
+
+    await leaves('repeating such a commit is an error', 'other', async (t) => {
+      await t.rejects(overtaken('BEGIN', insert, 'COMMIT'), { code: 5 });
+      await t.rejects(app.run('COMMIT'), { code: 516 });
+    });
+
+    await leaves(
+      'a single statement that is overtaken can be repeated',
+      'other,marker4',
+      async (t) => {
+        await t.rejects(overtaken(insert), { code: 5 });
+        await app.run(insert);
+      },
+    );
 
     await leaves('an interrupted upload starts over', 'large', async (t) => {
       await app.run('BEGIN', 'INSERT INTO t VALUES (randomblob(380000))');

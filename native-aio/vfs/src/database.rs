@@ -172,18 +172,25 @@ impl Database {
         let mut page_one = [0; PAGE_BYTES];
         let is_commit = self.changes.read(1, &mut page_one)? && self.header.is_commit(&page_one);
         if is_commit || has_super_journal {
-            self.commit()?;
+            self.commit(!has_super_journal)?;
         }
         Ok(())
     }
 
-    fn commit(&mut self) -> Result {
+    /// `may_stay_open` is false if SQLite has gone too far to leave the transaction open after an error.
+    fn commit(&mut self, may_stay_open: bool) -> Result {
         if self.changes.offsets.is_empty() {
             return Ok(());
         }
-        // After a plain SQLITE_BUSY, SQLite would keep the transaction open for another COMMIT.
-        let result = self.doomed.map_or_else(|| self.send_changes(), Err);
-        result.map_err(|code| self.doom(if is_busy(code) { sqlite::BUSY_SNAPSHOT } else { code }))
+        let Err(code) = self.doomed.map_or_else(|| self.send_changes(), Err) else { return Ok(()) };
+        if !is_busy(code) {
+            return Err(self.doom(code));
+        }
+        // Applications expect a busy COMMIT to leave the transaction open, which SQLite does only for the
+        // plain code. Otherwise a driver would report a repeated COMMIT as a success. That repetition can
+        // never succeed, so it gets an error that ends the retries.
+        self.doomed = Some(sqlite::ABORT_ROLLBACK);
+        Err(if may_stay_open { sqlite::BUSY } else { sqlite::ABORT_ROLLBACK })
     }
 
     fn send_changes(&mut self) -> Result {
@@ -326,7 +333,7 @@ impl OpenFile for Database {
             sqlite::FCNTL_COMMIT_PHASETWO => {
                 // Normally nothing is left. In exclusive locking mode, though, SQLite does not advance the
                 // change counter, so `sync` cannot tell a commit from a rollback.
-                self.commit()?;
+                self.commit(false)?;
                 self.has_committed = false;
             }
             sqlite::FCNTL_PRAGMA => self.pragma(&mut *argument.cast())?,

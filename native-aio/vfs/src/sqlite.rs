@@ -14,6 +14,7 @@ pub const FULL: c_int = 13;
 pub const CANTOPEN: c_int = 14;
 pub const NOTADB: c_int = 26;
 pub const OK_LOAD_PERMANENTLY: c_int = 256;
+pub const ABORT_ROLLBACK: c_int = 516;
 pub const BUSY_SNAPSHOT: c_int = 517;
 pub const IOERR_SHORT_READ: c_int = 522;
 /// The extended I/O error with which dqlite reports that a commit may or may not have happened.
