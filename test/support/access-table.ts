@@ -4,7 +4,11 @@ import { frame, parameters, request, text, uint64 } from './wire.ts';
 /** The permissions of each role. Keep this in sync with `accessFile`. */
 export const roles = {
   server: { changesCluster: true, speaksRaft: true },
-  admin: { changesCluster: true, databases: { shop: 'write', payroll: 'write', new: 'write' } },
+  admin: {
+    changesCluster: true,
+    commitsPages: () => true,
+    databases: { shop: 'write', payroll: 'write', new: 'write' },
+  },
   shop: { databases: { shop: 'write' } },
   grafana: { databases: { shop: 'read', new: 'read' } },
   stranger: { known: false },
@@ -41,6 +45,10 @@ const both = (id: number, address: string) => Buffer.concat([uint64(id), text(ad
 /** Builds a dqlited extension request that carries SQL. */
 const sqlFrame = (type: number, sql: string, ...rest: Buffer[]) =>
   frame(type, Buffer.concat([uint64(0), text(sql), ...rest]), 128);
+
+/** Builds a page request for the open database, from the words that follow its id. */
+const pageFrame = (schema: number, ...words: number[]) =>
+  frame(18, Buffer.concat([0, ...words].map((word) => uint64(word))), schema);
 
 /** One row for every request type, and several where the outcome depends on the SQL. */
 export const rows: Readonly<Record<string, Row>> = {
@@ -80,6 +88,15 @@ export const rows: Readonly<Record<string, Row>> = {
   'run SELECT': { send: sqlFrame(9, 'SELECT * FROM t', parameters([])), allowed: readers },
   'run INSERT': { send: sqlFrame(9, 'INSERT INTO t VALUES (7)', parameters([])), allowed: writers },
   'inspect SELECT': { send: sqlFrame(4, 'SELECT * FROM t'), allowed: readers },
+  pinPages: { send: pageFrame(136), allowed: readers },
+  'resumePages to read': { send: pageFrame(137, 0, 0, 0, 0), allowed: readers },
+  'resumePages to write': { send: pageFrame(137, 1, 0, 0, 0), allowed: ['admin'] },
+  readPages: { send: pageFrame(138, 1, 1), allowed: readers },
+  lockPages: { send: pageFrame(139, 1), allowed: ['admin'] },
+  queueForPages: { send: pageFrame(140, 0, 0), allowed: ['admin'] },
+  unlockPages: { send: pageFrame(141, 0), allowed: readers },
+  commitPages: { send: pageFrame(142, 1, 0, 0), allowed: ['admin'] },
+  commitOutcome: { send: pageFrame(143, 1, 1, 0), allowed: ['admin'] },
   add: { send: request.add(3, 'c:3'), allowed: operators },
   join: { send: frame(12, both(5, 'e:5'), 128), allowed: operators },
   assign: { send: request.assign(2, 1), allowed: operators },
@@ -134,5 +151,7 @@ export const rows: Readonly<Record<string, Row>> = {
 export function isRefusal(answer: string): boolean {
   // "no database opened" also counts as a denial: the `server` role has no database permissions, so
   // it can never open one.
-  return / may (not|only) | has no entry |failure 12 no database opened/.test(answer);
+  return / may (not|only) | has no entry | needs the permission |failure 12 no database opened/.test(
+    answer,
+  );
 }

@@ -4,7 +4,9 @@ import type { DatabaseRight, Identity, Rights } from '../../src/gateway/ports/ac
  * The permissions that a test grants to a client. The test may change them while the client is
  * connected.
  */
-export type GivenRights = Partial<Pick<Rights, 'known' | 'changesCluster' | 'speaksRaft'>> & {
+export type GivenRights = Partial<
+  Pick<Rights, 'known' | 'changesCluster' | 'speaksRaft' | 'commitsPages'>
+> & {
   readonly databases?: Readonly<Record<string, DatabaseRight>>;
 };
 
