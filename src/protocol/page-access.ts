@@ -19,7 +19,7 @@ export interface CommitId {
   readonly sequence: number;
 }
 
-/** What became of a commit. It is `unknown` if the cluster no longer remembers. */
+/** The outcome of a commit, or `unknown` if the ledger cannot determine it. */
 export type CommitOutcome = 'stored' | 'absent' | 'unknown';
 
 /** Describes a version of a database in terms that every server can check. */

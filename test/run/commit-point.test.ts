@@ -1,5 +1,5 @@
 // SQLite documents the signals at which the extension commits, but not what it does with their errors.
-// These tests therefore run with several versions of SQLite. Add new versions to `drivers`.
+// Each scenario therefore runs with several versions of SQLite. Add new versions to `drivers`.
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';

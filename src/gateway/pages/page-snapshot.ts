@@ -17,7 +17,7 @@ export interface PageSnapshotDependencies {
   readonly task: Task;
 }
 
-/** What a client must drop from its cache. See the response `pinned`. */
+/** The cached pages that a client must invalidate. See the response `pinned`. */
 export interface Invalidation {
   readonly invalid: number;
   readonly changed: readonly number[];

@@ -97,7 +97,7 @@ export class PageTransaction {
     if (this.#writing !== undefined) return;
     if (this.#database.store.refusesWrites) throw DqliteError.of('diskFull');
     if (this.#snapshot.isNewest) yield* this.#lock.untilSettled();
-    // These two failures leave the client its reservation, or its place in the queue.
+    // Fail before `take`, so that the client keeps its reservation or its place in the queue.
     if (!this.#snapshot.isNewest) throw lockedSnapshot();
     if (this.#lock.isQueued) throw DqliteError.of('busy');
     try {
