@@ -16,6 +16,7 @@ import { installedProgram } from './installed-program.mjs';
 import { childCpuSeconds, runInParallel } from './parallel.mjs';
 import { Progress } from './progress.mjs';
 import { setUpOrExit } from './setup.mjs';
+import { startTestClock } from './test-clock.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -56,12 +57,15 @@ const failedTasks = [];
 const times = [];
 /** The child processes of unfinished tasks. */
 const running = new Set();
+/** The clock that the tests run on, or undefined if they run in real time. */
+let clock;
 
 // Each task runs in its own Unix session (see `run`) and so does not receive signals from the
 // terminal, such as Ctrl+C. Forward them.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.once(signal, () => {
     for (const child of running) signalGroup(child, signal);
+    void clock?.stop();
     process.kill(process.pid, signal);
   });
 }
@@ -71,6 +75,11 @@ await setUpOrExit();
 const { compiledPath, compileTests, withSourcePositions } = await import('./compile-tests.mjs');
 await compileTests();
 const program = installedProgram(root);
+if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
+  clock = await startTestClock().catch(({ message }) => {
+    process.stdout.write(`The test clock is unavailable, so tests run in real time: ${message}\n`);
+  });
+}
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
 // and compilation are not charged to the first task.
 childCpuSeconds();
@@ -92,6 +101,10 @@ await runInParallel(
 );
 for (const task of tasks.filter(({ name }) => plan.runsAlone(name))) await runTask(task);
 progress.end();
+if (clock !== undefined) {
+  const seconds = (await clock.stop()) / 1000;
+  appendFileSync(LOG_FILE, `# The test clock waited ${seconds.toFixed(1)} s for the machine\n`);
+}
 printSummary();
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
@@ -144,7 +157,11 @@ function testTask(name, args) {
   // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
   // on every start, which doubles a process's startup time.
   const certificates = plan.downloads(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
-  return { name, isTest: true, args: ['--enable-source-maps', ...args], environment: certificates };
+  const preloads = [inherited.LD_PRELOAD, clock?.library].filter(Boolean);
+  // A test may start this runner again, which must not put a second clock on top of the first.
+  const time = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
+  const environment = { ...certificates, ...time };
+  return { name, isTest: true, args: ['--enable-source-maps', ...args], environment };
 }
 
 async function runTask({ name, isTest, args, environment }) {
