@@ -102,8 +102,11 @@ t.test('another server leads after kill -9 of the leader, and no write is lost',
   process.kill(servers[Number(leader) - 1] ?? 0, 'SIGKILL');
   const killedAt = demo.output.length;
   await demo.until(new RegExp(`server ${leader} is dead`), killedAt);
+  // The rate is a moving average, so it can be positive before the new leader has written anything.
   const [next, after = ''] = await demo.until(
-    /(\d) leader[^\n]*; [1-9]\d* writes a second, ([\d,]+) acknowledged/,
+    new RegExp(
+      `(\\d) leader.*; [1-9][\\d,]* writes a second, (?!${before} )([\\d,]+) acknowledged`,
+    ),
     demo.output.length,
   );
 

@@ -158,7 +158,8 @@ function builds(directory: string): number {
 }
 
 async function untilBuilt(directory: string): Promise<void> {
-  while (!existsSync(join(directory, 'native-aio/.addon-stamp'))) await setTimeout(10);
+  const stamp = join(directory, 'native-aio/.addon-stamp');
+  while (!statSync(stamp, { throwIfNoEntry: false })?.size) await setTimeout(10);
 }
 
 t.test('a server does not wait for the addon, which is built once beside it', async (t) => {
@@ -185,6 +186,8 @@ t.test('a server does not wait for the addon, which is built once beside it', as
 
   writeFileSync(join(directory, 'native-aio/Cargo.toml'), 'changed');
   t.equal((await run(directory, ['start'])).err, news, 'changed sources are built again');
+  // Wait for that build, which would otherwise write to the directory while it is being removed.
+  await run(directory, [], 'scripts/setup.mjs');
 });
 
 t.test('whoever needs the addon waits until it is built', async (t) => {

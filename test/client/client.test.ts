@@ -1,10 +1,12 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import dns from 'node:dns';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { connect, type Database, type ReservedSession } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { dumpFiles } from '../../src/admin/dump.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { until } from '../support/until.ts';
+import { freePort } from '../support/ports.ts';
 import { clientErrorOf } from './client-error.ts';
 
 /** A query that returns 1, 2, 3… and never ends. */
@@ -113,6 +115,9 @@ t.test('one server', async (t) => {
     })();
 
     t.match(await clientErrorOf(aborted), { code: 'aborted' });
+    // The abort may have closed the connection. A deadline that passed while the client was
+    // reconnecting would be reported as `noLeader`.
+    await database.check();
     const late = (async () => {
       for await (const _ of database.query(endless, [], { timeoutMs: 100 }));
     })();
@@ -301,27 +306,42 @@ t.test('the client connects again after the server has restarted', async (t) => 
   t.strictSame(await database.query('SELECT v FROM a').all(), [{ v: 1 }]);
 });
 
+/**
+ * Connects to servers that have no leader, and returns the error. The error describes only the
+ * current round of attempts, so the deadline expires exactly when the first attempt has failed.
+ */
+async function errorAtDeadline(t: Test, servers: string[]) {
+  const timeoutMs = 400;
+  const deadline = new AbortController();
+  const { timeout } = AbortSignal;
+  const { restore } = t.capture(AbortSignal, 'timeout', (ms) =>
+    ms <= timeoutMs ? deadline.signal : timeout(ms),
+  );
+  const expireOnClose = ({ socket }) =>
+    socket.once('close', () => deadline.abort(new DOMException('expired', 'TimeoutError')));
+  subscribe('net.client.socket', expireOnClose);
+  try {
+    return await clientErrorOf(connect({ servers, database: 'app', timeoutMs }));
+  } finally {
+    unsubscribe('net.client.socket', expireOnClose);
+    restore();
+  }
+}
+
 t.test(
   'without a leader a call fails at its deadline, and the error names the answer of each server',
   async (t) => {
     const silent = createServer(() => {}).listen(21490, '127.0.0.1');
     t.teardown(() => silent.close());
-    const servers = ['127.0.0.1:21490', '127.0.0.1:21491'];
-    const call = () => clientErrorOf(connect({ servers, database: 'app', timeoutMs: 400 }));
+    const refusing = `127.0.0.1:${await freePort()}`;
 
-    // The error describes the last attempt, which the deadline may interrupt before the refusal.
-    let error = await call();
-    await until(
-      async () => {
-        if (!error.message.includes('21491: no answer')) return true;
-        error = await call();
-        return false;
-      },
-      () => `the client sees the refusal: ${error.message}`,
-    );
+    const error = await errorAtDeadline(t, ['127.0.0.1:21490', refusing]);
     t.match(error, { code: 'noLeader', retryable: true });
     t.match(error.message, /127\.0\.0\.1:21490: no answer/);
-    t.match(error.message, /127\.0\.0\.1:21491: connection refused/);
+    t.match(error.message, `${refusing}: connection refused`);
+    // A real lookup would keep the process alive until the machine's resolver answers.
+    const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
+    t.capture(dns, 'lookup', (_name, _options, done) => setImmediate(done, notFound));
     t.match(await clientErrorOf(new Cluster(['nonsense']).leader(AbortSignal.timeout(100))), {
       code: 'noLeader',
     });
@@ -344,16 +364,7 @@ t.test(
     }).listen(21492, '127.0.0.1');
     t.teardown(() => nonsense.close());
 
-    // The error describes the last attempt, which the deadline may interrupt before any bytes arrive.
-    let message = '';
-    await until(
-      async () => {
-        const calling = connect({ servers: ['127.0.0.1:21492'], database: 'app', timeoutMs: 300 });
-        ({ message } = await clientErrorOf(calling));
-        return !message.includes('no answer');
-      },
-      () => `the client receives the bytes: ${message}`,
-    );
+    const { message } = await errorAtDeadline(t, ['127.0.0.1:21492']);
     t.match(message, /127\.0\.0\.1:21492 (sent|closed)/);
   },
 );

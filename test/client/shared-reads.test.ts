@@ -8,6 +8,10 @@ const series = (what: string) =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) SELECT ${what} FROM n`;
 
 t.test('queries that run at the same time leave in one packet', async (t) => {
+  // The client batches only queries that it has measured to be fast, so stop its clock.
+  const nowMs = performance.now();
+  performance.now = () => nowMs;
+  t.teardown(() => void delete performance.now);
   const server = await ScriptedServer.for(t);
   const database = await connect({ servers: [server.address], database: 'app', connections: 2 });
   t.teardown(() => database.close());
@@ -18,8 +22,7 @@ t.test('queries that run at the same time leave in one packet', async (t) => {
     await work();
     return server.packets - before;
   };
-  // The client batches only queries that it has measured to be fast. On a busy machine that can
-  // take several rounds, so repeat until the 50 queries fit in 5 packets.
+  // The shared connection opens in the background, and queries use the pool until it is ready.
   let packets = 50;
   for (let round = 0; packets > 5 && round < 1000; round++) packets = await packetsOf(readAll);
   t.ok(packets <= 5, `${packets} packets for 50 queries`);
@@ -46,15 +49,23 @@ t.test('each call gets its own answer, also when one of them is large or slow', 
   t.strictSame(others, wanted);
 
   await quick();
+  const [counted, beside] = await Promise.all([
+    database.query(count, [5_000_000]).value(),
+    quick(),
+  ]);
+  t.equal(counted, 5_000_000);
+  t.strictSame(beside, wanted);
+
+  // No machine can finish this query, so the others return only if they do not wait for it.
   let isSlowOver = false;
   const slow = database
-    .query(count, [5_000_000])
+    .query(count, [Number.MAX_SAFE_INTEGER], { timeoutMs: Number.POSITIVE_INFINITY })
     .value()
-    .then((value) => {
+    .finally(() => {
       isSlowOver = true;
-      return value;
     });
   t.strictSame(await quick(), wanted);
   t.notOk(isSlowOver, 'the others did not wait for the slow query');
-  t.equal(await slow, 5_000_000);
+  database.close();
+  await t.rejects(slow);
 });

@@ -62,7 +62,7 @@ t.test('a cluster from docs/deploy.md, with backups from docs/backup.md', option
     const archived = 'rm -f now.db; dqlited restore --from /mnt/backup --database app now.db';
     const count = `${archived}; sqlite3 now.db 'SELECT count(*) FROM notes'`;
     await first.expect(count, /^1$/m);
-    const moment = new Date().toISOString();
+    const moment = await first.restorableMoment();
     await first.type(sql('DELETE FROM notes'));
     await first.expect(count, /^0$/m);
     const sections = ['Restore', 'Check the archive'];

@@ -102,6 +102,29 @@ export class Host {
     await until(isPrinted, () => `${line} prints ${wanted} on ${this.ip}, not ${output}`);
   }
 
+  /**
+   * Returns the current time, for `restore --at`. If the wall clock gains ten seconds on the
+   * monotonic clock between two writes, as it does while the test clock waits for the machine, the
+   * archive refuses the times that were skipped. This therefore chooses a time between two writes
+   * during which the clocks agreed.
+   */
+  async restorableMoment(): Promise<string> {
+    const write = () => this.type('dqlited sql app "CREATE TABLE mark (x); DROP TABLE mark"');
+    const offsetMs = () => Date.now() - performance.now();
+    let moment = '';
+    await until(
+      async () => {
+        const beforeMs = offsetMs();
+        await write();
+        moment = new Date().toISOString();
+        await write();
+        return offsetMs() - beforeMs < 9000;
+      },
+      () => 'two writes without a clock jump between them',
+    );
+    return moment;
+  }
+
   /** Starts a program in the background. The program must print "ready" once it has started. */
   launch(line: string): void {
     const args = this.#shell(`exec ${line}`);

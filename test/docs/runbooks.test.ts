@@ -45,7 +45,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   }
   await first.type(sql("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')"));
   await first.expect(archived, /^kept/);
-  const moment = new Date().toISOString();
+  const moment = await first.restorableMoment();
 
   await t.test('the read-only commands', async (t) => {
     await isWell();

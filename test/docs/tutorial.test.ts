@@ -94,6 +94,15 @@ t.test('the tutorial works as printed', { skip: namespacesMissing() ?? false }, 
       // `script` provides a terminal, without which the command would print JSON.
       second.start(`script -qfc '${code.trim()}' /dev/null`);
     } else {
+      if (code.includes('$(date ')) {
+        // The page records the time in whole seconds. Unlike a reader, the test could get here
+        // within the same second as the writes that must come before that time.
+        const nextSecondMs = (Math.floor(Date.now() / 1000) + 1) * 1000;
+        await until(
+          () => Date.now() >= nextSecondMs,
+          () => 'the next second begins',
+        );
+      }
       first.start(code);
       await first.finished();
     }

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { createServer } from 'node:net';
 import t from 'tap';
 
 import type { LogLine } from '../../src/embedded/index.ts';
@@ -54,9 +55,18 @@ t.test('a wrong setting is an error that names it', async (t) => {
 });
 
 t.test('a start that is given up leaves the data directory free', async (t) => {
-  const [own, missing] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const missingPort = await freePort();
+  const [own, missing] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${missingPort}`];
   const dataDir = await temporaryDirectory(t);
-  const signal = AbortSignal.timeout(1500);
+  // Give up once the server looks for the other member, because it holds the directory by then.
+  const patience = new AbortController();
+  const { signal } = patience;
+  const listener = createServer((socket) => {
+    socket.destroy();
+    patience.abort(new DOMException('given up', 'TimeoutError'));
+  });
+  await once(listener.listen(missingPort, '127.0.0.1'), 'listening');
+  t.teardown(() => void listener.close());
 
   await t.rejects(startServer({ address: own, cluster: [own, missing], dataDir }, { signal }), {
     name: 'TimeoutError',
@@ -77,10 +87,11 @@ t.test('a server that fails tells the application, which goes on', async (t) => 
   const server = await startServer(settings);
   const { rm } = await import('node:fs/promises');
   const failed = once(server, 'error');
+  // Connect first, because the server may fail as soon as its directory is gone.
+  const database = await server.connect('app', { timeoutMs: 20_000 });
   // Retry the removal, because the server may still be creating its first segments in the
   // directory.
   await rm(settings.dataDir, { recursive: true, maxRetries: 5 });
-  const database = await server.connect('app', { timeoutMs: 20_000 });
   const writing = (async () => {
     await database.exec('CREATE TABLE n (v)');
     for (;;) await database.exec('INSERT INTO n VALUES (zeroblob(300000))');

@@ -7,6 +7,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
+import { textSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -151,7 +152,11 @@ t.test('an embedded server starts whatever flags the node of the application has
     const directory = join(folder, String(at));
     mkdirSync(directory);
     const args = [...flags, '--eval', program, address, directory, longQuery];
-    const env = { PATH: '/usr/bin', NODE_OPTIONS: variable };
+    const env = {
+      PATH: '/usr/bin',
+      NODE_OPTIONS: variable,
+      LD_PRELOAD: textSetting('LD_PRELOAD', ''),
+    };
     const options = { cwd: root, encoding: 'utf8', env, timeout: 120_000 };
     const { status, stderr, stdout } = spawnSync(process.execPath, args, options);
     const wanted = { status: 0, stdout: '{ count: 2000000 }\n' };

@@ -6,6 +6,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
+import { textSetting } from '../support/settings.ts';
 
 const noCompiler = spawnSync('cc', ['--version']).status === 0 ? false : 'cc is not installed';
 const skip = loadNativeAddon().reason ?? noCompiler;
@@ -16,10 +17,12 @@ for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
     const library = join(folder, 'refusing-kernel.so');
     const source = join(import.meta.dirname, 'refusing-kernel.c');
     execFileSync('cc', ['-shared', '-fPIC', `-DREFUSAL=${refusal}`, '-o', library, source]);
+    // Keep the inherited libraries, which include the test clock.
+    const preload = `${library} ${textSetting('LD_PRELOAD', '')}`.trim();
     const directory = join(folder, 'data');
     const command = daemonCommand({ directory, port: await freePort() });
 
-    const server = await startServer({ ...command, environment: { LD_PRELOAD: library } });
+    const server = await startServer({ ...command, environment: { LD_PRELOAD: preload } });
     t.teardown(() => server.kill());
 
     const sql = 'CREATE TABLE t AS SELECT 42 AS answer; SELECT answer FROM t';
@@ -27,7 +30,7 @@ for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
     const { out } = await dqlited(['status', '--data-dir', directory, '--json']);
     t.match(JSON.parse(out), { disk: 'node', diskReason: /the kernel refuses the writes/ });
 
-    const check = [`LD_PRELOAD=${library}`, program, 'check', 'disk', folder, '--seconds', '1'];
+    const check = [`LD_PRELOAD=${preload}`, program, 'check', 'disk', folder, '--seconds', '1'];
     const report = execFileSync(...outside('env', check), { encoding: 'utf8' });
     t.match(report, /thread.*the kernel answers E/);
   });

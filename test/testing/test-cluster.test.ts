@@ -53,11 +53,13 @@ t.test('a cluster for tests', async (t) => {
   });
 
   await t.test('has a clock that can be moved', async (t) => {
-    const year = 'SELECT CAST(strftime(?, ?) AS INTEGER) AS year';
-    const yearOf = async () => (await database.query(year, ['%Y', 'now']).first())?.year;
-    const before = Number(await yearOf());
-    cluster.advanceClock(3 * 366 * 86_400_000);
-    t.equal(await yearOf(), before + 3);
+    const now = () => database.query("SELECT unixepoch('now')").value<number>();
+    const movedSeconds = 3 * 366 * 86_400;
+    const before = await now();
+    cluster.advanceClock(movedSeconds * 1000);
+    const unmoved = (await now()) - movedSeconds;
+    const after = Date.now() / 1000;
+    t.ok(before <= unmoved && unmoved <= after, `${before} <= ${unmoved} <= ${after}`);
   });
 
   const { n } = (await database.query('SELECT count(*) AS n FROM n').first()) ?? {};

@@ -46,8 +46,21 @@ t.test('the commands that look into a running server, and change it', async (t) 
   t.match(await run('settings', 'nothing'), { code: 2, err: /there is no setting/ });
   t.equal((await run('settings', 'slow-statement', '1')).code, 0);
   t.match(await run('settings', 'slow-statement'), { out: /1 \(changed\)/ });
-  const limited = sql.replace('FROM c)', 'FROM c LIMIT 100000)');
-  const runSlow = (mark: string) => database.query(`${limited} /* ${mark} */`).all();
+  // Any finite query might beat the threshold, so run an endless one until the server itself has
+  // measured more than that.
+  const runSlow = async (mark: string): Promise<void> => {
+    const interrupted = t.rejects(database.query(`${sql} /* ${mark} */`).all(), /interrupted/);
+    let slow: { id: number } | undefined;
+    await until(
+      async () => {
+        slow = JSON.parse((await run('sessions', '--json')).out).find(({ forMs }) => forMs > 1);
+        return slow !== undefined;
+      },
+      () => `statement ${mark} has run for more than 1 ms`,
+    );
+    await run('kill', String(slow?.id));
+    await interrupted;
+  };
   const logged = (mark: string): Promise<void> =>
     until(
       () => daemon.log().includes(`/* ${mark} */`),

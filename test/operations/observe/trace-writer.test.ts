@@ -4,8 +4,11 @@ import t from 'tap';
 import { pieceOf, timeOfDay } from '../../../src/operations/observe/trace-writer.ts';
 
 t.test('a line has the time, the server, the part and no control characters', (t) => {
+  // The trace reads the wall clock at its start, and adds the monotonic time since then. Stop the
+  // monotonic clock, so that the result does not depend on how far the two drift apart.
   const program = `
     import { openTrace, traceOptions } from './src/operations/observe/trace-writer.ts';
+    process.hrtime = Object.assign(() => [1000, 0], process.hrtime);
     const trace = openTrace(traceOptions(['disk', 'requests'], 7n));
     trace.disk('a\\u001b[31m\\nb');
     trace.sql?.('this part is off');`;

@@ -22,6 +22,7 @@ import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { mutated } from '../../support/mutations.ts';
 import { savedForms } from '../../support/saved-files.ts';
 import { numberSetting } from '../../support/settings.ts';
+import { until } from '../../support/until.ts';
 
 const folder = await temporaryDirectory(t);
 const hash = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
@@ -155,6 +156,11 @@ t.test('a server reads files of PowerShell, and asks for a missing unit', async 
   const access = saved('nobody: { shop: Write }\n', 'access.yaml');
   const config = saved(`access: ${access}\nbackup:\n  keep: 604800\n`, 'server.yaml');
   const daemon = await daemonFor(t, ['--config', config]);
+  // The log and the "ready" line arrive through different pipes, in either order.
+  await until(
+    () => daemon.log().includes('has no unit'),
+    () => `the warning in ${daemon.log()}`,
+  );
   t.match(
     daemon.log(),
     /backup-keep in \S+ has no unit, so it means 604800 ms: add a unit, .*7 days/,
