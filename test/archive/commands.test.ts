@@ -5,9 +5,10 @@ import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 import { hashOfFile, sqlite3 } from './restored.ts';
+import { steadyDaemon } from './steady-clock.ts';
 
 t.setTimeout(240_000);
 
@@ -20,7 +21,7 @@ async function writtenArchive(
   flags: readonly string[] = [],
 ): Promise<{ to: string; hash: string; from: readonly string[] }> {
   const to = await temporaryDirectory(t);
-  const daemon = await daemonFor(t, [
+  const daemon = await steadyDaemon(t, [
     ...['--backup-to', to, '--backup-interval', '100', '--backup-keep', '60000', ...flags],
     ...['--snapshot-threshold', '30'],
   ]);
@@ -76,7 +77,7 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
 
 t.test('an old state is put beside the living database', async (t) => {
   const to = await temporaryDirectory(t);
-  const daemon = await daemonFor(t, ['--backup-to', to, '--backup-interval', '100']);
+  const daemon = await steadyDaemon(t, ['--backup-to', to, '--backup-interval', '100']);
   const database = await connect({ servers: [daemon.address], database: 'app' });
   await database.exec('CREATE TABLE t (v)');
   await database.exec('INSERT INTO t VALUES (1), (2)');

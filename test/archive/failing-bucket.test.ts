@@ -1,17 +1,18 @@
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/operations/observe/status.ts';
 import { Load } from '../multi-server/load.ts';
-import { type Node, TestCluster } from '../support/test-cluster.ts';
+import type { Node } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { S3Server, versitygw } from './s3-server.ts';
+import { steadyCluster } from './steady-clock.ts';
 
 t.setTimeout(1_200_000);
 
 t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false }, async (t) => {
   const server = await S3Server.start(t);
   const flags = [...server.flags, '--backup-interval', '200'];
-  const cluster = await TestCluster.of(t, 1, flags);
+  const cluster = await steadyCluster(t, 1, flags);
   const [node] = cluster.nodes as [Node];
   const load = await Load.start(cluster.addresses, 2);
   t.teardown(() => load.close());

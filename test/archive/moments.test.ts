@@ -4,10 +4,11 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.ts';
+import { steadyDaemon } from './steady-clock.ts';
 
 t.setTimeout(240_000);
 
@@ -30,15 +31,15 @@ t.test('every moment of a run comes back, page by page', async (t) => {
   const random = seededRandom(seed);
   const place = directoryPlace(await temporaryDirectory(t));
   // Take a snapshot every 40 entries, so that the archive ends up with several snapshots and log
-  // objects. Keep 2000 trailing entries, so that none is compacted away before it is archived, even
-  // on a busy machine.
+  // objects. Keep all entries, so that none is compacted away before it is archived, however far
+  // the archive falls behind.
   const flags = ['--backup-to', place.to, '--backup-interval', '100'];
-  const daemon = await daemonFor(t, [
+  const daemon = await steadyDaemon(t, [
     ...flags,
     '--snapshot-threshold',
     '40',
     '--snapshot-trailing',
-    '2000',
+    '1000000000',
   ]);
   const options = { servers: [daemon.address], connections: 1 };
   const app = await connect({ ...options, database: 'app' });

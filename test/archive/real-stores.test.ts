@@ -9,7 +9,7 @@ import t from 'tap';
 import { openPlace } from '../../src/archive/place.ts';
 import { S3Requests } from '../../src/archive/s3-requests.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
-import { ciOnly } from '../support/settings.ts';
+import { ciOnly, textSetting } from '../support/settings.ts';
 import { MockBucket, mockEnvironment, serve } from './mock-bucket.ts';
 
 t.setTimeout(300_000);
@@ -31,6 +31,7 @@ async function check(t, flags, environment = mockEnvironment) {
   const env = {
     // biome-ignore lint/style/noProcessEnv: the program needs Node.js
     PATH: process.env.PATH,
+    LD_PRELOAD: textSetting('LD_PRELOAD', ''),
     HOME: await temporaryDirectory(t),
     AWS_EC2_METADATA_DISABLED: 'true',
     ...environment,

@@ -4,11 +4,12 @@ import { dumpHash } from '../multi-server/dump-hash.ts';
 import { Load } from '../multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
-import { type Node, TestCluster } from '../support/test-cluster.ts';
+import type { Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from './restored.ts';
 import { S3Server, versitygw } from './s3-server.ts';
+import { steadyCluster } from './steady-clock.ts';
 
 t.setTimeout(1_200_000);
 
@@ -50,7 +51,7 @@ t.test('another server goes on with the archive when its writer dies', async (t)
   const server = versitygw.missing === undefined ? await S3Server.start(t) : undefined;
   const place = server?.place ?? directoryPlace(await temporaryDirectory(t));
   const flags = server?.flags ?? ['--backup-to', place.to];
-  const cluster = await TestCluster.of(t, 3, [...flags, '--backup-interval', '200']);
+  const cluster = await steadyCluster(t, 3, [...flags, '--backup-interval', '200']);
   const load = await Load.start(cluster.addresses, 2);
   t.teardown(() => load.close());
 

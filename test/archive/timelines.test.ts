@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,6 +16,7 @@ import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { breakArchive } from './break-archive.ts';
 import { directoryPlace, sqlite3 } from './restored.ts';
+import { steadyProgram } from './steady-clock.ts';
 
 t.setTimeout(600_000);
 t.jobs = 2;
@@ -40,7 +40,7 @@ async function site(t) {
     async start(more = [], environment = {}) {
       const flags = ['--backup-to', to, '--backup-interval', '100ms', ...more];
       const server = await startServer({
-        ...daemonCommand({ port, directory, flags }),
+        ...daemonCommand({ command: steadyProgram, port, directory, flags }),
         environment,
       });
       t.teardown(() => server.kill());
@@ -151,18 +151,11 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
 
 t.test('moments stay in order when the clock is wrong for one write', async (t) => {
   const one = await site(t);
-  const library = execFileSync('dpkg', ['--listfiles', 'libfaketime'], { encoding: 'utf8' });
   const file = join(one.folder, 'clock');
-  replaceFile(file, '+0\n');
-  await one.start([], {
-    LD_PRELOAD: /^.*libfaketimeMT.*$/m.exec(library)[0],
-    FAKETIME_TIMESTAMP_FILE: file,
-    FAKETIME_CACHE_DURATION: '1',
-    DONT_FAKE_MONOTONIC: '1',
-    FAKETIME_DONT_FAKE_MONOTONIC: '1',
-  });
+  replaceFile(file, '0');
+  await one.start([], { STEADY_CLOCK_OFFSET_FILE: file });
   const setClock = async (seconds) => {
-    replaceFile(file, `${seconds < 0 ? '' : '+'}${seconds}\n`);
+    replaceFile(file, String(1000 * seconds));
     const shown = async () => (await one.sql('SELECT unixepoch() AS now'))[0].now;
     await until(
       async () => Math.abs((await shown()) - seconds - Date.now() / 1000) < 600,

@@ -1,0 +1,35 @@
+/**
+ * A wall clock for tests that restore to a point in time. The archive compares the wall clock with
+ * the monotonic clock, so it would take a stall, during which the test clock stops, for a clock
+ * jump. Importing this module makes `Date.now` advance in step with the monotonic clock, both in
+ * the test and in the servers that it starts through this module.
+ */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import type { ServerProcess } from '../support/server-process.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+
+createRequire(import.meta.url)(join(import.meta.dirname, 'steady-clock.cjs'));
+
+/** A `dqlited` executable that shares the test's wall clock. */
+export const steadyProgram = join(import.meta.dirname, 'steady-dqlited.sh');
+
+/** Like `daemonFor`, but the daemon shares the test's wall clock. */
+export async function steadyDaemon(t: Test, flags: readonly string[]): Promise<ServerProcess> {
+  const directory = await temporaryDirectory(t);
+  const daemon = await startDaemon({ command: steadyProgram, directory, flags });
+  t.teardown(() => daemon.kill());
+  return daemon;
+}
+
+/** Starts a cluster of up to three voters that share the test's wall clock. */
+export async function steadyCluster(t: Test, count: number, flags: readonly string[]) {
+  const cluster = await TestCluster.empty(t, flags);
+  cluster.command = steadyProgram;
+  for (let i = 0; i < count; i++) await cluster.add();
+  await cluster.untilRoles({ voter: count });
+  await cluster.untilApplied();
+  return cluster;
+}
