@@ -42,16 +42,23 @@ export interface Cast {
   before(request: Recorded, expected: Received | undefined): Promise<void>;
   /** How long to wait for a response. */
   readonly patienceMs: number;
+  /** The cases in which the server is known to respond even if the recorded one stayed silent. */
+  readonly answeredCases?: readonly string[];
 }
 
-/** Replays a recording of a single server against `target`. */
-export function replay(events: readonly Recorded[], target: ReplayTarget): Promise<Comparison[]> {
+/** Replays a recording of a single server against `target`. See `Cast` for `answeredCases`. */
+export function replay(
+  events: readonly Recorded[],
+  target: ReplayTarget,
+  answeredCases: readonly string[] = [],
+): Promise<Comparison[]> {
   const from = recordedAddress(events);
   return replayOn(events, {
     portOf: () => target.port,
     addresses: new Map(from === undefined ? [] : [[from, target.address]]),
     before: async () => {},
     patienceMs: PATIENCE_MS,
+    answeredCases,
   });
 }
 
@@ -145,7 +152,7 @@ class Player {
   async #compare(event: Recorded, expected: Received): Promise<void> {
     const connection = this.#connections.get(event.connection);
     if (connection === undefined) throw new Error(`nothing was sent on ${event.connection}`);
-    const actual = connection.early ?? (await this.#next(connection, expected));
+    const actual = connection.early ?? (await this.#next(connection, event, expected));
     const cutShort = connection.interrupted && typeOf(actual) === EMPTY_TYPE;
     const isEnd = typeOf(expected) === EMPTY_TYPE;
     connection.early = cutShort && !isEnd ? actual : undefined;
@@ -172,8 +179,9 @@ class Player {
     return { kind: 'message', bytes };
   }
 
-  #next(connection: Played, expected: Received): Promise<Received> {
-    return connection.wire.receive(expected.kind === 'silent' ? SILENCE_MS : this.#cast.patienceMs);
+  #next(connection: Played, { name }: Recorded, expected: Received): Promise<Received> {
+    const staysSilent = expected.kind === 'silent' && !this.#cast.answeredCases?.includes(name);
+    return connection.wire.receive(staysSilent ? SILENCE_MS : this.#cast.patienceMs);
   }
 }
 

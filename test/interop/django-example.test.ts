@@ -24,7 +24,14 @@ t.test('two instances of the Django example survive the loss of the leader', asy
       cpSync(join(root, 'examples/django', name), join(cwd, name), { recursive: true });
     t.has(await builtDqlited([...run, 'manage.py', 'migrate'], { cwd }), { code: 0, err: '' });
     const address = `127.0.0.1:${await lastingPort()}`;
-    const gunicorn = ['-m', 'gunicorn', '--workers=2', `--bind=${address}`, 'tickets.wsgi'];
+    const gunicorn = [
+      '-m',
+      'gunicorn',
+      '--workers=2',
+      '--timeout=0',
+      `--bind=${address}`,
+      'tickets.wsgi',
+    ];
     const child = spawn(program, [...run, ...gunicorn], { cwd, stdio: 'ignore' });
     t.teardown(() => void child.kill());
     const url = `http://${address}/`;

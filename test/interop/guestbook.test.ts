@@ -5,6 +5,7 @@ import t from 'tap';
 import { outside } from '../support/outside.ts';
 import { packedPackage } from '../support/packed.ts';
 import { freePort, lastingPort, launchServer } from '../support/server-process.ts';
+import { textSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -26,7 +27,11 @@ t.test('the package leaves the process to the application', async (t) => {
   const address = `127.0.0.1:${await freePort()}`;
 
   const [command, args] = outside(process.execPath, ['program.mjs', address]);
-  const env = { DQLITED_ADDRESS: 'nonsense', DQLITED_TRACE: '1' };
+  const env = {
+    DQLITED_ADDRESS: 'nonsense',
+    DQLITED_TRACE: '1',
+    LD_PRELOAD: textSetting('LD_PRELOAD', ''),
+  };
   const { status, stderr, stdout } = spawnSync(command, args, { cwd: folder, env });
 
   t.strictSame(

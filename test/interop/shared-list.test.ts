@@ -38,7 +38,7 @@ t.test(
     );
     const servers = spawn(...outside(process.execPath, ['servers.js']), {
       cwd: folder,
-      env: { PATH, SERVERS },
+      env: { LD_PRELOAD: textSetting('LD_PRELOAD', ''), PATH, SERVERS },
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -21,6 +21,8 @@ export interface LoadReport {
 
 /** A client that writes rows 1, 2, 3… to the table `load` in sequence, and reads them back. */
 export interface Load {
+  /** Returns the number of writes that have succeeded or failed so far. */
+  writes(): number;
   /** Stops after the current request. */
   stop(): Promise<LoadReport>;
   /** Stops immediately. */
@@ -46,11 +48,18 @@ export async function startGoLoad(
   process.once('exit', () => child.kill('SIGKILL'));
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   await lines.next();
+  let writes = 0;
+  const report = (async () => {
+    for (; ; writes++) {
+      const { value } = await lines.next();
+      if (value !== 'wrote') return value;
+    }
+  })();
   return {
+    writes: () => writes,
     async stop() {
       child.stdin.end();
-      const { value } = await lines.next();
-      return JSON.parse(value) as LoadReport;
+      return JSON.parse(await report) as LoadReport;
     },
     kill: () => void child.kill('SIGKILL'),
   };
@@ -61,8 +70,10 @@ export async function startOwnLoad(database: string, servers: readonly string[])
   const client = await connect({ servers, database, timeoutMs: REQUEST_TIMEOUT_MS });
   await client.exec('CREATE TABLE load (n INTEGER PRIMARY KEY, at TEXT)');
   const stopping = new AbortController();
-  const running = run(client, stopping.signal);
+  let writes = 0;
+  const running = run(client, stopping.signal, () => writes++);
   return {
+    writes: () => writes,
     async stop() {
       stopping.abort();
       return running.finally(() => client.close());
@@ -74,7 +85,11 @@ export async function startOwnLoad(database: string, servers: readonly string[])
   };
 }
 
-async function run(client: Database, stopping: AbortSignal): Promise<LoadReport> {
+async function run(
+  client: Database,
+  stopping: AbortSignal,
+  onWrite: () => void,
+): Promise<LoadReport> {
   const [failed, wrong]: [string[], string[]] = [[], []];
   let [acknowledged, repeated] = [0, 0];
   const read = async () => {
@@ -88,6 +103,7 @@ async function run(client: Database, stopping: AbortSignal): Promise<LoadReport>
       repeated += await write(client, n);
       acknowledged++;
     });
+    onWrite();
     if (n % READ_EVERY === 0) await attempt('read', read);
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }

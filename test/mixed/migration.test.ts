@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { ciOnly } from '../support/settings.ts';
+import { until } from '../support/until.ts';
 import { type Load, startGoLoad, startOwnLoad } from './load.ts';
 import { Operator } from './operator.ts';
 
@@ -39,7 +40,7 @@ async function migrate(t: Test, operator: Operator): Promise<void> {
   const addresses = operator.addressesOf('export DQLITED_SERVERS=(.*)');
 
   const toDqlited = await startLoads(t, 'there', addresses);
-  await operator.follow('Server by server');
+  await operator.follow('Server by server', () => untilMoreWrites(toDqlited));
   await stopLoads(t, operator, toDqlited, 'C to dqlited');
   await operator.stopAllBut([11, 12, 13]);
   for (const [database, { rows }] of toDqlited) {
@@ -47,7 +48,7 @@ async function migrate(t: Test, operator: Operator): Promise<void> {
   }
 
   const toC = await startLoads(t, 'back', addresses);
-  await operator.follow('Back to C servers');
+  await operator.follow('Back to C servers', () => untilMoreWrites(toC));
   await stopLoads(t, operator, toC, 'dqlited to C');
   await operator.stopAllBut([1, 2, 3]);
   for (const [database, { rows }] of [...toDqlited, ...toC]) {
@@ -78,6 +79,17 @@ async function startLoads(t: Test, phase: string, addresses: readonly string[]):
   loads.set(`${phase}-own`, { load: await startOwnLoad(`${phase}-own`, addresses), rows: 0 });
   for (const { load } of loads.values()) started.push(load);
   return loads;
+}
+
+/** Ensures that every workload writes at each stage of the migration, however quick the commands are. */
+async function untilMoreWrites(loads: Loads): Promise<void> {
+  for (const [database, { load }] of loads) {
+    const wanted = load.writes() + 10;
+    await until(
+      () => load.writes() >= wanted,
+      () => `more writes to ${database}`,
+    );
+  }
 }
 
 async function stopLoads(t: Test, operator: Operator, loads: Loads, phase: string): Promise<void> {

@@ -10,6 +10,7 @@ import { cNodeCommand } from '../interop/c-node.ts';
 import { daemonCommand } from '../support/daemon.ts';
 import { isFree } from '../support/ports.ts';
 import { type ServerCommand, type ServerProcess, startServer } from '../support/server-process.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 
 /** The program that a server runs: the C library or dqlited. */
 export type Kind = 'C' | 'dqlited';
@@ -42,9 +43,9 @@ export interface MixedOptions {
 
 /**
  * The network latency that the servers assume by default. They derive from it an election timeout
- * of 300 ms (15 times the latency) and a heartbeat interval of 30 ms (1.5 times).
+ * of 450 ms (15 times the latency), which is longer than any stall on the test clock.
  */
-export const LATENCY_MS = 20;
+export const LATENCY_MS = 30;
 const DEADLINE_MS = 30_000;
 const ATTEMPT_MS = 5000;
 const PAUSE_MS = 30;
@@ -269,6 +270,7 @@ export class MixedCluster {
     }
     const flags = [
       ...['--network-latency', String(latencyMs), '--no-role-management'],
+      ...noDiskHandover,
       ...['--failure-domain', String(domain)],
       ...['--snapshot-threshold', String(every), '--snapshot-trailing', String(every)],
       ...(id === 1n ? [] : ['--no-bootstrap']),

@@ -7,6 +7,7 @@ import { cNodeCommand } from '../interop/c-node.ts';
 import { daemonCommand } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { type ServerCommand, type ServerProcess, startServer } from '../support/server-process.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { disagreements } from './images.ts';
 import { type Kind, MixedCluster } from './mixed-cluster.ts';
@@ -54,11 +55,14 @@ export class Operator {
     return here(new RegExp(pattern).exec(page)?.[1] ?? '').split(',');
   }
 
-  /** Executes every command of a section, in order. */
-  async follow(heading: string): Promise<void> {
+  /** Executes every command of a section in order, and awaits `afterEach` after each one. */
+  async follow(heading: string, afterEach: () => Promise<void>): Promise<void> {
     const section = page.split(/^## /m).find((part) => part.startsWith(heading)) ?? '';
     const blocks = [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, block = '']) => block);
-    for (const line of blocks.join('').trim().split('\n')) await this.#execute(here(line));
+    for (const line of blocks.join('').trim().split('\n')) {
+      await this.#execute(here(line));
+      await afterEach();
+    }
   }
 
   /**
@@ -120,7 +124,12 @@ export class Operator {
     const { command } = daemonCommand({ directory: '', port });
     const flags = args.with(args.indexOf('--data-dir') + 1, this.#directoryFor(port));
     const latency = ['--network-latency', String(LATENCY_MS)];
-    await this.#start({ command, args: [...flags, ...latency], port, ready: 'ready' });
+    await this.#start({
+      command,
+      args: [...flags, ...latency, ...noDiskHandover],
+      port,
+      ready: 'ready',
+    });
   }
 
   async #start(command: ServerCommand): Promise<void> {

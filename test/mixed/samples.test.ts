@@ -161,7 +161,12 @@ t.test('the directory of a go-dqlite application needs no flag but --data-dir', 
   const known = await Promise.all(ports.map((_, i) => readIdentity(join(base, `n${i + 1}`))));
   await Promise.all(
     ports.map((port, i) => {
-      const flags = ['--data-dir', join(base, `n${i + 1}`), '--network-latency', '20'];
+      const flags = [
+        '--data-dir',
+        join(base, `n${i + 1}`),
+        '--network-latency',
+        String(LATENCY_MS),
+      ];
       return startOn(t, port, flags);
     }),
   );

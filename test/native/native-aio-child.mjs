@@ -71,6 +71,14 @@ function resources() {
   };
 }
 
+/** Collects several times, because the addon frees collected memory in a later turn of the event loop. */
+async function collectGarbage() {
+  for (let times = 0; times < 3; times++) {
+    globalThis.gc();
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+}
+
 /** The stress test fails if the process grows by more than this. */
 const allowedGrowth = { rssMiB: 32, externalMiB: 8, descriptors: 8, threads: 8 };
 
@@ -209,8 +217,7 @@ const cases = {
         await Promise.all([0, 1, 2, 3].map((at) => write(block(1, 16), at * 16 * blockBytes)));
         if (round % 50 === 0) globalThis.gc();
       }
-      globalThis.gc();
-      await new Promise((resolve) => setTimeout(resolve, 10));
+      await collectGarbage();
       return process.memoryUsage().rss;
     };
     const before = await rounds(60);
@@ -250,12 +257,7 @@ const cases = {
       if (round % 10 === 1) {
         await cases.workers();
         counts.workers += 6;
-        // Collect several times, because the addon frees collected memory in a later turn of the
-        // event loop.
-        for (let times = 0; times < 3; times++) {
-          globalThis.gc();
-          await new Promise((resolve) => setTimeout(resolve, 10));
-        }
+        await collectGarbage();
         measured.push(resources());
       }
     }

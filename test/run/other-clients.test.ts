@@ -41,6 +41,10 @@ t.test('an application beside the other features', async (t) => {
   });
 
   await t.test('the archive restores its commits', async (t) => {
+    await until(
+      async () => (await dqlited(['backup', 'list', '--from', archive])).code === 0,
+      () => 'the server has begun an archive',
+    );
     await daemon.stop();
     const file = join(directory, 'restored.db');
     const restored = await dqlited(['restore', '--from', archive, '--database', 'app', file]);

@@ -27,8 +27,11 @@ class Parent(Base):
     children: Mapped[list[Child]] = relationship()
 
 
+# The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
+NEVER = 86400
+
 count = int(sys.argv[2])
-engine = create_engine(sys.argv[1], pool_size=count)
+engine = create_engine(sys.argv[1], pool_size=count, connect_args={"timeout": NEVER})
 all_have_written = threading.Barrier(count)
 committing = threading.Lock()
 

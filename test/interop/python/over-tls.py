@@ -6,6 +6,9 @@ import sys
 
 import dqliteclient
 
+# The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
+NEVER = 86400
+
 address, directory, sql = sys.argv[1:]
 context = ssl.create_default_context(cafile=f"{directory}/ca.crt")
 context.load_cert_chain(f"{directory}/tls.crt", f"{directory}/tls.key")
@@ -17,7 +20,7 @@ async def dial(address):
 
 
 async def main():
-    connection = await dqliteclient.connect(address, database="app", dial_func=dial)
+    connection = await dqliteclient.connect(address, database="app", dial_func=dial, timeout=NEVER)
     print(await connection.fetchval(sql))
     await connection.close()
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import datetime
+import itertools
 import json
 import sys
 
@@ -12,7 +13,9 @@ from sqlalchemy.exc import IntegrityError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship
 
 SERIES = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT 20000) SELECT x, 'row ' || x FROM s"
-SLOW = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT 4000000) SELECT count(*) FROM s"
+SLOW = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT ?) SELECT count(*) FROM s"
+# The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
+NEVER = 86400
 
 
 def told(error, address):
@@ -23,7 +26,7 @@ def told(error, address):
 async def with_client(address, database):
     """dqlite-client, the asynchronous client that the other packages use."""
     report = {}
-    connection = await connect(address, database=database)
+    connection = await connect(address, database=database, timeout=NEVER)
     await connection.execute("CREATE TABLE kinds (low INTEGER, high INTEGER, r REAL, t TEXT, b BLOB, empty BLOB, n TEXT, yes BOOLEAN, no BOOLEAN)")
     values = [-(2**63), 2**63 - 1, 1.5, "hé\nllo", b"\x00\x01\xff", b"", None, True, False]
     report["insert"] = await connection.execute("INSERT INTO kinds VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
@@ -53,10 +56,11 @@ async def with_client(address, database):
             report["errors"].append(f"{error.code} {told(error, address)}")
 
     try:
-        await asyncio.wait_for(connection.fetchval(SLOW), timeout=0.05)
-        report["canceled"] = "the query ended before its deadline"
+        # An endless query would block a C server forever, so the query grows until it outlasts the deadline.
+        for doublings in itertools.count():
+            await asyncio.wait_for(connection.fetchval(SLOW, [1000000 << doublings]), timeout=0.05)
     except TimeoutError:
-        connection = await connect(address, database=database)
+        connection = await connect(address, database=database, timeout=NEVER)
         report["canceled"] = await connection.fetchval("SELECT 1")
     await connection.close()
     return report
@@ -64,7 +68,7 @@ async def with_client(address, database):
 
 async def with_pool(address, database):
     """Eight tasks insert rows at the same time through a pool. After "database is locked" a task tries again."""
-    pool = await create_pool([address], database=database, max_size=8)
+    pool = await create_pool([address], database=database, timeout=NEVER, max_size=8)
     async with pool.acquire() as connection:
         await connection.execute("CREATE TABLE written (writer INTEGER, n INTEGER)")
 
@@ -89,7 +93,7 @@ async def with_pool(address, database):
 
 async def with_cluster(address, database):
     """The requests about the cluster."""
-    cluster = ClusterClient.from_addresses([address])
+    cluster = ClusterClient.from_addresses([address], timeout=NEVER)
     await cluster.set_weight(42, address=address)
     files = await cluster.dump(database)
     return {
@@ -103,7 +107,7 @@ async def with_cluster(address, database):
 
 def with_dbapi(address, database):
     """dqlite-dbapi, the synchronous client (PEP 249)."""
-    connection = dqlitedbapi.connect(address, database=database)
+    connection = dqlitedbapi.connect(address, database=database, timeout=NEVER)
     cursor = connection.cursor()
     cursor.execute("CREATE TABLE events (id INTEGER PRIMARY KEY, at DATETIME, day DATE, unix DATETIME)")
     at = datetime.datetime(2026, 2, 3, 4, 5, 6, 789000)
@@ -154,7 +158,7 @@ class Book(Base):
 
 def with_sqlalchemy(address, database):
     """sqlalchemy-dqlite, with two related classes."""
-    engine = create_engine(f"dqlite://{address}/{database}")
+    engine = create_engine(f"dqlite://{address}/{database}?timeout={NEVER}")
     Base.metadata.create_all(engine)
     born = datetime.datetime(1900, 1, 2, 3, 4, 5)
     with Session(engine) as session:

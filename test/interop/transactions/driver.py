@@ -5,6 +5,9 @@ See ../failed-transactions.test.ts for the commands.
 
 import sys
 
+# The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
+NEVER = 86400
+
 name, address, database = sys.argv[1:]
 
 
@@ -32,7 +35,7 @@ class Alchemy:
     def __init__(self):
         import sqlalchemy
 
-        url = f"dqlite://{address}/{database}"
+        url = f"dqlite://{address}/{database}?timeout={NEVER}"
         self.engine = sqlalchemy.create_engine(url, pool_size=1, connect_args={"busy_timeout": 0.02})
 
     def begin(self):
@@ -64,7 +67,7 @@ elif name == "dbapi":
     import dqlitedbapi
 
     # The driver retries a busy statement, COMMIT included, for this many seconds.
-    driver = Dbapi(dqlitedbapi.connect(address, database=database, busy_timeout=0.02))
+    driver = Dbapi(dqlitedbapi.connect(address, database=database, timeout=NEVER, busy_timeout=0.02))
 else:
     import libsql
 

@@ -6,8 +6,11 @@ import sys
 
 import sqlalchemy
 
+# The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
+NEVER = 86400
+
 manual, address = sys.argv[1:]
-engine = sqlalchemy.create_engine(f"dqlite://{address}/app", pool_size=1)
+engine = sqlalchemy.create_engine(f"dqlite://{address}/app?timeout={NEVER}", pool_size=1)
 exec(re.search(r"```python\n(@sqlalchemy.*?)```", pathlib.Path(manual).read_text(), re.S)[1])
 
 with engine.begin() as connection:

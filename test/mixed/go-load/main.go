@@ -1,6 +1,6 @@
 // A load that uses go-dqlite: load DATABASE ADDRESS[,ADDRESS...]
 // It writes one row after the other and reads them back, until its standard input ends. It prints "ready" when it begins,
-// and its report as one line of JSON at the end.
+// "wrote" after each write, and its report as one line of JSON at the end.
 package main
 
 import (
@@ -18,9 +18,6 @@ import (
 	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/driver"
 )
-
-// The limit for one request, with all attempts of database/sql and of the driver.
-const requestTimeout = 20 * time.Second
 
 type report struct {
 	Acknowledged int `json:"acknowledged"`
@@ -57,6 +54,7 @@ func main() {
 	result := report{Failed: []string{}, Wrong: []string{}}
 	for n := 1; !stop.Load(); n++ {
 		write(db, n, &result)
+		fmt.Println("wrote")
 		if n%10 == 0 {
 			read(db, &result)
 		}
@@ -71,11 +69,9 @@ const handingOver = 7
 
 // write inserts a row. The driver may repeat the request, so the statement must not insert the row twice.
 func write(db *sql.DB, n int, result *report) {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-	defer cancel()
 	query := "INSERT INTO load (n, at) VALUES (?, ?) ON CONFLICT DO NOTHING"
 	for {
-		_, err := db.ExecContext(ctx, query, n, time.Now().String())
+		_, err := db.Exec(query, n, time.Now().String())
 		var answer driver.Error
 		if errors.As(err, &answer) && answer.Code == handingOver {
 			result.Repeated++
@@ -91,10 +87,8 @@ func write(db *sql.DB, n int, result *report) {
 }
 
 func read(db *sql.DB, result *report) {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-	defer cancel()
 	var count int
-	if err := db.QueryRowContext(ctx, "SELECT count(*) FROM load").Scan(&count); err != nil {
+	if err := db.QueryRow("SELECT count(*) FROM load").Scan(&count); err != nil {
 		result.Failed = append(result.Failed, fmt.Sprintf("read: %v", err))
 	} else if count != result.Acknowledged && len(result.Failed) == 0 {
 		result.Wrong = append(result.Wrong, fmt.Sprintf("%d rows, %d acknowledged", count, result.Acknowledged))

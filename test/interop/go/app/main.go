@@ -34,8 +34,7 @@ func main() {
 		app.WithRolesAdjustmentFrequency(2*time.Second),
 		app.WithTLS(app.SimpleTLSConfig(cert, pool)))
 	must(err)
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
-	defer cancel()
+	ctx := context.Background()
 	must(member.Ready(ctx))
 	fmt.Println("ready")
 	stopped := make(chan os.Signal, 1)

@@ -10,7 +10,6 @@ import (
 	"database/sql"
 	"errors"
 	"os"
-	"time"
 
 	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/driver"
@@ -19,8 +18,7 @@ import (
 
 func main() {
 	address, database := os.Args[1], os.Args[2]
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
-	defer cancel()
+	ctx := context.Background()
 
 	store := client.NewInmemNodeStore()
 	must(store.Set(ctx, []client.NodeInfo{{Address: address}}))

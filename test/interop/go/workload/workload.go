@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -251,15 +250,17 @@ func errorCodes(db *sql.DB, driver Driver) (any, error) {
 
 // canceled cancels a query through its context. The next query works.
 func canceled(db *sql.DB, _ Driver) (any, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	var n int
-	slow := "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT 4000000) SELECT count(*) FROM s"
-	err := db.QueryRowContext(ctx, slow).Scan(&n)
-	if err == nil {
-		return nil, errors.New("the query ended before its deadline")
+	// An endless query would block a C server forever, so the query grows until it outlasts the deadline.
+	const slow = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT ?) SELECT count(*) FROM s"
+	for rows := 1000000; ; rows *= 2 {
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		var n int
+		err := db.QueryRowContext(ctx, slow, rows).Scan(&n)
+		cancel()
+		if err != nil {
+			return count(db, "SELECT 1")
+		}
 	}
-	return count(db, "SELECT 1")
 }
 
 // writers inserts rows from eight goroutines at the same time. After "database is locked" a writer tries again.
