@@ -21,6 +21,11 @@ export class Follower {
   linesWithoutCursor = 0;
   database;
   #lastTexts = [];
+  /**
+   * Scales the time spent on a connection. It doubles whenever that time was too short for a commit,
+   * so that even the largest one eventually arrives on a slow machine.
+   */
+  #patience = 1;
   #failure;
   #isStopped = false;
   #running;
@@ -69,7 +74,9 @@ export class Follower {
   async #read(subscriber, forMs, onCommit) {
     this.connections++;
     let pending = [];
-    for (const end = performance.now() + forMs; performance.now() < end && !this.#isStopped; ) {
+    let hasCursor = false;
+    const end = performance.now() + forMs * this.#patience;
+    while (performance.now() < end && !this.#isStopped) {
       await pause(20);
       for (const text of subscriber.texts.splice(0)) {
         const { changes, cursor, error } = JSON.parse(text);
@@ -85,8 +92,10 @@ export class Follower {
         pending = [];
         this.firstCursor ??= cursor;
         this.cursor = cursor;
+        hasCursor = true;
       }
       if (subscriber.hasEnded) return;
     }
+    this.#patience = hasCursor && pending.length === 0 ? 1 : 2 * this.#patience;
   }
 }

@@ -90,12 +90,11 @@ for (const moving of ['none', 'all']) {
     const uuid = (version) =>
       new RegExp(`^[\\da-f]{8}-[\\da-f]{4}-${version}[\\da-f]{3}-[89ab][\\da-f]{3}-[\\da-f]{12}$`);
     t.match(await client.query('SELECT uuid4()'), uuid(4));
+    const beforeMs = Date.now();
     const seventh = await client.query('SELECT uuid7()');
     t.match(seventh, uuid(7));
-    t.ok(
-      Math.abs(Number.parseInt(seventh.replace('-', '').slice(0, 12), 16) - Date.now()) < 600_000,
-      'uuid7 begins with the time',
-    );
+    const timeMs = Number.parseInt(seventh.replace('-', '').slice(0, 12), 16);
+    t.ok(beforeMs <= timeMs && timeMs <= Date.now(), 'uuid7 begins with the time');
     t.equal(
       await client.query('SELECT count(DISTINCT uuid4()) FROM generate_series(1, 500)'),
       '500',

@@ -69,6 +69,7 @@ t.test('three servers', async (t) => {
     const leader = await cluster.leader();
     const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
     const before = n;
+    await cutOff.until(lineOf(before));
     const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
     await untilEvents(/cursor/);
     cluster.partition(leader);

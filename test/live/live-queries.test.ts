@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { applyPatch } from '../../src/base/row-patch.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
+import { StoppableClock } from '../security/stoppable-clock.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
@@ -354,7 +355,13 @@ t.test('a subscription ends with the right to read, and others of the query go o
   };
   grant({ ann: 'app', bob: 'app', cid: 'app', dan: 'other' });
   const more = ['--access', file, '--max-subscriptions', '4', '--live-interval', '1h'];
-  const guarded = await daemonFor(t, [...signer.flagsWith(join(folder, 'key')), ...more]);
+  const clock = new StoppableClock();
+  const guarded = await startDaemon({
+    directory: await temporaryDirectory(t),
+    flags: [...signer.flagsWith(join(folder, 'key')), ...more],
+    preload: clock.preload,
+  });
+  t.teardown(() => guarded.kill());
   const url = `http://${guarded.address}/app`;
   const write = (body: string) => ask(url, { body, token: signer.token() });
   const as = (token: string) =>
@@ -364,7 +371,11 @@ t.test('a subscription ends with the right to read, and others of the query go o
   await write('CREATE TABLE t (v)');
   const [ann, bob, cid] = [await as('ann:secret'), await as('bob:secret'), await as('cid:secret')];
   t.equal(await (await as('dan:secret')).ending(), 'SQLITE_AUTH');
-  const holder = await as(signer.token({ exp: inSeconds(2) }));
+  const exp = inSeconds(0);
+  clock.stopAt(exp * 1000 - 1);
+  const holder = await as(signer.token({ exp }));
+  await holder.until('{"rows":[]}');
+  clock.stopAt(exp * 1000);
   t.equal(await holder.ending(), 'LOGIN_NEEDED');
 
   await as('cid:secret');

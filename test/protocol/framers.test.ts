@@ -1,4 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { WireError } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
@@ -143,14 +145,21 @@ t.test('the beginning of a message does not keep the large buffer that it arrive
   t.end();
 });
 
+/** Returns the size of the heap without its garbage. */
+function liveHeapBytes(): number {
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')();
+  return process.memoryUsage().heapUsed;
+}
+
 t.test('a message that arrives byte by byte does not need one object for each byte', (t) => {
   const size = 1024 * 1024;
   const bytes = Buffer.alloc(8 + size, 5);
   bytes.writeUInt32LE(size / 8);
   const framer = new Framer();
-  const before = process.memoryUsage().heapUsed;
+  const before = liveHeapBytes();
   for (let i = 0; i < bytes.length - 1; i++) framer.push(bytes.subarray(i, i + 1));
-  const grown = process.memoryUsage().heapUsed - before;
+  const grown = liveHeapBytes() - before;
   t.equal(framer.next(), undefined);
   framer.push(bytes.subarray(-1));
   t.equal(framer.next()?.body.equals(bytes.subarray(8)), true);

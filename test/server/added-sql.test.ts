@@ -32,7 +32,8 @@ t.test('the added functions end with their statement', async (t) => {
   const impatient = await daemonFor(t, ['--statement-timeout', '300']);
   for (const endless of [
     'SELECT count(*) FROM generate_series(1, 9223372036854775807)',
-    "SELECT replace(hex(zeroblob(20000000)), '00', '01') REGEXP '(0|1)*0(0|1){900}x'",
+    // Random text defeats the matcher's cache of states, so this single call would take minutes.
+    "SELECT hex(randomblob(5000000)) REGEXP '[0-7].{900}.{900}.{900}.{900}x'",
   ]) {
     t.match(await sql('stop', endless, impatient), { message: /--statement-timeout/ });
   }

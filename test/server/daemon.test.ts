@@ -40,12 +40,23 @@ t.test('the log has one line for a slow statement, without its parameters', asyn
   const daemon = await daemonFor(t, ['--slow-statement', '1']);
   const database = await connect({ servers: [daemon.address], database: 'app', connections: 1 });
   t.teardown(() => database.close());
-  const sql =
-    'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT 100000) SELECT count(*), ? FROM n';
-  await database.query(sql, ['secret']).all();
-  while (!daemon.log().includes('slow statement')) await setImmediate();
+  // The first statement may have to wait for the new leader's first commit.
+  await database.query('SELECT 1').all();
+  // No fixed amount of work is slow on every machine, so run longer statements until one is.
+  const sent: string[] = [];
+  const firstLogged = () => sent.find((text) => daemon.log().includes(text));
+  await until(
+    async () => {
+      const text = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${100_000 * (sent.length + 1)}) SELECT count(*), ? FROM n`;
+      sent.push(text);
+      await database.query(text, ['secret']).all();
+      return firstLogged() !== undefined;
+    },
+    () => 'a statement is logged as slow',
+  );
+  const sql = firstLogged() ?? '';
   const lines = daemon.log().split('\n');
-  const found = lines.filter((line) => line.includes('count(*)'));
+  const found = lines.filter((line) => line.includes(sql));
   t.equal(found.length, 1);
   const line = JSON.parse(found[0] ?? '');
   t.match(line, { msg: 'slow statement', database: 'app', rows: 1, waitingMs: 0, sql });
@@ -159,6 +170,8 @@ t.test('systemd is told that the server is ready, alive and stopping', async (t)
     environment: { NOTIFY_SOCKET: '/nowhere', WATCHDOG_USEC: '100000' },
   });
   t.teardown(() => daemon.kill());
+  // Each notification is a process of its own, so they can arrive in any order.
+  await untilNotified('--ready');
   await untilNotified('WATCHDOG=1');
 
   t.equal(await daemon.stop(), 0);

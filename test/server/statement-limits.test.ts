@@ -1,12 +1,13 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
+import { ask } from '../support/web-client.ts';
 
 const numbers = 'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n';
 const mebibyte = 1024 ** 2;
 
 const flags = [
-  ...['--statement-timeout', '5000', '--max-value-size', `${40 * mebibyte}`],
+  ...['--max-value-size', `${40 * mebibyte}`],
   ...['--max-statement-size', '2000', '--max-temporary-size', `${32 * mebibyte}`],
   ...['--max-transaction-pages', '200'],
 ];
@@ -34,6 +35,10 @@ t.test(
       await session.exec('CREATE TEMP TABLE mine AS SELECT 1 AS one');
       await session.exec('BEGIN');
       for (const [sql, setting] of Object.entries(excessive)) {
+        // Only the endless statement gets a timeout, so that the others don't have to beat it.
+        const timeout = { method: 'PUT', body: setting === '--statement-timeout' ? '200' : '0' };
+        const url = `http://${daemon.address}/api/settings/statementTimeout`;
+        t.match(await ask(url, timeout), { status: 200 });
         const run = async () =>
           void (sql.includes('INSERT') ? await client.exec(sql) : await client.query(sql).all());
         await t.rejects(

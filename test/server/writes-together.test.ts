@@ -3,28 +3,32 @@ import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 
-/** How long the clients write. */
-const seconds = numberSetting('WRITE_SECONDS', { short: 4, full: 6, nightly: 15 });
+/** All clients keep writing until the slowest has made this many writes. */
+const rounds = numberSetting('WRITE_ROUNDS', { short: 10, full: 15, nightly: 60 });
 
-t.setTimeout((seconds + 60) * 1000);
+t.setTimeout(300_000 + rounds * 2000);
 
 const rows = 20_000;
 const numbers = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${rows})`;
 
 t.test('no write is lost when long and short ones run together', async (t) => {
   // With this little memory, some pages of the long writes spill to disk.
-  const server = await daemonFor(t, ['--memory', '24MiB']);
+  const server = await daemonFor(t, ['--memory', '24MiB', '--busy-timeout', '1h']);
   const open = () => connect({ servers: [server.address], database: 'd', connections: 1 });
   const database = await open();
   await database.exec('CREATE TABLE sums(id INTEGER PRIMARY KEY, v INTEGER, filler)');
   await database.exec('CREATE TABLE large(v); CREATE TABLE small(v)');
   await database.exec(`${numbers} INSERT INTO sums SELECT i, 0, hex(zeroblob(100)) FROM n`);
 
-  const until = performance.now() + seconds * 1000;
+  let unfinished = 0;
   const repeat = async (sql: string): Promise<number> => {
+    unfinished++;
     const client = await open();
     let count = 0;
-    for (; performance.now() < until; count++) await client.exec(sql);
+    while (unfinished > 0 && t.passing()) {
+      await client.exec(sql);
+      if (++count === rounds) unfinished--;
+    }
     client.close();
     return count;
   };

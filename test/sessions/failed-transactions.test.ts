@@ -16,8 +16,9 @@ await other.exec(`CREATE TABLE accounts (id INTEGER PRIMARY KEY, n); INSERT INTO
 
 const debit = 'UPDATE accounts SET n = n - 10 WHERE id = 1';
 const credit = 'UPDATE accounts SET n = n + 10 WHERE id = 2';
+/** This query never ends, so it exceeds its time on the main thread on any machine. */
 const long =
-  'WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < 300000) SELECT count(*) FROM c';
+  'WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c';
 const mistakes = [
   'DELETE FROM misspelt',
   'ROLLBACK s',

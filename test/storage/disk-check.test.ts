@@ -17,6 +17,13 @@ async function dqlited(...args: string[]): Promise<{ code: number; out: string; 
 }
 
 t.test('each back end is measured or has an obstacle, and no file is left behind', async (t) => {
+  // Drive the clock with uneven steps, so that the latencies vary but never round to zero.
+  let nowMs = performance.now();
+  let readings = 0;
+  t.capture(performance, 'now', () => {
+    nowMs += 0.1 * (1 + (readings++ % 7));
+    return nowMs;
+  });
   const { backends, directIo } = await checkDisk(directory, 0.1);
   t.same(
     backends.map(({ backend }) => backend),

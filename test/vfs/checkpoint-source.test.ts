@@ -199,7 +199,7 @@ t.test('other threads read while pages leave the memory and come back', async (t
     sources: memory.sources.shared,
     spill: undefined,
   };
-  const stop = new Int32Array(new SharedArrayBuffer(8));
+  const stop = new Int32Array(new SharedArrayBuffer(12));
   const workerData: ReaderData = { changes, first, count, stop };
   const worker = new Worker(new URL('./shared-pages-worker.ts', import.meta.url), { workerData });
   const done = new Promise<{ reads: number; fromMemory: number; wrong: number }>(
@@ -210,9 +210,10 @@ t.test('other threads read while pages leave the memory and come back', async (t
   );
   await new Promise((resolve) => worker.once('message', resolve));
   const random = seededRandom(5);
-  // Run for at least 300 turns, and until the other thread has made more than 1000 reads, which
-  // takes longer on a slow machine.
-  for (let turn = 0; turn < 300 || Atomics.load(stop, 1) <= 1000; turn++) {
+  // Run for at least 300 turns, and until the other thread has made enough reads. How many of them
+  // find their page in memory depends on how the two threads are scheduled.
+  const hasReadEnough = () => Atomics.load(stop, 1) > 1000 && Atomics.load(stop, 2) > 100;
+  for (let turn = 0; turn < 300 || (!hasReadEnough() && t.passing()); turn++) {
     for (let i = 0; i < 500; i++) memory.page(first + 3 * random.int(0, 999) + random.int(0, 1));
     await setImmediate();
   }

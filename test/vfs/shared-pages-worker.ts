@@ -11,7 +11,10 @@ export interface ReaderData {
   readonly changes: PageChanges;
   readonly first: number;
   readonly count: number;
-  /** Element 0 tells the worker to exit if it is nonzero. Element 1 counts its reads. */
+  /**
+   * Element 0 tells the worker to exit if it is nonzero. Element 1 counts its reads, and element 2
+   * those that came from memory.
+   */
   readonly stop: Int32Array;
 }
 
@@ -36,6 +39,7 @@ while (Atomics.load(stop, 0) === 0) {
   const at = 3 * random.int(0, count / 3 - 1) + random.int(0, 1);
   const { buffer, byteOffset } = pages.page(first + at);
   Atomics.store(stop, 1, ++reads);
+  Atomics.store(stop, 2, reads - fromFile);
   // Check the page repeatedly, because its content must stay unchanged until this thread requests
   // the next page.
   const words = new Uint32Array(buffer, byteOffset, 1024);

@@ -97,6 +97,10 @@ t.test('a blob is what atob reads, or is refused as atob refuses it', async (t) 
 });
 
 t.test('other work runs while a long body is read', async (t) => {
+  // The clock is read after a fixed amount of work. If each reading takes a millisecond, the number
+  // of time slices is the same on every machine.
+  let nowMs = performance.now();
+  t.capture(performance, 'now', () => ++nowMs);
   const works = {
     JSON: () => parseJson(Buffer.from(`[${'{"a":[1,"b"]},'.repeat(300_000)}0]`), memory),
     script: () =>

@@ -7,7 +7,9 @@ import { TestAuthority, type TestCertificate } from '../../support/certificates.
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute } from '../../support/libsql.ts';
 import { replaceFile } from '../../support/replace-file.ts';
+import { failureOf } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
+import * as wire from '../../support/wire.ts';
 
 t.setTimeout(300_000);
 
@@ -149,15 +151,25 @@ t.test('a new password in the file disconnects who knows only the old one', asyn
     `boss: { role: admin, password: "${hashPassword(password, quick)}" }`;
   replaceFile(own, entry('old'));
   const daemon = await daemonFor(t, [...server.flags, '--access', own]);
-  const options = { servers: [daemon.address], database: 'shop', tls: { ca: server.texts.ca } };
-  const boss = await connect({ ...options, user: 'boss', password: 'old' });
-  await boss.session(async (session) => {
-    await session.exec('CREATE TABLE t(x)');
-    replaceFile(own, entry('new'));
-    await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
-    await t.rejects(session.exec('DROP TABLE t'), { message: /the password of boss was changed/ });
-  });
-  boss.close();
+  // The server may give its reason and disconnect before the last request is sent. Unlike our
+  // client, a raw connection reports that reason in either order.
+  const boss = await wire.WireConnection.secure(daemon.port, { ca: server.texts.ca });
+  t.teardown(() => boss.destroy());
+  const outcome = async (message: Buffer): Promise<string> => {
+    boss.send(message);
+    const answer = await boss.receive(60_000);
+    if (answer.kind !== 'message') return answer.kind;
+    return answer.bytes[4] === 0 ? failureOf(answer.bytes.subarray(8)).message : 'done';
+  };
+  boss.send(wire.handshake);
+  const logIn = wire.frame(1, Buffer.concat([wire.text('boss'), wire.text('old')]), 129);
+  const { execSql, open } = wire.request;
+  for (const message of [logIn, open('shop'), execSql('CREATE TABLE t(x)')]) {
+    t.equal(await outcome(message), 'done');
+  }
+  replaceFile(own, entry('new'));
+  await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
+  t.match(await outcome(execSql('DROP TABLE t')), /the password of boss was changed/);
 });
 
 t.test('without an access file, HTTP over TLS needs a certificate', async (t) => {

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { until } from '../../support/until.ts';
 
 const daemon = await daemonFor(t);
 const base = `http://${daemon.address}`;
@@ -18,7 +19,12 @@ t.test('a statement is answered with columns, exact values and counts', async (t
     'SELECT *, 1e999 AS inf, ? AS nul FROM t',
     'a\0b',
   );
-  t.ok(ms > 0);
+  t.ok(ms >= 0);
+  // The duration is rounded, so a single statement can be too fast to measure.
+  await until(
+    async () => (await app.execute('SELECT * FROM t')).query_duration_ms > 0,
+    () => 'a statement reports a positive duration',
+  );
   t.strictSame(result, {
     cols: [
       { name: 'id', decltype: 'INTEGER' },

@@ -16,25 +16,33 @@ t.test(
   'a download that is not read ends after --query-stall-timeout',
   { skip: !existsSync(table) },
   async (t) => {
-    const server = await daemonFor(t, ['--query-stall-timeout', '200']);
+    const server = await daemonFor(t, ['--query-stall-timeout', '0']);
     const base = `http://${server.address}`;
     // More data than both sockets' buffers can hold.
     const body = 'CREATE TABLE t AS SELECT zeroblob(100000) FROM generate_series(1, 200)';
     t.match(await ask(`${base}/app`, { body }), { status: 200 });
-    const stall = async (path: string) => {
-      const [answer] = await once(get(`${base}/${path}`, { agent: false }), 'response');
+    const downloads = await Promise.all(
+      ['app/dump', 'v1/namespaces/app/file'].map(async (path) => {
+        const [answer] = await once(get(`${base}/${path}`, { agent: false }), 'response');
+        return { answer, path };
+      }),
+    );
+    // Set the timeout only now, because it also applies while the server prepares a response.
+    const limit = { method: 'PUT', body: '200' };
+    t.match(await ask(`${base}/api/settings/queryStallTimeout`, limit), { status: 200 });
+    for (const { answer, path } of downloads) {
       // A client that is not reading cannot see the close, so check the server's socket in the
       // kernel's table.
       const established = new RegExp(
         `:${hex(server.port)} \\w+:${hex(answer.socket.localPort)} 01 `,
       );
       await until(
-        () => !established.test(readFileSync(table, 'utf8')),
+        // A single read of the table can skip a row while other processes close their sockets.
+        () => [1, 2, 3].every(() => !established.test(readFileSync(table, 'utf8'))),
         () => `the end of ${path}`,
       );
       await t.rejects(finished(answer.resume()), /aborted/, `${path} is visibly incomplete`);
-    };
-    await Promise.all(['app/dump', 'v1/namespaces/app/file'].map(stall));
+    }
     t.strictSame(errorLines(server), []);
   },
 );

@@ -146,6 +146,10 @@ t.test('a changed access file applies to open connections, under load', async (t
       if (answer !== 'done' || stopped) return answer;
     }
   });
+  await until(
+    async () => (await connection.query('SELECT 1 FROM t LIMIT 1')).length > 0,
+    () => 'the writers have begun',
+  );
   replaceFile(file, 'nobody: { shop: read }');
   const refusal = '8 nobody may only read "shop"';
   t.strictSame(

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { allRoutes } from '../../../scripts/releases/surface.ts';
@@ -16,6 +17,7 @@ import { ciOnly } from '../../support/settings.ts';
 import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
+import { StoppableClock } from '../stoppable-clock.ts';
 
 t.setTimeout(600_000);
 
@@ -23,8 +25,12 @@ const folder = await temporaryDirectory(t);
 const signer = new TokenSigner();
 const keyFile = join(folder, 'keys.pub');
 const flags = [...signer.flagsWith(keyFile), '--jwt-audience', 'db,https://db.example.com'];
-const leader = await daemonFor(t, flags);
+const clock = new StoppableClock();
+const { preload } = clock;
+const leader = await startDaemon({ directory: await temporaryDirectory(t), flags, preload });
+t.teardown(() => leader.kill());
 const follower = await startDaemon({
+  preload,
   directory: await temporaryDirectory(t),
   id: 2,
   flags: [...flags, '--join', leader.address],
@@ -212,7 +218,9 @@ t.test('a baton belongs to one token, even if another has the same rights', asyn
 });
 
 t.test('streams end with their token, and a new hello keeps a WebSocket', async (t) => {
-  const exp = inSeconds(8);
+  const exp = inSeconds(0);
+  clock.stopAt(exp * 1000 - 1);
+  t.teardown(() => clock.release());
   const short = signer.token({ exp });
   const url = `ws://${follower.address}/other`;
   const [ending, renewed, weakened] = await Promise.all(
@@ -228,8 +236,10 @@ t.test('streams end with their token, and a new hello keeps a WebSocket', async 
   t.equal(await weakened.value('DELETE FROM t'), 'TRANSACTION_LOST');
   await ending.value('BEGIN');
   await ending.value('DELETE FROM t');
+  // The server checks tokens every second, so this gives it a chance to close the socket too early.
+  t.equal(await Promise.race([ending.closed, pause(1100, 'open')]), 'open');
+  clock.stopAt(exp * 1000);
   t.match(await ending.closed, /^1008 the token has expired/);
-  t.ok(Date.now() >= exp * 1000);
   t.equal(await renewed.value('UPDATE t SET v = v RETURNING v'), 'a secret row');
   t.equal(await renewed.value('PRAGMA recursive_triggers'), '1');
   await t.rejects(own.query('SELECT 1').all(), /has expired/);
