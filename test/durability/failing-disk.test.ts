@@ -9,6 +9,7 @@ import { freePort, type ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 
 t.setTimeout(240_000);
 
@@ -97,8 +98,11 @@ t.test(
     const full = join(place, 'data');
     const [first, second] = [await temporaryDirectory(t), await temporaryDirectory(t)];
     mkdirSync(full);
-    const leader = killLater(t, await startDaemon({ directory: first, id: 1 }));
-    const join1 = ['--join', leader.address];
+    const leader = killLater(
+      t,
+      await startDaemon({ directory: first, id: 1, flags: noDiskHandover }),
+    );
+    const join1 = ['--join', leader.address, ...noDiskHandover];
     const other = killLater(t, await startDaemon({ directory: second, id: 2, flags: join1 }));
     killLater(t, await startDaemon({ directory: full, id: 3, flags: join1 }));
     const voters = async (): Promise<number> => {
@@ -126,7 +130,10 @@ t.test(
     await other.kill();
     const before = await status();
     await leader.kill();
-    const again = killLater(t, await startDaemon({ directory: first, id: 1, port: leader.port }));
+    const again = killLater(
+      t,
+      await startDaemon({ directory: first, id: 1, port: leader.port, flags: noDiskHandover }),
+    );
     await until('the full server has voted for a leader', async () => {
       const { leader, lacksSpace, term } = await status();
       return lacksSpace && leader?.id === 1n && term > before.term;
@@ -148,8 +155,8 @@ t.test('a leader with a full disk hands over to a server with space, once', ciOn
   if (place === undefined) return;
   const full = join(place, 'data');
   mkdirSync(full);
-  const first = killLater(t, await startDaemon({ directory: full, id: 1 }));
-  const flags = ['--join', first.address];
+  const first = killLater(t, await startDaemon({ directory: full, id: 1, flags: noDiskHandover }));
+  const flags = ['--join', first.address, ...noDiskHandover];
   const [second, third] = [await temporaryDirectory(t), await temporaryDirectory(t)];
   const others = [
     killLater(t, await startDaemon({ directory: second, id: 2, flags })),

@@ -7,6 +7,8 @@ import type { ServerProcess } from '../support/server-process.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 
 t.setTimeout(600_000);
+// Both tests mostly wait for their servers' idle timers, so let them wait together.
+t.jobs = 2;
 
 /**
  * Limit the log to 20 MiB. By default the server would retain 128 MiB of it, which would hide the

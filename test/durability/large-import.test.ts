@@ -37,7 +37,8 @@ t.test('a file larger than the memory becomes a database, or nothing changes', a
   const port = await lastingPort();
   let server = await startDaemon({ directory, port, flags });
   t.teardown(() => server.kill());
-  const load = (name: string) => dqlited(['import', '-s', server.address, name, file]);
+  const load = (name: string, ...more: string[]) =>
+    dqlited(['import', '-s', server.address, ...more, name, file]);
   const contentOf = async (name: string): Promise<string> => {
     const connection = await SqlConnection.open(port, name);
     const [values = []] = await connection.query(summary);
@@ -57,8 +58,10 @@ t.test('a file larger than the memory becomes a database, or nothing changes', a
   const oldContent = await contentOf('second');
   let wholes = 0;
   for (let kill = 0; kill < kills; kill++) {
-    const loading = load('second');
-    await pause(random.int(0, Math.ceil(takesMs * 1.1)));
+    const killAfterMs = random.int(0, Math.ceil(takesMs * 1.1));
+    // Without a timeout, an interrupted import would wait 15 s for the server to come back.
+    const loading = load('second', '--timeout', String(killAfterMs + 1000));
+    await pause(killAfterMs);
     await server.kill();
     const { code } = await loading;
     server = await startDaemon({ directory, port, flags });

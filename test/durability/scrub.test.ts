@@ -57,12 +57,18 @@ t.test('a server finds what its disk has damaged, and repairs it while it runs',
   const expected = await connection.query(fingerprint);
   connection.close();
 
+  // A follower that lags may still have a checkpoint with only the first half of the rows.
+  const checkpoint = join(directory, 'checkpoint');
+  await cluster.untilApplied();
+  await until(
+    async () => ((await placesIn(checkpoint).catch(() => undefined))?.page ?? 0) > 0,
+    () => 'the checkpoint has the page to damage',
+  );
   const names = await readdir(directory);
   for (const kind of ['snapshot', 'closed']) {
     const name = names.filter((one) => parseFileName(one).kind === kind).at(-1) ?? kind;
     await damage(join(directory, name), 3000);
   }
-  const checkpoint = join(directory, 'checkpoint');
   const { page, table } = await placesIn(checkpoint);
   await damage(checkpoint, page + 77);
   await damage(checkpoint, table + 77);

@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { askControl } from '../../src/operations/observe/control.ts';
 import type { Status } from '../../src/operations/observe/status.ts';
@@ -9,8 +11,8 @@ import { NoAnswer, SqlConnection, WireFailure } from '../support/sql-connection.
 
 t.setTimeout(240_000);
 
-/** An strace injection that delays each durable log write by 20 ms. */
-const delayed = 'pwritev2:delay_enter=20000';
+/** The minimum delay of each durable log write on a slow disk. */
+const MIN_DELAY_MS = 100;
 const WRITERS = 8;
 
 interface Server {
@@ -20,8 +22,25 @@ interface Server {
 }
 
 /**
- * Starts three voters, with the first as leader. `slow` is the id of the server with a slow disk,
- * or 0 for none.
+ * Returns an strace injection that makes log writes at least 20 times as slow as this machine's
+ * disk. A server judges its disk by comparison with the others, so no fixed delay suits every
+ * machine.
+ */
+async function slowWrites(t: Test): Promise<string> {
+  const path = join(await temporaryDirectory(t), 'probe');
+  const samples = Array.from({ length: 9 }, () => {
+    // Use the wall clock, because strace delays in real time. The median discards any jump.
+    const beganAt = Date.now();
+    writeFileSync(path, Buffer.alloc(4096), { flush: true });
+    return Date.now() - beganAt;
+  });
+  const medianMs = samples.sort((a, b) => a - b)[4] ?? 0;
+  return `pwritev2:delay_enter=${1000 * Math.max(MIN_DELAY_MS, 20 * medianMs)}`;
+}
+
+/**
+ * Starts three voters with a table `t`, and the first as leader. `slow` is the id of the server
+ * with a slow disk, or 0 for none.
  */
 async function threeServers(t: Test, slow: number, flags: readonly string[]): Promise<Server[]> {
   const servers: Server[] = [];
@@ -32,7 +51,7 @@ async function threeServers(t: Test, slow: number, flags: readonly string[]): Pr
     const all = [...flags, '--disk-backend', id === slow ? 'thread' : 'auto', ...joining];
     const options = { directory, port, id, flags: all };
     if (id === slow) {
-      const daemon = new InjectedDaemon(options, delayed);
+      const daemon = new InjectedDaemon(options, await slowWrites(t));
       t.teardown(() => daemon.kill());
       await Promise.race([daemon.ready, daemon.ended]);
     } else {
@@ -40,6 +59,8 @@ async function threeServers(t: Test, slow: number, flags: readonly string[]): Pr
       t.teardown(() => daemon.kill());
     }
     servers.push({ id: BigInt(id), port, directory });
+    // Create the table before the others join, because a slow leader may hand over at any time.
+    if (first === undefined) await createTable(servers[0] as Server);
   }
   await until('all three servers are voters', async () => {
     const { servers: members } = await statusOf(servers[0] as Server);
@@ -128,7 +149,6 @@ async function countRows(servers: readonly Server[]): Promise<number> {
 t.test('a leader with a slow disk hands leadership over', { skip: noStrace }, async (t) => {
   const servers = await threeServers(t, 1, ['--slow-disk-handover', '1000']);
   const [slow] = servers as [Server];
-  await createTable(slow);
   const rows: Rows = { acknowledged: 0, unknown: 0 };
   let moved = false;
   const watching = until('another server leads', async () => {
@@ -158,7 +178,6 @@ t.test(
     for (const slow of [0, 3]) {
       const servers = await threeServers(t, slow, []);
       const [leader] = servers as [Server];
-      await createTable(leader);
       const rows: Rows = { acknowledged: 0, unknown: 0 };
       rates.push(await rate(servers, rows, 3000));
       t.match(await statusOf(leader), { state: 'leader' }, 'the leader has not changed');

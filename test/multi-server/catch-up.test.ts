@@ -1,6 +1,6 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { TestCluster } from '../support/test-cluster.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { dumpHash } from './dump-hash.ts';
 
@@ -19,14 +19,19 @@ t.test('a server that was away gets the pages that it lacks, not the database', 
   const insert = 'INSERT INTO t (data) VALUES (randomblob(200000))';
   for (let i = 0; i < 5 * databaseMb; i++) await database.exec(insert);
   const update = 'UPDATE t SET data = randomblob(200000) WHERE id = 1';
+  const writeUntilSnapshot = async (node: Node, index: number): Promise<void> => {
+    while ((await cluster.status(node)).snapshotIndex < index) await database.exec(update);
+  };
+  const leader = await cluster.leader();
   // Keep writing until every server has a snapshot with all rows.
-  for (let i = 0; i < 40; i++) await database.exec(update);
+  const filled = await cluster.status(leader);
+  for (const node of cluster.nodes) await writeUntilSnapshot(node, filled.lastIndex);
   await cluster.untilApplied();
 
-  const leader = await cluster.leader();
   const away = cluster.nodes.find((node) => node !== leader) ?? leader;
   await away.process.stop();
-  for (let i = 0; i < 80; i++) await database.exec(update);
+  // The leader keeps 32 entries before its snapshot, so go beyond those.
+  await writeUntilSnapshot(leader, (await cluster.status(leader)).lastIndex + 40);
   await cluster.start(away);
   await until(
     async () =>
@@ -35,10 +40,15 @@ t.test('a server that was away gets the pages that it lacks, not the database', 
   );
   t.equal(await dumpHash(away.address), await dumpHash(leader.address));
 
+  const message = 'sent the pages that the peer lacked';
+  await until(
+    () => leader.process.log().includes(message),
+    () => 'the leader logs the transfer',
+  );
   const sent = leader.process
     .log()
     .split('\n')
-    .filter((line) => line.includes('sent the pages that the peer lacked'))
+    .filter((line) => line.includes(message))
     .map((line) => JSON.parse(line) as { sizeBytes: number; sentBytes: number });
   const last = sent.at(-1);
   t.ok(last !== undefined && last.sizeBytes > databaseMb * 1e6, 'the leader has no log for it');

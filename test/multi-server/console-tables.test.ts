@@ -407,9 +407,16 @@ t.test(
       t.equal(contentOfFile(await (await download).path()), contentOfFile(file));
 
       await click('Connect…');
+      // A button says "Copied" for only two seconds, so record the labels as they change.
+      await page.evaluate(`window.labels = [];
+        new MutationObserver((changes) => labels.push(...changes.map(({ target }) => target.ariaLabel)))
+          .observe(document.body, { subtree: true, attributeFilter: ['aria-label'] })`);
       const copied = async (client) => {
         await click(`Copy: ${client}`);
-        await page.getByRole('button', { name: `Copied: ${client}` }).waitFor();
+        await until(
+          async () => (await page.evaluate('window.labels')).includes(`Copied: ${client}`),
+          () => `the button for ${client} says "Copied"`,
+        );
         return page.evaluate('navigator.clipboard.readText()');
       };
       const imported = await connect(await copied('@dqlited/client'));

@@ -100,7 +100,18 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await goTo(page, 'sql/shop');
     await page.getByRole('textbox', { name: 'SQL' }).waitFor();
     await page.keyboard.type('SELECT total FROM ord');
-    await page.locator('.cm-completionLabel', { hasText: 'orders' }).waitFor();
+    // The editor loads the schema in the background, and uses it only from the next keystroke on.
+    const completion = page.locator('.cm-completionLabel', { hasText: 'orders' });
+    await until(
+      async () => {
+        for (const key of ['Escape', 'Backspace', 'd']) await page.keyboard.press(key);
+        return completion.waitFor({ timeout: 2000 }).then(
+          () => true,
+          () => false,
+        );
+      },
+      () => 'the editor suggests the table',
+    );
     await page.keyboard.press('Escape');
     await page.keyboard.type('ers');
     await page.keyboard.press('Escape');

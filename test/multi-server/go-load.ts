@@ -84,7 +84,10 @@ export class GoLoad extends Acknowledgements {
       this.failed.push({ value: Number(value), error: new Error(rest.join(' ')) });
       return;
     }
-    const [begunAt = 0, endedAt = 0] = rest.map((ms) => Number(ms) - performance.timeOrigin);
+    // The writer's clock is not comparable with `performance.now()`, so use only its duration.
+    const [begunMs = 0, endedMs = 0] = rest.map(Number);
+    const endedAt = performance.now();
+    const begunAt = endedAt - (endedMs - begunMs);
     this.acknowledged.push({ value: Number(value), begunAt, endedAt });
   }
 }

@@ -5,7 +5,7 @@ import { askControl } from '../../src/operations/observe/control.ts';
 import type { Status } from '../../src/operations/observe/status.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { LATENCY_MS } from '../support/test-cluster.ts';
+import { LATENCY_MS, noDiskHandover } from '../support/test-cluster.ts';
 
 const program = join(import.meta.dirname, '../../bin/dqlited');
 const PORT = 9001;
@@ -55,7 +55,7 @@ export class SeparateHosts {
 
   private constructor(base: string, flags: readonly string[]) {
     this.#base = base;
-    this.#flags = flags;
+    this.#flags = [...noDiskHandover, ...flags];
   }
 
   /** Starts `count` servers, which form a new cluster. */

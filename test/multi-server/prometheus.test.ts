@@ -12,6 +12,8 @@ import { until } from '../support/until.ts';
 
 const packaging = join(import.meta.dirname, '../../packaging');
 const { missing } = prometheusProgram('promtool');
+/** A range that covers every sample, so that late or failed scrapes do not affect a query. */
+const WHOLE_RUN = '1h';
 
 /** Returns the expressions of all panels, with Grafana's variables substituted. */
 function dashboardExpressions(): string[] {
@@ -19,7 +21,7 @@ function dashboardExpressions(): string[] {
   return dashboard.panels
     .flatMap(({ targets = [] }: { targets?: { expr: string }[] }) => targets)
     .map(({ expr }: { expr: string }) =>
-      expr.replaceAll('$__rate_interval', '10s').replaceAll(/\$(job|instance)/g, '.+'),
+      expr.replaceAll('$__rate_interval', WHOLE_RUN).replaceAll(/\$(job|instance)/g, '.+'),
     );
 }
 
@@ -90,6 +92,11 @@ t.test(
         () => expression,
       );
     }
-    t.same(await valuesOf('sum(dqlited_raft_is_leader)'), ['1']);
+    const isLeader = `last_over_time(dqlited_raft_is_leader[${WHOLE_RUN}])`;
+    await until(
+      async () => (await valuesOf(isLeader)).length === 3,
+      () => 'every server has been scraped',
+    );
+    t.same(await valuesOf(`sum(${isLeader})`), ['1']);
   },
 );

@@ -45,10 +45,12 @@ function linesInOrder(t: Test, lines: readonly string[], patterns: readonly RegE
 }
 
 t.test('the trace shows the way of one INSERT through all servers', async (t) => {
-  const cluster = await TestCluster.of(t, 3, ['--trace', '1']);
+  // Disable batching and let the followers catch up, so that the INSERT has a message of its own.
+  const cluster = await TestCluster.of(t, 3, ['--trace', '1', '--follower-batch-interval', '0']);
   const database = await connect({ servers: cluster.addresses, database: 'app' });
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)');
+  await cluster.untilApplied();
   await database.exec("INSERT INTO notes (text) VALUES ('hello')");
 
   const leader = await cluster.leader();
@@ -57,6 +59,10 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
     traceOf(leader)
       .map(contentOf)
       .find((line) => part.test(line)) ?? '';
+  await until(
+    () => lineOf(/answered after .* lastInsertId=1 rowsAffected=1$/) !== '',
+    () => 'the trace of the INSERT has arrived',
+  );
   const [, request = ''] =
     /(connection \d+ request \d+): execSql on app: INSERT/.exec(lineOf(/execSql on app: INSERT/)) ??
     [];
@@ -92,19 +98,35 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
   });
 
   await t.test('the followers write a line for each step', async (t) => {
+    const accepted = new RegExp(
+      `^peers to ${leader.id}: appendEntriesResult .*accepted last=${place.split('/')[0]} `,
+    );
+    const received = new RegExp(
+      `^peers from ${leader.id}: appendEntries .*\\[${place} command \\d+B\\]$`,
+    );
+    const committed = new RegExp(`^raft commits entry ${place}$`);
+    const indexOf = (node: Node, pattern: RegExp) =>
+      traceOf(node).findIndex((line) => pattern.test(contentOf(line)));
     for (const follower of followers) {
       const taken = `sql app: applying entry ${place}, 1 page`;
       await until(
         () => traceOf(follower).some((line) => contentOf(line) === taken),
         () => `${taken} on ${follower.id}`,
       );
+      await until(
+        () => indexOf(follower, accepted) >= 0,
+        () => `server ${follower.id} acknowledges the entry`,
+      );
       linesInOrder(t, traceOf(follower), [
-        new RegExp(`^peers from ${leader.id}: appendEntries .*\\[${place} command \\d+B\\]$`),
+        received,
         new RegExp(`^disk append \\[${place} command \\d+B\\], durable after [\\d.]+ ms$`),
-        new RegExp(`^peers to ${leader.id}: appendEntriesResult .*accepted`),
-        new RegExp(`^raft commits entry ${place}$`),
+        accepted,
       ]);
+      linesInOrder(t, traceOf(follower), [received, committed]);
     }
+    // The quorum needs only one follower. The other may learn of the commit while it is still
+    // writing.
+    t.ok(followers.some((node) => indexOf(node, accepted) < indexOf(node, committed)));
   });
 
   await t.test('the servers write every line that docs/tracing.md shows', async (t) => {

@@ -1,3 +1,4 @@
+import { type Random, seededRandom } from '../../src/base/random.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import type { Step, Transaction } from './history.ts';
 import { type Attempt, kinds } from './kinds.ts';
@@ -32,9 +33,11 @@ export class Clients {
   #stopped = false;
 
   /** @param ports returns the ports of all servers */
-  constructor(count: number, ports: () => readonly number[]) {
+  constructor(count: number, ports: () => readonly number[], seed: number) {
     this.#ports = ports;
-    this.#work = Array.from({ length: count }, (_, i) => this.#client(`client ${i}`));
+    this.#work = Array.from({ length: count }, (_, i) =>
+      this.#client(`client ${i}`, seededRandom(seed * count + i)),
+    );
   }
 
   /** Stops the transactions, and reads all lists. */
@@ -64,31 +67,37 @@ export class Clients {
     }
   }
 
-  async #client(name: string): Promise<void> {
+  async #client(name: string, random: Random): Promise<void> {
     const names = Object.keys(kinds);
     while (!this.#stopped) {
       const connection = await connectToLeader(this.#ports, 'app');
       let usable = true;
       while (usable && !this.#stopped) {
-        const kind = names[Math.floor(Math.random() * names.length)] ?? '';
-        usable = await this.#carryOut(connection, kind, name);
+        const kind = names[random.int(0, names.length - 1)] ?? '';
+        usable = await this.#carryOut(connection, kind, name, random);
       }
       connection.close();
     }
   }
 
   /** Runs one transaction. Returns false if the connection is no longer usable. */
-  async #carryOut(connection: SqlConnection, kind: string, name: string): Promise<boolean> {
+  async #carryOut(
+    connection: SqlConnection,
+    kind: string,
+    name: string,
+    random: Random,
+  ): Promise<boolean> {
     const client = `${name}, ${kind}`;
     const attempt: Attempt = {
       connection,
+      random,
       steps: [],
       refused: [],
       receipts: [],
       isOpen: false,
       ports: this.#ports(),
       nextValue: () => ++this.#lastValue,
-      someLists: (count) => this.#someLists(count),
+      someLists: (count) => this.#someLists(count, random),
     };
     const begunAt = performance.now();
     try {
@@ -120,11 +129,11 @@ export class Clients {
     if (steps.length > 0) this.history.push({ outcome: 'failed', begunAt, endedAt, steps });
   }
 
-  #someLists(count: number): number[] {
+  #someLists(count: number, random: Random): number[] {
     const first = Math.floor(this.#lastValue / (listsAtOnce * appendsPerList)) * listsAtOnce;
     const all = Array.from({ length: listsAtOnce }, (_, i) => first + i);
     return Array.from({ length: count }, () => {
-      return all.splice(Math.floor(Math.random() * all.length), 1)[0] ?? first;
+      return all.splice(random.int(0, all.length - 1), 1)[0] ?? first;
     });
   }
 }

@@ -12,6 +12,8 @@ import { RuleClients } from './rule-clients.ts';
 import { rules } from './rules.ts';
 
 const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 12, nightly: 25 });
+/** The seed fixes each client's choices, but not how the clients and the faults interleave. */
+const seed = numberSetting('SERIALIZABILITY_SEED', 1);
 
 t.setTimeout(seconds * 1000 + 300_000);
 
@@ -41,6 +43,7 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
 ];
 
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
+  t.comment(`SERIALIZABILITY_SEED=${seed}`);
   const cluster = await TestCluster.of(t, 3, ['--network-latency', '40']);
   const setUp = await SqlConnection.open((await cluster.leader()).process.port, 'app');
   await setUp.exec(
@@ -53,7 +56,7 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
   const databases = new Databases(new LeaderAccess(cluster.addresses, connectTo, undefined));
   for (const name of ['app', 'rules']) await databases.set(name, 'ids', 'reserved');
   const ports = () => cluster.nodes.map(({ process }) => process.port);
-  const clients = new Clients(8, ports);
+  const clients = new Clients(8, ports, seed);
   const ruleClients = new RuleClients(ports);
   const end = performance.now() + seconds * 1000;
   const allKinds = Object.keys(kinds).length + Object.keys(rules).length;

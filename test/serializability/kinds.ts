@@ -1,3 +1,4 @@
+import type { Random } from '../../src/base/random.ts';
 import { type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import type { WireValue } from '../support/wire-rows.ts';
 import type { Step } from './history.ts';
@@ -8,6 +9,7 @@ import type { Step } from './history.ts';
  */
 export interface Attempt {
   readonly connection: SqlConnection;
+  readonly random: Random;
   readonly steps: Step[];
   /** The steps that the server rejected without ending the transaction. */
   readonly refused: Step[];
@@ -109,8 +111,8 @@ async function readThree(attempt: Attempt, condition: string): Promise<void> {
 
 /** Reads from a random server, since followers also serve reads. */
 async function readAnywhere(attempt: Attempt): Promise<void> {
-  const { ports, someLists } = attempt;
-  const port = ports[Math.floor(Math.random() * ports.length)];
+  const { ports, random, someLists } = attempt;
+  const port = ports[random.int(0, ports.length - 1)];
   const lists = someLists(3);
   const response = await fetch(`http://127.0.0.1:${port}/app`, {
     method: 'POST',
@@ -141,9 +143,9 @@ async function appendIfPossible(attempt: Attempt, condition: string): Promise<vo
 }
 
 /** Inserts a row whose id the server chooses. Only VALUES can use reserved ids. */
-async function addReceipt({ connection, nextValue, receipts }: Attempt): Promise<void> {
+async function addReceipt({ connection, nextValue, random, receipts }: Attempt): Promise<void> {
   const value = nextValue();
-  const sql = `REPLACE INTO receipts (value) ${Math.random() < 0.1 ? 'SELECT ?' : 'VALUES (?)'}`;
+  const sql = `REPLACE INTO receipts (value) ${random.int(0, 9) === 0 ? 'SELECT ?' : 'VALUES (?)'}`;
   receipts.push({ id: (await connection.exec(sql, [BigInt(value)])).lastInsertId, value });
 }
 
@@ -153,15 +155,15 @@ async function several(
   condition: string,
   beforeEach?: (attempt: Attempt) => Promise<void>,
 ): Promise<void> {
-  const { connection } = attempt;
+  const { connection, random } = attempt;
   // An ordinary transaction can keep reading after a rejected write, but a concurrent one cannot
   // continue after a conflict.
   const write = begin === concurrently ? appendTo : appendIfPossible;
   attempt.isOpen = true;
   await connection.exec(begin);
-  for (let left = 1 + Math.floor(Math.random() * 4); left > 0; left--) {
+  for (let left = random.int(1, 4); left > 0; left--) {
     await beforeEach?.(attempt);
-    if (Math.random() < 0.5) await write(attempt, left === 1 ? condition : 'true');
+    if (random.int(0, 1) === 0) await write(attempt, left === 1 ? condition : 'true');
     else await readThree(attempt, left === 1 ? condition : 'true');
   }
   attempt.isOpen = false;

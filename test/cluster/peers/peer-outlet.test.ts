@@ -175,11 +175,11 @@ t.test('a peer that resets the connection fails the outlet once', async (t) => {
   await until(() => peer.sockets.length === 1);
   peer.sockets[0]?.resetAndDestroy();
   const piece = Buffer.alloc(1000);
-  const deadline = Date.now() + 10_000;
-  while (failures.length === 0 && Date.now() < deadline) {
+  await until(() => {
+    if (failures.length > 0) return true;
     if (!outlet.writing) outlet.write([piece, piece], () => {});
-    await turns(1);
-  }
+    return false;
+  });
   await turns();
   t.equal(failures.length, 1);
 });

@@ -161,9 +161,9 @@ export function dataOf(chunks: readonly Uint8Array[], sizeBytes?: number): Snaps
  * on the kernel.
  */
 export async function until(done: () => boolean): Promise<void> {
-  const deadline = Date.now() + 20_000;
+  const deadline = performance.now() + 20_000;
   while (!done()) {
-    if (Date.now() > deadline) throw new Error(`still not true after 20 s: ${done}`);
+    if (performance.now() > deadline) throw new Error(`still not true after 20 s: ${done}`);
     await new Promise((resolve) => setImmediate(resolve));
   }
 }

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { RaftOptions } from '../../../src/raft/options.ts';
+import { until } from '../../support/until.ts';
 import { directoryFor, TestServer } from './raft-servers.ts';
 
 async function clusterFor(
@@ -89,6 +90,10 @@ t.test('leadership can be transferred, and a new member gets a snapshot', async 
   await first.host.consensus.transfer(second.id);
   await second.machine.until(() => second.machine.newest?.ready === true);
   t.equal(second.machine.newest?.leader?.id, second.id);
+  await until(
+    async () => ((await second.host.status()).raft?.snapshotIndex ?? 0) > 0,
+    () => 'the new leader has compacted its log',
+  );
 
   const third = new TestServer(3n);
   const { address } = await third.listen();

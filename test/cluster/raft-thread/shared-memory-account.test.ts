@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { SharedMemoryAccount } from '../../../src/cluster/raft-thread/shared-memory-account.ts';
 import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { until } from '../../support/until.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
@@ -17,20 +18,29 @@ t.test('shared memory is counted once, until it is collected', async (t) => {
     changes++;
   });
   const kept = new SharedArrayBuffer(1000);
+  // Hold these until they have been reported, because V8 may collect garbage at any time.
+  const pieces = Array.from({ length: 10 }, () => new SharedArrayBuffer(100));
   const addAll = (): void => {
-    for (let i = 0; i < 10; i++) account.add(new SharedArrayBuffer(100));
+    for (const piece of pieces) account.add(piece);
     account.add(kept);
     account.add(kept);
   };
   addAll();
   t.equal(changes, 0);
-  await pause(100);
+  await until(
+    () => changes > 0,
+    () => 'the memory is reported',
+  );
   t.equal(bytes, 2000);
   t.equal(changes, 1, 'V8 hears of all pieces together');
-  for (let i = 0; i < 50 && bytes > 1000; i++) {
-    collect();
-    await pause(10);
-  }
+  pieces.length = 0;
+  await until(
+    () => {
+      collect();
+      return bytes <= 1000;
+    },
+    () => 'the collected memory is reported',
+  );
   t.equal(bytes, 1000);
   account.add(kept);
   await pause(100);
@@ -49,7 +59,10 @@ t.test('V8 collects garbage when much memory is reported', { skip: reason ?? fal
   await pause(20);
   const before = major;
   for (let i = 0; i < 10; i++) addon?.adjustExternalMemory(30_000_000);
-  for (let i = 0; i < 200 && major === before; i++) await pause(10);
+  await until(
+    () => major > before,
+    () => 'a major collection',
+  );
   addon?.adjustExternalMemory(-300_000_000);
   observer.disconnect();
   t.ok(major > before);
