@@ -73,38 +73,67 @@ function idleMemory({ servers }: RunningCluster): number {
 }
 
 async function askLoads(
-  { isOurs, load, name, workloads }: Entrant,
+  entrant: Entrant,
   cluster: RunningCluster,
   { onAnswer, rows, seconds, warmUpSeconds }: Measuring,
 ): Promise<void> {
+  await createTables(entrant, cluster);
+  const wanted = loads.filter(
+    (cell) => entrant.workloads.includes(cell.workload) && rows.includes(nameOf(cell)),
+  );
+  for (const cell of wanted) await warmUp(entrant, cluster, cell, warmUpSeconds);
+  for (const cell of wanted) await askLoad(entrant, cluster, cell, { onAnswer, seconds });
+}
+
+/** Creates the tables that the workloads use. */
+export function createTables({ isOurs, load }: Entrant, cluster: RunningCluster): Promise<void> {
   // dqlited is also measured with an HTTP load generator, which cannot create the tables. So for
   // dqlited, always create them with the load generator for the dqlite protocol.
-  await prepareTables(cluster, isOurs ? dqliteLoad : load);
+  return prepareTables(cluster, isOurs ? dqliteLoad : load);
+}
+
+/** Runs a workload without measuring it: for `seconds` on dqlited, and briefly on other servers. */
+export async function warmUp(
+  entrant: Entrant,
+  cluster: RunningCluster,
+  cell: Load,
+  seconds: number,
+): Promise<void> {
+  await run(entrant, cluster, cell, entrant.isOurs ? seconds : COMPILED_WARM_UP_SECONDS);
+}
+
+/** Runs a workload once, and reports every measurement that is derived from it. */
+export async function askLoad(
+  entrant: Entrant,
+  cluster: RunningCluster,
+  cell: Load,
+  { onAnswer, seconds }: Pick<Measuring, 'onAnswer' | 'seconds'>,
+): Promise<void> {
+  const report = await run(entrant, cluster, cell, seconds);
+  const { conflicts, errors, operations } = report;
+  const row = nameOf(cell);
+  for (const [error, count] of Object.entries(errors)) {
+    process.stdout.write(`${entrant.name}, ${row}: ${count} times ${error}\n`);
+  }
+  if (operations === 0) return;
+  onAnswer(row, operations / report.seconds);
+  if (row === 'insert@64') onAnswer('wait', report.p99WaitUs / 1000);
+  if (row === 'transfer@16') onAnswer('conflicts', (100 * conflicts) / (operations + conflicts));
+}
+
+async function run(
+  { isOurs, load }: Entrant,
+  cluster: RunningCluster,
+  cell: Load,
+  seconds: number,
+): Promise<LoadReport> {
   const { addresses, certificates } = cluster;
   const target = { addresses, certificates, begin: isOurs ? 'BEGIN CONCURRENT' : undefined };
-  const wanted = loads.filter(
-    (cell) => workloads.includes(cell.workload) && rows.includes(nameOf(cell)),
-  );
-  const run = async (cell: Load, forSeconds: number): Promise<LoadReport> => {
-    const reservesIds = isOurs && cell.workload === 'family-reserved';
-    if (reservesIds) await setIds(cluster, 'reserved');
-    const report = await runLoad(target, cell, Math.round(forSeconds * 1000), undefined, load);
-    if (reservesIds) await setIds(cluster, 'ordered');
-    return report;
-  };
-  for (const cell of wanted) await run(cell, isOurs ? warmUpSeconds : COMPILED_WARM_UP_SECONDS);
-  for (const cell of wanted) {
-    const report = await run(cell, seconds);
-    const { conflicts, errors, operations } = report;
-    const row = nameOf(cell);
-    for (const [error, count] of Object.entries(errors)) {
-      process.stdout.write(`${name}, ${row}: ${count} times ${error}\n`);
-    }
-    if (operations === 0) continue;
-    onAnswer(row, operations / report.seconds);
-    if (row === 'insert@64') onAnswer('wait', report.p99WaitUs / 1000);
-    if (row === 'transfer@16') onAnswer('conflicts', (100 * conflicts) / (operations + conflicts));
-  }
+  const reservesIds = isOurs && cell.workload === 'family-reserved';
+  if (reservesIds) await setIds(cluster, 'reserved');
+  const report = await runLoad(target, cell, Math.round(seconds * 1000), undefined, load);
+  if (reservesIds) await setIds(cluster, 'ordered');
+  return report;
 }
 
 async function setIds({ addresses, certificates }: RunningCluster, value: string): Promise<void> {
@@ -112,8 +141,17 @@ async function setIds({ addresses, certificates }: RunningCluster, value: string
   await promisify(execFile)(program, ['database', 'set', ...servers, 'bench', 'ids', value]);
 }
 
-async function restart(load: string, cluster: RunningCluster): Promise<number> {
+/**
+ * Kills and restarts all servers, and returns the milliseconds until the first write succeeds.
+ * @param onKilled called while the servers are down
+ */
+export async function restart(
+  load: string,
+  cluster: RunningCluster,
+  onKilled?: () => void,
+): Promise<number> {
   await Promise.all(cluster.servers.map((server) => server.kill()));
+  onKilled?.();
   return untilWrite(load, cluster, async () => {
     cluster.servers.splice(0, 3, ...(await Promise.all(cluster.commands.map(startServer))));
   });

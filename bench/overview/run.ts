@@ -1,19 +1,17 @@
-import { execFile, execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { printDocuments, replaced } from '../../scripts/docs.ts';
 import { TestAuthority } from '../../test/support/certificates.ts';
-import { program } from '../../test/support/daemon.ts';
-import { type Contestant, dqliteServers, type RunningCluster } from '../contestant.ts';
+import { type Contestant, dqliteServers } from '../contestant.ts';
 import { etcd } from '../etcd.ts';
-import { cKind, type OurOptions, ourKind, tlsFlags } from '../kinds.ts';
+import { cKind, type OurOptions, ourKind } from '../kinds.ts';
 import { buildGo, buildLoad } from '../load.ts';
 import { postgres } from '../postgres.ts';
 import { rqlite } from '../rqlite.ts';
 import { surroundingsFor } from '../surroundings.ts';
 import { number } from '../table.ts';
+import { importFile, sqliteFile } from './import.ts';
 import { askAll, type Entrant } from './measure.ts';
 import { type Answer, overviewOf, type Results } from './page.ts';
 import { pictureOf } from './picture.ts';
@@ -128,27 +126,6 @@ async function allEntrants(folder: string, rows: readonly string[]): Promise<Ent
     { ...ours('without TLS', {}), ...door },
     { ...ours('over HTTP', {}), ...door, load: httpLoad },
   ].filter(isAsked);
-}
-
-async function importFile(
-  { addresses, certificates }: RunningCluster,
-  file: string,
-): Promise<void> {
-  const tls = certificates === undefined ? [] : tlsFlags(certificates);
-  const args = ['import', '--servers', addresses.join(), ...tls, 'imported', file];
-  await promisify(execFile)(program, args);
-}
-
-/** Creates an SQLite file with an indexed table whose rows are several hundred bytes each. */
-function sqliteFile(folder: string, megabytes: number): string {
-  const file = join(folder, 'file.db');
-  const fill = `PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
-    CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT, body TEXT);
-    INSERT INTO t (name, body) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${megabytes * 1500})
-      SELECT 'name ' || (i * 7919 % 1000003), hex(randomblob(300)) FROM n;
-    CREATE INDEX by_name ON t (name);`;
-  execFileSync('sqlite3', [file, fill]);
-  return file;
 }
 
 /** Merges several runs, renumbering their rounds to keep them distinct. */
