@@ -101,7 +101,7 @@ async function record(program: string, kind: Kind, content: string): Promise<voi
     // is truncated to whole seconds, so first wait more than a second, or it could fall before the
     // end of the earlier writes.
     await sleep(1500);
-    writeFileSync(join(content, 'at'), `${new Date().toISOString().slice(0, 19)}Z\n`);
+    writeFileSync(join(content, 'at'), `${new Date(Date.now()).toISOString().slice(0, 19)}Z\n`);
     await sleep(500);
   }
   write(changes(100));

@@ -11,7 +11,9 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
-createRequire(import.meta.url)(join(import.meta.dirname, 'steady-clock.cjs'));
+/** Any Node.js process that the test starts shares its wall clock if it preloads this module. */
+export const steadyPreload = join(import.meta.dirname, 'steady-clock.cjs');
+createRequire(import.meta.url)(steadyPreload);
 
 /** A `dqlited` executable that shares the test's wall clock. */
 export const steadyProgram = join(import.meta.dirname, 'steady-dqlited.sh');

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import dns from 'node:dns';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -96,6 +97,8 @@ t.test('a command gives up after one second in which every server refuses it', a
   const refused = `no server answers at ${address} (connection refused)`;
   let nowMs = 0;
   t.capture(performance, 'now', () => nowMs);
+  const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
+  t.capture(dns, 'lookup', (_name, _options, done) => setImmediate(done, notFound));
   let attempts = 0;
   const countAttempt = () => attempts++;
   subscribe('net.client.socket', countAttempt);

@@ -24,16 +24,20 @@ const counter = () => database.query(read).value();
 t.test('every transaction of the client ends, and none loses a write', async (t) => {
   const before = await counter();
   let mostRuns = 0;
-  const increment = () => {
+  const increment = (forcedConflicts = 0) => {
     let runs = 0;
     return database.transaction(async (tx) => {
       mostRuns = Math.max(mostRuns, ++runs);
       const n = await tx.query(read).value();
+      if (runs <= forcedConflicts) await ask(url, { body: add });
       await tx.exec('UPDATE counter SET n = ?', [n + 1]);
     });
   };
-  await Promise.all(Array.from({ length: 64 }, increment));
+  await Promise.all(Array.from({ length: 64 }, () => increment()));
   t.equal(await counter(), before + 64);
+  // Whether any of those conflicted twice depends on scheduling, so make one that does.
+  await increment(2);
+  t.equal(await counter(), before + 67);
   t.equal(mostRuns, 3);
 });
 

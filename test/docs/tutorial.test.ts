@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { stripVTControlCharacters } from 'node:util';
 import t, { type Test } from 'tap';
+import { steadyPreload } from '../archive/steady-clock.ts';
 import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { isolatedNetworks } from '../support/networks.ts';
@@ -35,6 +36,9 @@ function openShell(t: Test, network: string, home: string) {
     output += text;
   });
   child.stdin.write('exec 2>&1\n');
+  // The page restores to a time that it gets from `date`, which must agree with the servers' clock.
+  child.stdin.write(`export NODE_OPTIONS='--require "${steadyPreload}"'\n`);
+  child.stdin.write(`date() { command date -d "@$(node -p 'Date.now() / 1000')" "$@"; }\n`);
   return {
     /** Returns the shell's output since the last code block was started. */
     output: () => output.replace(DONE, ''),

@@ -4,6 +4,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { daemonFor, errorLines } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { ask } from '../support/web-client.ts';
 import { stillServes } from './conversation.ts';
 import { databaseNames, FrameSource } from './frames.ts';
 
@@ -14,11 +15,12 @@ const timeoutMs = 120_000 + 2 * frames;
 t.setTimeout(timeoutMs);
 
 const AT_ONCE = 8;
+const STATEMENT_TIMEOUT_MS = '300';
 const FRAMES_OF_CONNECTION = 24;
 const FRAMES_BETWEEN_CHECKS = 5000;
 /** Frequent snapshots keep the log short, so the server's memory usage should stay low. */
 const flags = [
-  ...['--statement-timeout', '300', '--busy-timeout', '20'],
+  ...['--statement-timeout', STATEMENT_TIMEOUT_MS, '--busy-timeout', '20'],
   ...['--snapshot-threshold', '256', '--snapshot-trailing', '256'],
 ];
 const PROGRESS_FRAMES = 100_000;
@@ -46,8 +48,11 @@ t.test(
       sent += batch.reduce((sum, one) => sum + one.frames, 0);
       if (sent < checkAt) continue;
       checkAt = sent + FRAMES_BETWEEN_CHECKS;
+      // The short timeout is meant for endless random statements, not for the test's own.
+      await setStatementTimeout(daemon.address, '0');
       await stillServes(daemon.port);
       await deleteDatabases(daemon.port);
+      await setStatementTimeout(daemon.address, STATEMENT_TIMEOUT_MS);
       const resident = daemon.residentBytes();
       if (sent % PROGRESS_FRAMES < FRAMES_BETWEEN_CHECKS) {
         t.comment(`${sent} frames, ${Math.round(resident / 2 ** 20)} MiB resident`);
@@ -63,6 +68,15 @@ t.test(
     t.equal(await daemon.stop(), 0, 'the server stops without an error');
   },
 );
+
+async function setStatementTimeout(address: string, body: string): Promise<void> {
+  const { status } = await ask(`http://${address}/api/settings/statementTimeout`, {
+    method: 'PUT',
+    body,
+  });
+  if (status !== 200)
+    throw new Error(`changing the statement timeout failed with status ${status}`);
+}
 
 /** Empties the databases, which would otherwise grow throughout the test. */
 async function deleteDatabases(port: number): Promise<void> {

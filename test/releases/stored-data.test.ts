@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { fixturePort, recordStoredData } from '../../scripts/releases/stored-data.ts';
+import { steadyProgram } from '../archive/steady-clock.ts';
 import { dqlited } from '../support/command-line.ts';
-import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { isFree } from '../support/ports.ts';
 import { releases } from '../support/releases.ts';
 import { ciOnly } from '../support/settings.ts';
@@ -24,7 +25,7 @@ for (const { commit, folder } of releases()) {
 
 t.test('this version can record fixtures that open whole', ciOnly, async (t) => {
   const folder = await temporaryDirectory(t);
-  await recordStoredData(program, folder, ['data-checkpoint', 'archive-encrypted']);
+  await recordStoredData(steadyProgram, folder, ['data-checkpoint', 'archive-encrypted']);
   t.equal(readdirSync(folder).length, 2);
   for (const file of readdirSync(folder)) await opensWhole(t, join(folder, file));
 });

@@ -56,10 +56,21 @@ t.test('a connection keeps its client certificate as it moves between the paths'
 });
 
 /** Sends the end of the handshake, a request and a half-close all at once. Returns the response. */
-async function halfClosing(port: number, version: SecureVersion | 'plain', bytes: Buffer | string) {
+async function halfClosing(
+  processId: number,
+  port: number,
+  version: SecureVersion | 'plain',
+  bytes: Buffer | string,
+) {
   const tcp = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
+  const endWith = (last: Buffer | string) => {
+    // Writing and closing are two system calls. Suspend the server, so that it cannot see a gap
+    // between them and conclude that the client has given up.
+    process.kill(processId, 'SIGSTOP');
+    tcp.end(last, () => process.kill(processId, 'SIGCONT'));
+  };
   let client: Duplex = tcp;
-  if (version === 'plain') tcp.end(bytes);
+  if (version === 'plain') endWith(bytes);
   else {
     const held: Buffer[] = [];
     let hasBegun = false;
@@ -71,7 +82,7 @@ async function halfClosing(port: number, version: SecureVersion | 'plain', bytes
         setImmediate(() => hasBegun || tcp.write(Buffer.concat(held.splice(0))));
       },
       final(done) {
-        tcp.end(Buffer.concat(held.splice(0)));
+        endWith(Buffer.concat(held.splice(0)));
         done();
       },
     });
@@ -113,7 +124,9 @@ t.test(
     for (const version of ['plain', 'TLSv1.2', 'TLSv1.3'] as const) {
       for (const [port, bytes, wanted] of cases) {
         const answers: string[] = [];
-        for (let i = 0; i < 5; i++) answers.push(await halfClosing(port, version, bytes));
+        for (let i = 0; i < 5; i++) {
+          answers.push(await halfClosing(server.processId, port, version, bytes));
+        }
         t.match(answers, Array(5).fill(wanted), version);
       }
     }
