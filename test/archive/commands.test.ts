@@ -6,9 +6,9 @@ import { connect } from '../../packages/client/src/database.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { hashOfFile, sqlite3 } from './restored.ts';
-import { steadyDaemon } from './steady-clock.ts';
 
 t.setTimeout(240_000);
 

@@ -1,11 +1,11 @@
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/operations/observe/status.ts';
 import { Load } from '../multi-server/load.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { S3Server, versitygw } from './s3-server.ts';
-import { steadyCluster } from './steady-clock.ts';
 
 t.setTimeout(1_200_000);
 

@@ -6,9 +6,9 @@ import { seededRandom } from '../../src/base/random.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
+import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.ts';
-import { steadyDaemon } from './steady-clock.ts';
 
 t.setTimeout(240_000);
 

@@ -4,12 +4,12 @@ import { dumpHash } from '../multi-server/dump-hash.ts';
 import { Load } from '../multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from './restored.ts';
 import { S3Server, versitygw } from './s3-server.ts';
-import { steadyCluster } from './steady-clock.ts';
 
 t.setTimeout(1_200_000);
 

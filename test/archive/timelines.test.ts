@@ -13,10 +13,10 @@ import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
 import { numberSetting } from '../support/settings.ts';
+import { steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { breakArchive } from './break-archive.ts';
 import { directoryPlace, sqlite3 } from './restored.ts';
-import { steadyProgram } from './steady-clock.ts';
 
 t.setTimeout(600_000);
 t.jobs = 2;

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { fixturePort, recordStoredData } from '../../scripts/releases/stored-data.ts';
-import { steadyProgram } from '../archive/steady-clock.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { isFree } from '../support/ports.ts';
 import { releases } from '../support/releases.ts';
 import { ciOnly } from '../support/settings.ts';
+import { steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(600_000);

@@ -1,4 +1,4 @@
-// Derives `Date.now` from the monotonic clock. See steady-clock.ts.
+// Derives `Date.now` from the monotonic clock. See ../steady-clock.ts.
 const { readFileSync } = require('node:fs');
 
 // biome-ignore lint/style/noProcessEnv: this is how servers and their threads inherit the clock

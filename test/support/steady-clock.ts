@@ -7,16 +7,16 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import type { ServerProcess } from '../support/server-process.ts';
-import { TestCluster } from '../support/test-cluster.ts';
+import { startDaemon, temporaryDirectory } from './daemon.ts';
+import type { ServerProcess } from './server-process.ts';
+import { TestCluster } from './test-cluster.ts';
 
 /** Any Node.js process that the test starts shares its wall clock if it preloads this module. */
-export const steadyPreload = join(import.meta.dirname, 'steady-clock.cjs');
+export const steadyPreload = join(import.meta.dirname, 'steady-clock/preload.cjs');
 createRequire(import.meta.url)(steadyPreload);
 
 /** A `dqlited` executable that shares the test's wall clock. */
-export const steadyProgram = join(import.meta.dirname, 'steady-dqlited.sh');
+export const steadyProgram = join(import.meta.dirname, 'steady-clock/dqlited.sh');
 
 /** Like `daemonFor`, but the daemon shares the test's wall clock. */
 export async function steadyDaemon(t: Test, flags: readonly string[]): Promise<ServerProcess> {

@@ -1,4 +1,0 @@
-#!/bin/sh
-# Runs dqlited on the test's wall clock. See steady-clock.ts.
-here=${0%/*}
-exec node --require "$here/steady-clock.cjs" "${TEST_PROGRAM:-$here/../../bin/dqlited}" "$@"
