@@ -182,7 +182,7 @@ export interface ServerSettings {
   readonly networkLatency?: number | string;
   /**
    * How often the servers compare their databases; 0 disables the comparison.
-   * Use the same value on every server.
+   * Use the same value on every server. A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.
    * Default: `3600000`
    */
   readonly fingerprintInterval?: number | string;

@@ -53,7 +53,7 @@ export const clusterSettings = {
     fallback: hour,
     group: 'cluster',
     doc: 'How often the servers compare their databases; 0 disables the comparison',
-    note: 'Use the same value on every server.',
+    note: 'Use the same value on every server. A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.',
   }),
   voters: setting({
     kind: integer('N', 1, 99),
