@@ -131,9 +131,6 @@ const filesThatRunAlone = [
   'durability/large-import',
   'durability/larger-than-memory',
   'client/shared-reads',
-  // This test expects no election, but its election timeout is only half a second, so CPU
-  // contention from other tests could cause one.
-  'cluster/raft-thread/raft-thread',
 ];
 
 /** Files that only `.ci/nightly` runs, unless they are named explicitly. */

@@ -1,5 +1,5 @@
 import { isMainThread } from 'node:worker_threads';
-import './steady-date.mjs';
+import '../support/steady-clock/preload.cjs';
 
 // Simulates faulty RAM by changing a byte in every page of a server's memory that contains the text
 // "needle".

@@ -1,13 +1,13 @@
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual as isEqual } from 'node:util';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { dialWithNode } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../../src/admin/cluster.ts';
 import type { Fingerprint } from '../../src/protocol/report.ts';
-import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { noDiskHandover, TestCluster } from '../support/test-cluster.ts';
+import { startDaemon } from '../support/daemon.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 import { Load } from './load.ts';
@@ -18,23 +18,6 @@ t.setTimeout(240_000);
 /** The low snapshot threshold ensures that the servers also take snapshots during the test. */
 const flags = ['--fingerprint-interval', '5000', '--snapshot-threshold', '100'];
 const damageOnSignal = join(import.meta.dirname, 'damage-on-signal.mjs');
-
-/**
- * Starts three voters whose date keeps pace with their timers. A server takes fingerprints by the
- * date, and each one cancels the timer for comparing the previous one. If the date ran ahead, no
- * fingerprint would ever be compared.
- */
-async function clusterWithSteadyDate(t: Test): Promise<TestCluster> {
-  const cluster = await TestCluster.empty(t, flags);
-  const preload = join(import.meta.dirname, 'steady-date.mjs');
-  const script = `#!/bin/sh\nexec '${process.execPath}' --import '${preload}' '${program}' "$@"\n`;
-  cluster.command = join(await temporaryDirectory(t), 'dqlited');
-  await writeFile(cluster.command, script, { mode: 0o755 });
-  for (let i = 0; i < 3; i++) await cluster.add();
-  await cluster.untilRoles({ voter: 3 });
-  await cluster.untilApplied();
-  return cluster;
-}
 
 /**
  * Waits until all servers report the same fingerprint (a hash of their data) at some log entry
@@ -60,7 +43,9 @@ async function untilEqual(addresses: readonly string[], index: number): Promise<
 t.test(
   'a leader with a damaged page serves no databases any more, and another one leads',
   async (t) => {
-    const cluster = await clusterWithSteadyDate(t);
+    // Fingerprints follow the wall clock. If it ran ahead of the timers, each one would be replaced
+    // before it was compared.
+    const cluster = await steadyCluster(t, 3, flags);
     const load = await Load.start(cluster.addresses);
     t.teardown(() => load.close());
     const first = await cluster.leader();

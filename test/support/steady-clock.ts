@@ -1,8 +1,8 @@
 /**
- * A wall clock for tests that restore to a point in time. The archive compares the wall clock with
- * the monotonic clock, so it would take a stall, during which the test clock stops, for a clock
- * jump. Importing this module makes `Date.now` advance in step with the monotonic clock, both in
- * the test and in the servers that it starts through this module.
+ * A wall clock for tests in which it must agree with the monotonic clock. The archive, for example,
+ * would mistake a stall, during which the test clock stops, for a clock jump. Importing this module
+ * makes `Date.now` advance in step with the monotonic clock, both in the test and in the servers
+ * that it starts through this module.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
