@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -12,6 +13,8 @@ for (const survivor of ['leader', 'follower']) {
     await database.exec('CREATE TABLE t (a); INSERT INTO t VALUES (42)');
     database.close();
     await cluster.untilApplied();
+    // Servers establish the age of their data once a second. Only a read could show that they have.
+    await pause(1500);
     const leader = await cluster.leader();
     const kept = cluster.nodes.find((node) => (node === leader) === (survivor === 'leader'));
     await Promise.all(cluster.nodes.map((node) => node !== kept && node.process.kill()));
