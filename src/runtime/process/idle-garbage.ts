@@ -1,9 +1,10 @@
 import { performance } from 'node:perf_hooks';
 import { measureMemory } from 'node:vm';
+import { system } from '../../native/system.ts';
 
 /** The interval at which a thread checks whether it is idle. */
 const checkIntervalMs = 5000;
-/** A thread counts as idle if its event loop utilization is below this. */
+/** A thread counts as idle if it works for less than this fraction of the time. */
 const idleShare = 0.02;
 /**
  * An idle thread runs a garbage collection only if it has been busy for at least this long since
@@ -29,32 +30,63 @@ export interface IdleWork {
 }
 
 /**
- * Runs one garbage collection each time this thread goes from busy to idle. V8 collects only while
- * a thread is active. The memory of a dropped database is not freed until every thread that
+ * Runs a garbage collection each time this thread goes from busy to idle. V8 collects only while a
+ * thread is active. The memory of a dropped database is not freed until every thread that
  * referenced it has collected, so an idle server would hold it forever.
+ *
+ * A second collection follows half a minute later. Some memory, such as that of a dropped table, is
+ * let go after a delay, and on a fast machine that takes too little work to trigger a collection.
  */
 export function collectWhenIdle({ after, before }: IdleWork = {}): void {
   let workedMs = 0;
   let callsLeft = 0;
-  let last = performance.eventLoopUtilization();
+  let needsFollowUp = false;
+  const measureWork = workMeter();
   const checkIdle = (): void => {
-    const now = performance.eventLoopUtilization();
-    const { active, utilization } = performance.eventLoopUtilization(now, last);
-    last = now;
-    workedMs += active;
-    if (utilization >= idleShare) return;
+    const { busyMs, elapsedMs } = measureWork();
+    workedMs += busyMs;
+    if (busyMs >= idleShare * elapsedMs) return;
     if (callsLeft > 0) {
       callsLeft--;
       after?.();
     }
-    if (workedMs < leastWorkMs) return;
+    const hasWorked = workedMs >= leastWorkMs;
+    if (!hasWorked && !(needsFollowUp && callsLeft === 0)) return;
     before?.();
     void collectGarbage();
+    needsFollowUp = hasWorked;
     callsLeft = callsAfterwards;
     workedMs = 0;
-    last = performance.eventLoopUtilization();
+    measureWork();
   };
   setInterval(checkIdle, checkIntervalMs).unref();
+}
+
+/**
+ * Returns a function that reports how long this thread has worked since the previous call.
+ *
+ * The event loop also counts as active while the thread is preempted, and during any wait that a
+ * signal interrupts. By that measure alone, a thread on a busy host might never be idle, so it is
+ * capped at the thread's CPU time wherever that is known.
+ */
+function workMeter(): () => { busyMs: number; elapsedMs: number } {
+  const sample = () => ({ loop: performance.eventLoopUtilization(), cpuMs: threadCpuMs() });
+  let last = sample();
+  return () => {
+    const now = sample();
+    const { active, idle } = performance.eventLoopUtilization(now.loop, last.loop);
+    const cpuMs = now.cpuMs > 0 && last.cpuMs > 0 ? now.cpuMs - last.cpuMs : active;
+    last = now;
+    return { busyMs: Math.min(active, cpuMs), elapsedMs: active + idle };
+  };
+}
+
+/** Returns the CPU time of this thread, or 0 if the system does not report it. */
+function threadCpuMs(): number {
+  const times = system.openThreadTimes();
+  const ranMs = times?.read().ranMs ?? 0;
+  times?.close();
+  return ranMs;
 }
 
 /**

@@ -1,0 +1,51 @@
+import t from 'tap';
+import { system } from '../../../src/native/system.ts';
+import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';
+
+/**
+ * Simulates a thread through consecutive five-second intervals, each given as the event loop's
+ * active time and the CPU time. Returns the indexes of the intervals that end with a collection.
+ */
+function collectionsIn(t, intervals, { knowsCpuTime = true } = {}) {
+  const loop = { active: 0, idle: 0 };
+  let ranMs = 1;
+  let check = () => {};
+  const { eventLoopUtilization } = performance;
+  t.capture(performance, 'eventLoopUtilization', (...samples) =>
+    samples.length === 0 ? { ...loop } : eventLoopUtilization(...samples),
+  );
+  t.capture(system, 'openThreadTimes', () =>
+    knowsCpuTime ? { read: () => ({ ranMs }), close() {} } : undefined,
+  );
+  t.capture(globalThis, 'setInterval', (run) => {
+    check = run;
+    return { unref() {} };
+  });
+  const collections = [];
+  let index = 0;
+  collectWhenIdle({ before: () => collections.push(index) });
+  for (const [activeMs, cpuMs] of intervals) {
+    loop.active += activeMs;
+    loop.idle += 5000 - activeMs;
+    ranMs += cpuMs;
+    check();
+    index++;
+  }
+  return collections;
+}
+
+const busy = [1000, 1000];
+const idle = [1, 1];
+const preempted = [1000, 1];
+
+t.test('a thread collects when it becomes idle, and once more half a minute later', async (t) => {
+  t.strictSame(collectionsIn(t, [idle, busy, busy, ...Array(30).fill(idle)]), [3, 9]);
+});
+
+t.test('a thread that only waits for a CPU is idle', async (t) => {
+  t.strictSame(collectionsIn(t, [busy, ...Array(30).fill(preempted)]), [1, 7]);
+});
+
+t.test('without CPU times, the event loop decides whether a thread is idle', async (t) => {
+  t.strictSame(collectionsIn(t, [busy, preempted, idle], { knowsCpuTime: false }), [2]);
+});
