@@ -7,7 +7,10 @@ import { startTestClock } from '../scripts/test-clock.mjs';
 import { daemonFor, temporaryDirectory } from './support/daemon.ts';
 import { textSetting } from './support/settings.ts';
 
-const skip = textSetting('TEST_CLOCK', '') === 'inherited' ? false : 'the tests run in real time';
+const skip =
+  textSetting('TEST_CLOCK', '') === 'inherited'
+    ? false
+    : 'the runner started no test clock: it needs Linux, glibc and cc, and TEST_CLOCK=real disables it';
 
 /** Sleeps for a second of real time, because `sleep` does not follow the test clock. */
 const sleep = "child_process.execFileSync('sleep', ['1']);";
