@@ -10,10 +10,11 @@ function collectionsIn(t, intervals, { knowsCpuTime = true } = {}) {
   const loop = { active: 0, idle: 0 };
   let ranMs = 1;
   let check = () => {};
-  const { eventLoopUtilization } = performance;
-  t.capture(performance, 'eventLoopUtilization', (...samples) =>
-    samples.length === 0 ? { ...loop } : eventLoopUtilization(...samples),
-  );
+  // The real function cannot do the subtraction: it returns zeros until the event loop has started.
+  t.capture(performance, 'eventLoopUtilization', (now = loop, since = { active: 0, idle: 0 }) => ({
+    active: now.active - since.active,
+    idle: now.idle - since.idle,
+  }));
   t.capture(system, 'openThreadTimes', () =>
     knowsCpuTime ? { read: () => ({ ranMs }), close() {} } : undefined,
   );
