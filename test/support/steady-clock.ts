@@ -26,12 +26,10 @@ export async function steadyDaemon(t: Test, flags: readonly string[]): Promise<S
   return daemon;
 }
 
-/** Starts a cluster of up to three voters that share the test's wall clock. */
+/** Like `TestCluster.of`, but the servers share the test's wall clock. */
 export async function steadyCluster(t: Test, count: number, flags: readonly string[]) {
   const cluster = await TestCluster.empty(t, flags);
   cluster.command = steadyProgram;
-  for (let i = 0; i < count; i++) await cluster.add();
-  await cluster.untilRoles({ voter: count });
-  await cluster.untilApplied();
+  await cluster.populate(count);
   return cluster;
 }

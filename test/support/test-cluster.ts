@@ -72,11 +72,16 @@ export class TestCluster {
   ): Promise<TestCluster> {
     const cluster = await TestCluster.empty(t, flags);
     cluster.dial = dial;
-    for (let i = 0; i < count; i++) await cluster.add();
-    await cluster.untilRoles({ voter: Math.min(count, 3) });
-    // The leader lists a voter before that server has received its promotion.
-    await cluster.untilApplied(cluster.nodes.slice(0, 3));
+    await cluster.populate(count);
     return cluster;
+  }
+
+  /** Starts `count` servers in an empty cluster, and waits until up to three of them are voters. */
+  async populate(count: number): Promise<void> {
+    for (let i = 0; i < count; i++) await this.add();
+    await this.untilRoles({ voter: Math.min(count, 3) });
+    // The leader lists a voter before that server has received its promotion.
+    await this.untilApplied(this.nodes.slice(0, 3));
   }
 
   get addresses(): string[] {
