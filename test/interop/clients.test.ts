@@ -64,7 +64,8 @@ t.test('the same programs work on a C server', { skip }, async (t) => {
   for (const [i, { name, tool, report, onCNode }] of programs.entries()) {
     if (tool.missing !== undefined) continue;
     const database = `app${i}`;
-    t.same(await reportOf(tool, node, database), { ...report(database), ...onCNode }, name);
+    const actual = await reportOf(tool, node, database, ['WRITE_UNTIL_LOCKED=1']);
+    t.same(actual, { ...report(database), ...onCNode }, name);
   }
 });
 
@@ -98,10 +99,15 @@ t.test(
   },
 );
 
-async function reportOf(tool: Tool, server: ServerProcess, database: string): Promise<unknown> {
+async function reportOf(
+  tool: Tool,
+  server: ServerProcess,
+  database: string,
+  variables: readonly string[] = [],
+): Promise<unknown> {
   if (tool.missing !== undefined) throw new Error(tool.missing);
-  const args = [...tool.args, server.address, database];
-  const { stdout } = await execute(tool.command, args, { timeout: DEADLINE_MS });
+  const args = [...variables, tool.command, ...tool.args, server.address, database];
+  const { stdout } = await execute('/usr/bin/env', args, { timeout: DEADLINE_MS });
   return JSON.parse(stdout);
 }
 

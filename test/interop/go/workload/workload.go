@@ -263,8 +263,22 @@ func canceled(db *sql.DB, _ Driver) (any, error) {
 	}
 }
 
-// writers inserts rows from eight goroutines at the same time. After "database is locked" a writer tries again.
+// writers runs concurrent writers. Whether they collide is up to the scheduler, so a test that expects
+// "database is locked" sets WRITE_UNTIL_LOCKED, which repeats the step until that error has occurred.
 func writers(db *sql.DB, driver Driver) (any, error) {
+	for {
+		result, err := writeConcurrently(db, driver)
+		if err != nil || result["locked"] == true || os.Getenv("WRITE_UNTIL_LOCKED") == "" {
+			return result, err
+		}
+		if _, err := db.Exec("DROP TABLE written"); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// writeConcurrently inserts rows from eight goroutines. A writer retries after "database is locked".
+func writeConcurrently(db *sql.DB, driver Driver) (map[string]any, error) {
 	if _, err := db.Exec("CREATE TABLE written (writer INTEGER, n INTEGER)"); err != nil {
 		return nil, err
 	}
