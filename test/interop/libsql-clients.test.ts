@@ -162,13 +162,14 @@ t.test(
   { skip },
   async (t) => {
     const url = `http://${(await daemonFor(t)).address}`;
-    const outputOf = async ([command, ...args]: string[]) =>
-      (await promisify(execFile)(...outside(command, args))).stdout;
-    const [idle, replica] = await Promise.all([
-      outputOf([...python, 'idle', `${url}/app`, '']),
-      outputOf([...node, url, 'none', join(await temporaryDirectory(t), 'replica.db')]),
-    ]);
-    t.equal(idle, '[7, 7, 7]\n');
-    t.match(replica, /embedded server/);
+    const replicaFile = join(await temporaryDirectory(t), 'replica.db');
+    const run = ([command, ...args]: string[]) => promisify(execFile)(...outside(command, args));
+    const pool = run([...python, 'idle', `${url}/app`, '']);
+    // Outlast the stream's idle timeout of 10 s. The timer runs here, because this process shares
+    // the server's clock and Python does not.
+    pool.child.stdout.once('data', () => setTimeout(() => pool.child.stdin.end(), 12_000));
+    const [idle, replica] = await Promise.all([pool, run([...node, url, 'none', replicaFile])]);
+    t.equal(idle.stdout, '7\n7\n7\n');
+    t.match(replica.stdout, /embedded server/);
   },
 );

@@ -4,7 +4,6 @@ import asyncio
 import json
 import select
 import sys
-import time
 
 name, url, token = sys.argv[1:]
 SET_UP = ["CREATE TABLE notes (text)", "CREATE TABLE load (value)"]
@@ -69,12 +68,16 @@ def with_idle_pool():
     import sqlalchemy
 
     engine = sqlalchemy.create_engine(url.replace("http:", "sqlite+libsql:"), pool_pre_ping=True)
-    seen = []
-    for seconds in [0, 12, 0]:
-        time.sleep(seconds)
+
+    def query():
         with engine.connect() as connection:
-            seen.append(connection.execute(sqlalchemy.text("SELECT 7")).scalar())
-    tell(seen)
+            tell(connection.execute(sqlalchemy.text("SELECT 7")).scalar())
+
+    query()
+    # The pool stays idle until the test closes our input.
+    sys.stdin.read()
+    query()
+    query()
 
 
 if name == "libsql":
