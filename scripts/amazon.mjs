@@ -16,7 +16,8 @@ const entry = 'src/archive/amazon.ts';
  */
 export async function buildAmazon(root, out) {
   const sources = [join(root, entry), join(root, 'package-lock.json'), new URL(import.meta.url)];
-  const hash = createHash('sha256');
+  // The cached paths are relative to `root`, and checkouts may share node_modules through a symlink.
+  const hash = createHash('sha256').update(root);
   for (const source of sources) hash.update(readFileSync(source));
   const key = hash.digest('hex');
   const cache = join(root, 'node_modules/.cache/amazon.json');
