@@ -121,6 +121,17 @@ t.test('a comment never swallows the lines that curl -d has joined', async (t) =
   t.match(await curl('-d', 'DELETE FROM t WHERE id = 3 -- cleanup'), '"rowsAffected": 1');
 });
 
+t.test('a program may end a line of SQL in a comment that mentions SQL', async (t) => {
+  await ask(url, 'CREATE TABLE tasks (done)');
+  for (const sql of ['SELECT * FROM tasks', 'DELETE FROM tasks', 'UPDATE tasks SET done = 1;']) {
+    for (const comment of ['rows where done = 0', 'no WHERE needed', 'was:  SELECT 1; COMMIT;']) {
+      t.match(await ask(url, `${sql} -- ${comment}`), { status: 200 }, `${sql} -- ${comment}`);
+    }
+  }
+  const curl = { 'user-agent': 'curl/8.0' };
+  t.equal(await lastLine('SELECT 1 -- rows where name is null', curl), '1');
+});
+
 t.test('a comment in prose is told from one that has swallowed SQL', async (t) => {
   const prose = [
     ...['cleanup', 'cleanup;', 'NOTE: REMOVE BEFORE RELEASE', 'DO NOT RUN ON PROD OR STAGING'],

@@ -1,18 +1,22 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import { mainKeyword } from '../../../base/sql-kinds.ts';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
 import { locationOf } from '../body/place.ts';
 import type { Script } from '../body/script.ts';
 import { HttpError, malformed } from '../http-error.ts';
-import { hidesSql } from './swallowed-sql.ts';
+import { hasJoinedWhere, hidesSql, isPlainProse } from './swallowed-sql.ts';
 
 const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+const SEMICOLON = 0x3b;
 
 /**
  * Rejects a script that would not reach SQLite the way it was written.
  * @throws HttpError
  */
-export function* checkScript(script: Script): Work<void> {
+export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work<void> {
   const { bytes } = script;
   const invalid = yield* firstInvalidByte(bytes);
   if (invalid !== undefined) yield* checkTokens(bytes);
@@ -21,7 +25,8 @@ export function* checkScript(script: Script): Work<void> {
     const { line } = yield* locationOf(bytes, zero);
     throw malformed(`line ${line} has a zero byte, at which SQLite would stop: send SQL as text`);
   }
-  if (mayHaveLostLineEnds(bytes) && (yield* endsInSwallowedSql(script))) {
+  const isOneLine = !bytes.includes(LINE_FEED);
+  if (isOneLine && bytes.includes('--') && (yield* endsInSwallowedSql(script, headers))) {
     const cause =
       'the SQL has no line ends, so its "--" comment hides all that follows. `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`, or end the comment with a line feed';
     if (script.count === 0) throw malformed(`the request has no SQL statement: ${cause}`);
@@ -44,12 +49,13 @@ function* checkTokens(bytes: Buffer): Work<void> {
 }
 
 /**
- * Returns true if the script may have had its newlines stripped, which would turn everything after
- * a `--` into a comment. `curl -d` does this, but so can any other client, so the check looks only
- * at the SQL and not at the request headers.
+ * Returns true if there is a reason, apart from its comment, to suspect that a script once had
+ * several lines: it may come from `curl -d`, or it has line endings that SQLite doesn't recognize.
  */
-function mayHaveLostLineEnds(bytes: Buffer): boolean {
-  return !bytes.includes(LINE_FEED) && bytes.includes('--');
+function mayHaveLostLineEnds(bytes: Buffer, headers: IncomingHttpHeaders): boolean {
+  const isForm = headers['content-type']?.startsWith('application/x-www-form-urlencoded') === true;
+  const isCurl = headers['user-agent']?.startsWith('curl/') === true;
+  return isForm || isCurl || bytes.includes(CARRIAGE_RETURN);
 }
 
 /** How much of a comment is searched for SQL that was commented out by accident. */
@@ -60,12 +66,17 @@ const SEARCHED_BYTES = 16 * 1024;
  * as happens when newlines are stripped. A genuine comment, as in `SELECT 1 -- a note`, doesn't
  * match.
  */
-function* endsInSwallowedSql(script: Script): Work<boolean> {
+function* endsInSwallowedSql(script: Script, headers: IncomingHttpHeaders): Work<boolean> {
   const { bytes, count } = script;
   const end = script.endOf(count - 1);
   const lexer = new SqlLexer(bytes, end);
   while (lexer.nextOfAnyKind() && lexer.end < bytes.length) yield STEP_WORK;
   const comment = bytes.toString('latin1', lexer.start, lexer.start + SEARCHED_BYTES);
   if (!comment.startsWith('--')) return false;
-  return count === 0 || hidesSql(comment);
+  if (count === 0) return true;
+  const keyword = bytes[end - 1] === SEMICOLON ? '' : mainKeyword(bytes, script.startOf(count - 1));
+  // Without their last lines, these statements would change the wrong rows.
+  const isDestructive = keyword === 'UPDATE' || keyword === 'DELETE';
+  if (!mayHaveLostLineEnds(bytes, headers)) return isDestructive && hasJoinedWhere(comment);
+  return hidesSql(comment) && (isDestructive || !isPlainProse(comment));
 }

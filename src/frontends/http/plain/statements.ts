@@ -69,7 +69,7 @@ function isJson(body: Buffer, { request }: Exchange): boolean {
 function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange): Work<Statements> {
   const values = valuesInUrl(exchange);
   const script = yield* Script.split(body, maxStatementBytes, exchange.memory);
-  yield* checkScript(script);
+  yield* checkScript(script, exchange.request.headers);
   const { count } = script;
   if (values.length > 0 && count > 1) {
     throw malformed('parameters in the URL need a single statement: send several ones as JSON');

@@ -54,3 +54,21 @@ export function hidesSql(comment: string): boolean {
   const rest = comment.replace(commentedOut, '--');
   return lineStarts.some((sign) => sign.test(comment)) || syntax.some((sign) => sign.test(rest));
 }
+
+/** Returns true if WHERE is joined to the word before it, which nobody types on purpose. */
+export function hasJoinedWhere(comment: string): boolean {
+  return /[a-z\d]WHERE\s/.test(comment);
+}
+
+/** SQL's punctuation, an uppercase keyword, and a keyword that is indented or joined to a word. */
+const unlikeProse = [
+  /[;=<>]|\)\s?,|,\s?\(/,
+  /(SELECT|INSERT|UPDATE|DELETE|CREATE|DROP|ALTER|COMMIT|FROM|WHERE|AND|OR|JOIN|LIMIT|BY|ON)\b/,
+  /(\S|\s\s|\t)(select|insert|update|delete|create|drop|alter|from|where|join|limit|(order|group) by)\s/,
+  /\r\s*\S/,
+];
+
+/** Returns true for ordinary words, even if they also parse as SQL: "rows where name is null". */
+export function isPlainProse(comment: string): boolean {
+  return !unlikeProse.some((sign) => sign.test(comment));
+}
