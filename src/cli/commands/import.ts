@@ -65,7 +65,7 @@ Examples:
       const { table } = options;
       if (table !== undefined) return importRows(terminal, database, path, { ...options, table });
       const given = forTables.find(
-        (option) => command.getOptionValue(option.attributeName()) !== undefined,
+        (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
       );
       if (given !== undefined) throw new UsageError(`${given.long} needs --table NAME`);
       return importFile(terminal, database, path, options);
