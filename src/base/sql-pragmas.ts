@@ -1,33 +1,124 @@
-/** The pragmas that store their argument in the database. */
-export const storedPragmas: ReadonlySet<string> = new Set([
-  'application_id',
-  'schema_version',
-  'user_version',
-]);
+/** What the server and the client need to know about a pragma. */
+export interface PragmaTraits {
+  /**
+   * What the pragma changes when it is given an argument:
+   * - `nothing`: the argument names what to report, or is ignored.
+   * - `connection`: a setting, which has to follow the session to other threads and servers.
+   * - `database`: data, which is committed or rolled back with the transaction.
+   */
+  readonly changes: 'nothing' | 'connection' | 'database';
+  /** When the pragma may write to the database. */
+  readonly writes?: 'withArgument' | 'always';
+  /** The cache from which SQLite computes the result, and which must be refreshed first. */
+  readonly reports?: 'schema' | 'integrity';
+  /** The value is separate for each database of a connection. */
+  readonly perDatabase?: true;
+  /** SQLite returns the new value when it is set. */
+  readonly confirms?: true;
+  /** The setting cannot affect a plain read, which may therefore run on a shared connection. */
+  readonly readNeutral?: true;
+  /** The server accepts a value, because setup scripts often set one, but it has no effect. */
+  readonly ignored?: true;
+  /** A new value takes effect only outside a transaction, or only before the lock is requested. */
+  readonly setBefore?: 'transaction' | 'lock';
+  /**
+   * The forms that clients may not use. Those on temporary databases would bypass the emulation in
+   * connection-pragmas.ts, which sees only the main database.
+   */
+  readonly denied?: 'set' | 'setOnTemporary' | 'onTemporary';
+}
 
-/** The pragmas whose results SQLite computes from its cached schema at prepare time. */
-export const schemaPragmas: ReadonlySet<string> = new Set([
-  'foreign_key_check',
-  'foreign_key_list',
-  'index_info',
-  'index_list',
-  'index_xinfo',
-  'table_info',
-  'table_list',
-  'table_xinfo',
-]);
+const report = { changes: 'nothing' } as const;
+const schemaReport = { ...report, reports: 'schema' } as const;
+const integrityReport = { ...report, reports: 'integrity' } as const;
+const fixed = { changes: 'nothing', ignored: true } as const;
+const setting = { changes: 'connection' } as const;
+const neutralSetting = { ...setting, readNeutral: true } as const;
+const ignoredSetting = { ...neutralSetting, ignored: true } as const;
+const stored = { changes: 'database', writes: 'withArgument', perDatabase: true } as const;
+const maintenance = { changes: 'database', writes: 'always' } as const;
 
-export const integrityPragmas: ReadonlySet<string> = new Set(['integrity_check', 'quick_check']);
+/** Every pragma of SQLite. A test compares this table with `PRAGMA pragma_list`. */
+export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
+  analysis_limit: { ...neutralSetting, confirms: true },
+  application_id: stored,
+  auto_vacuum: { ...neutralSetting, writes: 'withArgument', perDatabase: true },
+  automatic_index: setting,
+  busy_timeout: { ...ignoredSetting, setBefore: 'lock', denied: 'onTemporary' },
+  // The memory of the page cache is shared by all clients.
+  cache_size: { ...ignoredSetting, denied: 'setOnTemporary' },
+  cache_spill: { ...neutralSetting, perDatabase: true },
+  case_sensitive_like: setting,
+  cell_size_check: setting,
+  checkpoint_fullfsync: neutralSetting,
+  collation_list: report,
+  compile_options: report,
+  count_changes: setting,
+  data_version: report,
+  database_list: report,
+  defer_foreign_keys: neutralSetting,
+  empty_result_callbacks: setting,
+  encoding: fixed,
+  foreign_key_check: schemaReport,
+  foreign_key_list: schemaReport,
+  foreign_keys: { ...neutralSetting, setBefore: 'transaction' },
+  freelist_count: report,
+  full_column_names: setting,
+  fullfsync: neutralSetting,
+  function_list: report,
+  // The heap limits apply to the whole engine, which all clients share.
+  hard_heap_limit: { ...setting, denied: 'set' },
+  ignore_check_constraints: neutralSetting,
+  incremental_vacuum: maintenance,
+  index_info: schemaReport,
+  index_list: schemaReport,
+  index_xinfo: schemaReport,
+  integrity_check: integrityReport,
+  journal_mode: { ...fixed, denied: 'setOnTemporary' },
+  journal_size_limit: { ...ignoredSetting, perDatabase: true, confirms: true },
+  legacy_alter_table: neutralSetting,
+  locking_mode: { ...fixed, denied: 'onTemporary' },
+  max_page_count: { ...setting, perDatabase: true },
+  mmap_size: { ...ignoredSetting, perDatabase: true, confirms: true },
+  module_list: report,
+  optimize: maintenance,
+  page_count: report,
+  page_size: { ...fixed, denied: 'setOnTemporary' },
+  pragma_list: report,
+  query_only: neutralSetting,
+  quick_check: integrityReport,
+  read_uncommitted: { ...ignoredSetting, denied: 'onTemporary' },
+  recursive_triggers: neutralSetting,
+  reverse_unordered_selects: setting,
+  schema_version: stored,
+  secure_delete: { ...neutralSetting, perDatabase: true, confirms: true },
+  short_column_names: setting,
+  shrink_memory: report,
+  soft_heap_limit: { ...setting, denied: 'set' },
+  synchronous: { ...ignoredSetting, denied: 'setOnTemporary' },
+  table_info: schemaReport,
+  table_list: schemaReport,
+  table_xinfo: schemaReport,
+  temp_store: ignoredSetting,
+  temp_store_directory: setting,
+  threads: { ...neutralSetting, confirms: true },
+  trusted_schema: setting,
+  user_version: stored,
+  wal_autocheckpoint: { ...ignoredSetting, denied: 'setOnTemporary' },
+  wal_checkpoint: { ...fixed, denied: 'onTemporary' },
+  writable_schema: setting,
+};
 
 /**
- * The pragmas that do not change the state of the connection, even when given an argument. Their
- * argument either names a table or affects the database itself.
+ * Looks up a pragma by its lower-case name. An unknown one counts as a setting, which is the safe
+ * assumption for a client whose server has a newer SQLite.
  */
-export const databasePragmas: ReadonlySet<string> = new Set([
-  ...storedPragmas,
-  ...schemaPragmas,
-  ...integrityPragmas,
-  'incremental_vacuum',
-  'optimize',
-  'wal_checkpoint',
-]);
+export function pragmaTraits(name: string): PragmaTraits {
+  return (Object.hasOwn(pragmaTable, name) ? pragmaTable[name] : undefined) ?? setting;
+}
+
+/** Interprets the argument of a Boolean pragma. As in SQLite, anything unrecognized means off. */
+export function isOn(argument: string): boolean {
+  if (/^\+?\d/.test(argument)) return (Number(argument) | 0) !== 0;
+  return /^(on|yes|true)$/i.test(argument);
+}

@@ -1,8 +1,5 @@
 import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../base/sql-kinds.ts';
-import { storedPragmas } from '../base/sql-pragmas.ts';
-
-/** The pragmas that can modify the database with or without an argument. */
-const writingPragmas: ReadonlySet<string> = new Set(['incremental_vacuum', 'optimize']);
+import { pragmaTraits } from '../base/sql-pragmas.ts';
 
 const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SAVEPOINT']);
 
@@ -14,9 +11,8 @@ export function mayWrite(sql: string): boolean {
   if (onlyReads(sql) || otherControlWords.has(firstKeyword(sql))) return false;
   const pragma = pragmaOf(sql);
   if (pragma === undefined) return true;
-  const { argument, name } = pragma;
-  const isStored = storedPragmas.has(name) || name === 'auto_vacuum';
-  return writingPragmas.has(name) || (argument !== undefined && isStored);
+  const { writes } = pragmaTraits(pragma.name);
+  return writes === 'always' || (writes === 'withArgument' && pragma.argument !== undefined);
 }
 
 /**

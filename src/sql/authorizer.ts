@@ -1,3 +1,4 @@
+import { pragmaTraits } from '../base/sql-pragmas.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Return codes:
@@ -5,29 +6,6 @@ import type { WasmMemory } from './engines/wasm-memory.ts';
 const action = { delete: 9, insert: 18, pragma: 19, update: 23, attach: 24 } as const;
 const allow = 0;
 export const deny = 1;
-
-/** `setter` denies a pragma only when it sets a value. `always` denies it in every form. */
-type Refusal = 'setter' | 'always';
-
-/**
- * Pragmas that clients may not use on temporary databases. On the main database, the server
- * emulates them (see connection-pragmas.ts) and SQLite never executes them.
- */
-const refusedPragmas: Readonly<Record<string, Refusal>> = {
-  journal_mode: 'setter',
-  page_size: 'setter',
-  synchronous: 'setter',
-  wal_autocheckpoint: 'setter',
-  wal_checkpoint: 'always',
-  busy_timeout: 'always',
-  read_uncommitted: 'always',
-  locking_mode: 'always',
-  // Clients may not resize the page cache, because its memory is shared by all of them.
-  cache_size: 'setter',
-};
-
-/** Pragmas that limit the memory of the whole engine, which all clients share. */
-const refusedSettings: ReadonlySet<string> = new Set(['hard_heap_limit', 'soft_heap_limit']);
 
 /**
  * A virtual table that exposes the raw pages of the database file. Writing to it could corrupt the
@@ -74,13 +52,12 @@ function pragmaRefused(
   second: number,
   database: number,
 ): boolean {
-  const name = text(memory, first);
+  const { denied } = pragmaTraits(text(memory, first));
   const sets = second !== 0;
-  if (sets && refusedSettings.has(name)) return true;
+  if (sets && denied === 'set') return true;
   const schema = text(memory, database);
   if (schema === '' || schema === 'main') return false;
-  const refusal = Object.hasOwn(refusedPragmas, name) ? refusedPragmas[name] : undefined;
-  return refusal === 'always' || (refusal === 'setter' && sets);
+  return denied === 'onTemporary' || (denied === 'setOnTemporary' && sets);
 }
 
 function text(memory: WasmMemory, pointer: number): string {

@@ -1,3 +1,4 @@
+import { isOn } from '../base/sql-pragmas.ts';
 import type { MainFile } from '../vfs/files/main-file.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaAnswer } from '../vfs/files/vfs.ts';
@@ -128,10 +129,6 @@ function safetyLevel(argument: string): number {
   if (!/^\d/.test(argument)) return names[argument.toLowerCase()] ?? 1;
   const level = integer(argument) & 7;
   return level === 7 ? 0 : level;
-}
-
-function isOn(argument: string): boolean {
-  return /^(on|yes|true)$/i.test(argument) || integer(argument) !== 0;
 }
 
 function temporaryStore(argument: string): number {

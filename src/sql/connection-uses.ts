@@ -1,13 +1,7 @@
-import { integrityPragmas, schemaPragmas, storedPragmas } from '../base/sql-pragmas.ts';
+import { pragmaTraits } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
-import {
-  ConnectionSettings,
-  confirmingPragmas,
-  databaseSettings,
-  isSetting,
-  readNeutralSettings,
-} from './connection-settings.ts';
+import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
@@ -102,13 +96,13 @@ export class ConnectionUses {
   /** True if the current statement reads a virtual table that exposes connection state. */
   introspects = false;
   /**
-   * True if the current statement uses a pragma that reports the schema (see `schemaPragmas`),
+   * True if the current statement uses a pragma that reports the schema (see `PragmaTraits`),
    * directly or as a table-valued function.
    */
   showsSchema = false;
   /**
    * True if the current statement uses a pragma that checks the database's integrity (see
-   * `integrityPragmas`), directly or as a table-valued function.
+   * `PragmaTraits`), directly or as a table-valued function.
    */
   checksIntegrity = false;
   /** True if the current statement writes to a schema table, as CREATE, ALTER and DROP do. */
@@ -249,8 +243,9 @@ export class ConnectionUses {
   }
 
   #noteCachedAnswer(pragma: string): void {
-    this.showsSchema ||= schemaPragmas.has(pragma);
-    this.checksIntegrity ||= integrityPragmas.has(pragma);
+    const { reports } = pragmaTraits(pragma);
+    this.showsSchema ||= reports === 'schema';
+    this.checksIntegrity ||= reports === 'integrity';
   }
 
   #noteFunction(name: string): void {
@@ -261,20 +256,21 @@ export class ConnectionUses {
   }
 
   #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
+    const { changes, confirms = false, perDatabase, readNeutral } = pragmaTraits(name);
     this.pragmaCount++;
     this.#noteCachedAnswer(name);
     this.analyzes ||= name === 'optimize';
-    this.confirms = argument !== undefined && confirmingPragmas.has(name);
+    this.confirms = argument !== undefined && confirms;
     if (argument === undefined) return;
-    if (isOfTemporary && (databaseSettings.has(name) || storedPragmas.has(name))) {
+    if (isOfTemporary && perDatabase) {
       this.#customize();
       return;
     }
     // SQLite ignores changes to `foreign_keys` inside a transaction.
-    if (!isSetting(name) || (name === 'foreign_keys' && this.#inTransaction())) return;
+    if (changes !== 'connection' || (name === 'foreign_keys' && this.#inTransaction())) return;
     this.settings.set(name, argument);
     this.changed = true;
-    this.customized ||= !readNeutralSettings.has(name);
+    this.customized ||= !readNeutral;
   }
 }
 

@@ -11,7 +11,7 @@ import {
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
 import type { SqlText } from '../../../src/base/sql-lexer.ts';
-import { databasePragmas } from '../../../src/base/sql-pragmas.ts';
+import { pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
 /** The SQL functions whose results depend on earlier statements on the same connection. */
@@ -100,10 +100,10 @@ function countersIn(statement: SqlText): Counter[] {
 function settingOf(statement: SqlText): Effects['setting'] {
   // SQLite applies a PRAGMA setting at prepare time, even under EXPLAIN.
   const pragma = pragmaOf(statement, skipExplain(statement).start);
-  if (pragma?.argument === undefined || databasePragmas.has(pragma.name)) return undefined;
-  // Don't record `auto_vacuum` as a connection setting, because replaying it on another connection
-  // would write to the database.
-  if (pragma.name === 'auto_vacuum') return undefined;
+  if (pragma?.argument === undefined) return undefined;
+  const { changes, writes } = pragmaTraits(pragma.name);
+  // A setting that also writes to the database must not be replayed on another connection.
+  if (changes !== 'connection' || writes !== undefined) return undefined;
   const sql = typeof statement === 'string' ? statement : Buffer.from(statement).toString();
   return { ...pragma, sql };
 }

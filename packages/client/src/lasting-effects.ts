@@ -1,22 +1,6 @@
+import { isOn, pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
-
-/**
- * The PRAGMAs that servers accept but ignore. They are accepted because setup scripts often contain
- * them. Since they have no effect, it does not matter which pooled connection runs them.
- */
-const ignoredSettings: ReadonlySet<string> = new Set([
-  'busy_timeout',
-  'cache_size',
-  'journal_mode',
-  'journal_size_limit',
-  'locking_mode',
-  'mmap_size',
-  'page_size',
-  'synchronous',
-  'temp_store',
-  'wal_autocheckpoint',
-]);
 
 /**
  * Rejects statements that leave state behind on the connection, since later calls may run on a
@@ -28,7 +12,7 @@ export function refuseLastingEffects(statements: readonly Effects[]): void {
   let isOpen = false;
   for (const { control, setting, temporary } of statements) {
     if (temporary !== undefined) throw needsSession(temporary);
-    if (setting !== undefined && !ignoredSettings.has(setting.name)) {
+    if (setting !== undefined && !pragmaTraits(setting.name).ignored) {
       // `defer_foreign_keys` is allowed inside a transaction, because SQLite resets it when the
       // transaction ends.
       const endsWithText = isOpen && setting.name === 'defer_foreign_keys';
@@ -49,10 +33,7 @@ export function refuseInTransaction(statements: readonly Effects[]): void {
   for (const { control, setting } of statements) {
     // Reject an attempt to turn foreign keys off. SQLite silently ignores this PRAGMA inside a
     // transaction, so a subsequent DROP TABLE would still cascade its deletes to other tables.
-    if (
-      setting?.name === 'foreign_keys' &&
-      !['ON', 'YES', 'TRUE', '1'].includes(setting.argument ?? '')
-    ) {
+    if (setting?.name === 'foreign_keys' && !isOn(setting.argument ?? '')) {
       throw needsSession('PRAGMA foreign_keys');
     }
     if (control?.action !== 'commit' && control?.action !== 'rollback') continue;
