@@ -78,8 +78,6 @@ export class PeerTls {
     this.#acceptor.accept(
       socket,
       (secure, { certificate, problem }) => {
-        // An error on a socket without an error listener would crash the process.
-        secure.on('error', () => {});
         if (certificate !== undefined && this.#mayConnect(certificate.name)) {
           this.#awaitConnect(secure, this.#names && certificate.hosts, refuse);
           return;

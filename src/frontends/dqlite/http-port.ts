@@ -16,7 +16,7 @@ interface Acceptor {
     socket: Socket,
     secured: (socket: Socket, client?: TlsClient) => void,
     failed: (error: Error) => void,
-  ): Socket;
+  ): void;
 }
 
 export interface HttpPortDependencies {
@@ -69,18 +69,18 @@ function startHttps(
   acceptor: Acceptor,
   deps: HttpPortDependencies,
 ): Accepted {
-  let http: Accepted | undefined;
-  const secure = acceptor.accept(
+  const handshaking: Accepted = { socket, stage: 'silent' };
+  acceptor.accept(
     socket,
-    (_, client) => {
-      http = startHttp(secure, { ...origin, tls: client }, deps);
+    (secure, client) => {
+      deps.replaced(startHttp(secure, { ...origin, tls: client }, deps), handshaking);
     },
     ({ message }) => {
       const reason = `the TLS handshake failed: ${message}`;
       deps.audit.record('refused', { client: origin.address, reason });
     },
   );
-  return acceptedAs(secure, () => http);
+  return handshaking;
 }
 
 /** Returns the listener's entry for a connection whose protocol may not have started yet. */

@@ -124,15 +124,17 @@ export class OtherProtocols {
       },
     };
     this.#places.enter(group, socket, (place) => {
-      secured = this.#shakeHands(tls, socket, origin, first, place);
-      if (secured !== undefined) this.#deps.replaced(secured, waiting);
+      this.#shakeHands(tls, socket, origin, first, place, (connection) => {
+        secured = connection;
+        this.#deps.replaced(connection, waiting);
+      });
     });
     return waiting;
   }
 
   /**
-   * Starts the TLS handshake. Returns undefined if the connection is from a peer and was handed to
-   * the Raft thread.
+   * Performs the TLS handshake, and passes the connection to `secured`. A connection from a peer is
+   * handed to the Raft thread instead.
    */
   #shakeHands(
     { acceptor }: ServerTls,
@@ -140,25 +142,25 @@ export class OtherProtocols {
     origin: ClientOrigin,
     first: Buffer,
     place: HandshakeSlot,
-  ): Accepted | undefined {
+    secured: (connection: Accepted) => void,
+  ): void {
     const { accept, adoptTls, audit } = this.#deps;
     if (isFromServer(first) && adoptTls(socket, first)) {
       place.took(0);
-      return undefined;
+      return;
     }
     socket.unshift(first);
-    let connection: Accepted | undefined;
     let startedAt = 0;
     // Measure how long Node takes to start the handshake, which it does between these two
     // `nextTick` callbacks.
     process.nextTick(() => {
       startedAt = performance.now();
     });
-    const secure = acceptor.accept(
+    acceptor.accept(
       socket,
-      (_, client) => {
+      (secure, client) => {
         if (client.certificate !== undefined) place.leave();
-        connection = accept(secure, { ...origin, tls: client });
+        secured(accept(secure, { ...origin, tls: client }));
       },
       (error) => {
         const reason = `the TLS handshake failed: ${reasonOf(error)}`;
@@ -166,12 +168,6 @@ export class OtherProtocols {
       },
     );
     process.nextTick(() => place.took(performance.now() - startedAt));
-    return {
-      socket: secure,
-      get stage() {
-        return connection?.stage ?? 'silent';
-      },
-    };
   }
 
   #refuse(socket: Socket, { address }: ClientOrigin, reason: string, answer?: string | Buffer) {

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net';
-import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
+import { Handshaker } from './handshaker.ts';
 import type { ServerTlsOptions } from './server-tls.ts';
-import { awaitHandshake } from './tls-acceptor.ts';
 
 export interface HttpTlsOptions extends Pick<ServerTlsOptions, 'audit' | 'logger'> {
   readonly files: KeyPair;
@@ -13,7 +13,7 @@ export interface HttpTlsOptions extends Pick<ServerTlsOptions, 'audit' | 'logger
 
 interface Loaded {
   readonly pair: KeyPair;
-  readonly context: SecureContext;
+  readonly handshaker: Handshaker;
   readonly endMs: number;
 }
 
@@ -45,18 +45,13 @@ export class HttpTls {
     return this.#loaded.endMs;
   }
 
-  /** Starts a handshake. See `TlsAcceptor.accept`. */
+  /** Starts a handshake. See `Handshaker.accept`. */
   accept(
     socket: Socket,
     secured: (socket: TLSSocket) => void,
     failed: (error: Error) => void,
-  ): TLSSocket {
-    const secure = new TLSSocket(socket, {
-      isServer: true,
-      secureContext: this.#loaded.context,
-      ALPNProtocols: ['http/1.1', 'http/1.0'],
-    });
-    return awaitHandshake(secure, () => secured(secure), failed);
+  ): void {
+    this.#loaded.handshaker.accept(socket, secured, failed);
   }
 
   /** Reloads the certificate and key. Existing connections are unaffected. */
@@ -90,7 +85,8 @@ async function load(files: KeyPair): Promise<Loaded> {
   const pair = await readKeyPair(files, 'renew it');
   try {
     const endMs = Date.parse(ownCertificate(pair).validTo);
-    return { pair, endMs, context: createSecureContext({ ...pair, minVersion: 'TLSv1.2' }) };
+    const handshaker = new Handshaker({ ...pair, ALPNProtocols: ['http/1.1', 'http/1.0'] });
+    return { pair, endMs, handshaker };
   } catch (cause) {
     throw new UsageError(`TLS cannot use ${files.cert}: ${(cause as Error).message}`, { cause });
   }

@@ -1,9 +1,10 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { commonNameIn, hostsIn } from '../certificates/description.ts';
 import { certificateEndEvent } from './certificate-end.ts';
 import { authoritiesOf, type TlsCredentials } from './credentials.ts';
+import { Handshaker } from './handshaker.ts';
 import { noCertificate, peerProtocol } from './peer-protocol.ts';
 import { earliestExpiry, presentedChain, trustPath } from './trust-path.ts';
 
@@ -26,8 +27,6 @@ export interface ClientCertificate {
   /** The earliest expiry of the certificate and the CAs in its chain. */
   readonly validUntil: Date;
 }
-
-const HANDSHAKE_TIMEOUT_MS = 20_000;
 
 /**
  * Certificates expire by the wall clock, but timers don't follow adjustments of the wall clock.
@@ -57,8 +56,8 @@ interface Trust {
  * soon as that happens.
  */
 interface Tickets {
-  readonly context: SecureContext;
-  /** The CAs that `context` trusts. */
+  readonly handshaker: Handshaker;
+  /** The CAs that `handshaker` trusts. */
   readonly ca: string;
   /**
    * The certificate chains of the clients that may hold a session ticket, keyed by the fingerprint
@@ -131,35 +130,30 @@ export class TlsAcceptor {
     return closed;
   }
 
-  /**
-   * Starts the handshake. Any bytes already read from `socket` must have been put back with
-   * `unshift`. Calls either `secured` or `failed`, unless the client disconnects first.
-   */
+  /** Starts a handshake. See `Handshaker.accept`. */
   accept(
     socket: Socket,
     secured: (socket: TLSSocket, client: TlsClient) => void,
     failed: (error: Error) => void,
-  ): TLSSocket {
+  ): void {
     if (Date.now() >= this.#nextExpiryMs) this.closeOutdated();
     const tickets = this.#tickets;
-    const secure = new TLSSocket(socket, {
-      isServer: true,
-      secureContext: tickets.context,
-      requestCert: true,
-      rejectUnauthorized: false,
-      ALPNProtocols: [peerProtocol, 'http/1.1', 'http/1.0'],
-    });
-    return awaitHandshake(secure, () => secured(secure, this.#identify(secure, tickets)), failed);
+    tickets.handshaker.accept(
+      socket,
+      (secure) => secured(secure, this.#identify(secure, tickets)),
+      failed,
+    );
   }
 
   /** @param tickets the ticket keys that were current when the handshake began */
   #identify(socket: TLSSocket, tickets: Tickets): TlsClient {
-    const problem = problemOf(socket);
     // Call this only once per socket, because Node returns the presented chain only from the first
     // call.
     const leaf = socket.getPeerX509Certificate();
-    if (leaf === undefined || problem !== undefined) {
-      return { certificate: undefined, problem: problem ?? noCertificate };
+    if (leaf === undefined) return { certificate: undefined, problem: noCertificate };
+    if (!socket.authorized) {
+      const problem = problems[String(socket.authorizationError)] ?? untrusted;
+      return { certificate: undefined, problem };
     }
     const trust = socket.isSessionReused()
       ? this.#resume(leaf, tickets)
@@ -242,40 +236,14 @@ export class TlsAcceptor {
   }
 }
 
-/**
- * Waits for the handshake on an inbound connection. Calls either `secured` or `failed`, unless the
- * client disconnects first.
- */
-export function awaitHandshake(
-  secure: TLSSocket,
-  secured: () => void,
-  failed: (error: Error) => void,
-): TLSSocket {
-  const timer = setTimeout(() => {
-    secure.destroy(new Error('the client did not complete the TLS handshake'));
-  }, HANDSHAKE_TIMEOUT_MS).unref();
-  secure.once('close', () => clearTimeout(timer));
-  secure.once('error', failed);
-  secure.once('secure', () => {
-    clearTimeout(timer);
-    secure.off('error', failed);
-    // After the handshake, Node reports TLS errors such as a corrupt record only through this
-    // event, unless the socket belongs to a `tls.Server`. Without a handler, the connection would
-    // stay open and buffer all further input in memory.
-    secure.once('_tlsError', (error: Error) => secure.destroy(error));
-    secured();
-  });
-  return secure;
-}
-
 function newTickets(credentials: TlsCredentials): Tickets {
-  // A session can be resumed only in the context that created it.
-  const context = createSecureContext({
+  const handshaker = new Handshaker({
     ...credentials,
-    minVersion: 'TLSv1.2',
-    sessionIdContext: 'dqlited',
+    requestCert: true,
+    rejectUnauthorized: false,
+    ALPNProtocols: [peerProtocol, 'http/1.1', 'http/1.0'],
   });
-  return { context, ca: credentials.ca, holders: new Map() };
+  return { handshaker, ca: credentials.ca, holders: new Map() };
 }
 
 function isSameChain(one: Chain, other: Chain): boolean {
@@ -294,19 +262,3 @@ const problems: { readonly [code: string]: string } = {
   CERT_NOT_YET_VALID: 'has a certificate that is not valid yet',
   INVALID_PURPOSE: 'has a certificate that is not for clients',
 };
-
-/**
- * Returns the reason why OpenSSL rejected a client's certificate, or undefined if it accepted it.
- * Node.js exposes this only for the sockets of a `tls.Server`, so this uses the private
- * `socket._handle`. Node 20 to 26 have it. On a release without it, every certificate is rejected.
- */
-function problemOf(socket: TLSSocket): string | undefined {
-  const { _handle: handle } = socket as unknown as {
-    _handle: { verifyError?: () => NodeJS.ErrnoException | null | undefined } | null;
-  };
-  if (typeof handle?.verifyError !== 'function') return 'cannot be checked on this Node.js';
-  const error = handle.verifyError();
-  if (!error) return undefined;
-  if (socket.getPeerX509Certificate() === undefined) return noCertificate;
-  return problems[error.code ?? ''] ?? untrusted;
-}
