@@ -97,6 +97,7 @@ const longFiles = [
   'operations/observe/log-secrets',
   'portable/refused-writes',
   'runtime/sockets/reading',
+  'runtime/fallbacks',
   'cluster/raft-thread/raft-thread',
   'cluster/peers/peer-outlet',
   'storage/arriving',

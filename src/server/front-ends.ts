@@ -13,6 +13,7 @@ import { loadNativeAddon } from '../native/addon.ts';
 import { serveControl } from '../operations/observe/control.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientReading } from '../runtime/sockets/client-reading.ts';
+import { probeSockets } from '../runtime/sockets/probes.ts';
 import type { StartReading } from '../runtime/sockets/reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -91,6 +92,7 @@ export class FrontEnds {
     const { config, logger } = this.#deps;
     const { operations, resources } = this.#modules;
     const { access, directory, httpListener, httpTls, identity, listener, tls } = resources;
+    await probeSockets(loadNativeAddon().addon, this.#startReading, (tls ?? httpTls) !== undefined);
     await listener.serve(config.listen ?? identity.address, (socket) =>
       this.#connections.accept(socket),
     );

@@ -34,6 +34,7 @@ import {
 } from '../operations/observe/status-report.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
+import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { ProcessMeter } from '../runtime/process/process-sample.ts';
@@ -374,6 +375,7 @@ export class ServerOperations implements Operations {
       engine: sql.engine.build,
       disk: disk.backend,
       diskReason: disk.reason,
+      fallbacks: fallbacksInUse(),
       lacksSpace: transition.lacksSpace === true,
       state: transition.state,
       role: servers.find((server) => server.id === id)?.role,

@@ -1,77 +1,53 @@
 import { execFile } from 'node:child_process';
-import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { nodeRelease } from '../interop/tools.ts';
 import { program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { ciOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
 const execute = promisify(execFile);
 
-/** The oldest release that package.json allows, and the newest one. */
-const releases = ['20.19.0', '26.15.0'];
+// test/plan.ts runs this file on the oldest supported Node.js and on the one that we ship.
+// biome-ignore lint/style/noProcessEnv: the servers inherit this, and warn of future deprecations
+process.env.NODE_PENDING_DEPRECATION = '1';
 
-// The first run downloads the releases.
-t.setTimeout(600_000);
-
-for (const version of releases) {
-  const release = ciOnly.skip ? { missing: ciOnly.skip } : nodeRelease(version);
-  t.test(
-    `three servers run and stop on Node.js ${version}`,
-    { skip: release.missing ?? false },
-    async (t) => {
-      if (release.missing === undefined) useNode(release.command);
-      const cluster = await TestCluster.of(t, 3);
-      const sql = 'CREATE TABLE a (v); INSERT INTO a VALUES (42); SELECT v FROM a';
-      const { stdout } = await execute(
-        ...outside(program, ['sql', '--servers', cluster.addresses.join(), 'app', sql]),
-      );
-      t.match(stdout, /^42$/m);
-      t.match(await typed(cluster.addresses.join(), 'SELECT v + 1 FROM a;\r\u0004'), /^ *43\r$/m);
-      for (const address of cluster.addresses) {
-        const answer = await fetch(`http://${address}/app`, {
-          method: 'POST',
-          body: 'SELECT v FROM a',
-        });
-        t.strictSame(await answer.json(), [{ v: 42 }]);
-      }
-
-      for (const { process } of cluster.nodes) t.equal(await process.stop(), 0);
-      for (const { process } of cluster.nodes) {
-        const lines = process.log().trimEnd().split('\n').map(parsed);
-        t.equal(lines.at(-1)?.msg, 'stopped');
-        t.same(
-          lines.filter(({ plain }) => plain),
-          [],
-          'every line of the log is JSON',
-        );
-        const ofNode = lines.filter(({ msg }) => msg === 'Node.js warning');
-        const deprecated = 'process.binding() is deprecated. Please use public APIs instead.';
-        t.same(
-          ofNode.map(({ err }) => err?.message),
-          [deprecated, deprecated],
-          'Node.js gives one known warning in each thread, and no other',
-        );
-        t.notMatch(process.log(), 'their bytes are relayed');
-        t.notMatch(process.log(), 'HTTP has no fast path');
-      }
-    },
+t.test(`three servers run and stop on Node.js ${process.version}`, async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const sql = 'CREATE TABLE a (v); INSERT INTO a VALUES (42); SELECT v FROM a';
+  const { stdout } = await execute(
+    ...outside(program, ['sql', '--servers', cluster.addresses.join(), 'app', sql]),
   );
-}
+  t.match(stdout, /^42$/m);
+  t.match(await typed(cluster.addresses.join(), 'SELECT v + 1 FROM a;\r\u0004'), /^ *43\r$/m);
+  for (const address of cluster.addresses) {
+    const answer = await fetch(`http://${address}/app`, {
+      method: 'POST',
+      body: 'SELECT v FROM a',
+    });
+    t.strictSame(await answer.json(), [{ v: 42 }]);
+  }
+  for (const node of cluster.nodes) {
+    t.strictSame((await cluster.status(node)).fallbacks, [], 'every private interface works');
+  }
 
-/**
- * Makes future child processes use this Node.js release, with warnings for pending deprecations.
- */
-function useNode(command: string): void {
-  // biome-ignore lint/style/noProcessEnv: this is how an operator chooses the Node that runs a program
-  Object.assign(process.env, {
-    // biome-ignore lint/style/noProcessEnv: see above
-    PATH: `${dirname(command)}:${process.env.PATH}`,
-    NODE_PENDING_DEPRECATION: '1',
-  });
-}
+  for (const { process } of cluster.nodes) t.equal(await process.stop(), 0);
+  for (const { process } of cluster.nodes) {
+    const lines = process.log().trimEnd().split('\n').map(parsed);
+    t.equal(lines.at(-1)?.msg, 'stopped');
+    t.same(
+      lines.filter(({ plain }) => plain),
+      [],
+      'every line of the log is JSON',
+    );
+    const ofNode = lines.filter(({ msg }) => msg === 'Node.js warning');
+    const deprecated = 'process.binding() is deprecated. Please use public APIs instead.';
+    t.same(
+      ofNode.map(({ err }) => err?.message),
+      [deprecated, deprecated],
+      'Node.js gives one known warning in each thread, and no other',
+    );
+  }
+});
 
 /**
  * Types into an interactive shell, and returns everything on the screen. Rejects if the shell

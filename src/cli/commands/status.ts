@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import type { AsideStatus } from '../../operations/observe/status.ts';
+import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
 import { type AnyStatus, localOverview } from '../local-overview.ts';
 import { type LocalServerOptions, withLocalServer } from '../local-server.ts';
@@ -56,6 +57,7 @@ function statusText(status: AnyStatus): string {
     ['port', portText(status)],
     ['version', `${status.version}, ${status.engine}`],
     ['disk', diskText(status)],
+    ['fallbacks', fallbacksText(status)],
     ['process', `${status.processId}, up ${duration(status.uptimeMs)}`],
     ['data', status.dataDir],
     [
@@ -91,6 +93,14 @@ These files may be the only copy of acknowledged writes. To read them as SQLite 
   dqlited dump --all --servers ${READING_ADDRESS} recovered
 Then stop that server, and move the folder out of the data directory. No server deletes it.
 `;
+}
+
+/** Describes what is slower because of the server's Node.js. Returns undefined if nothing is. */
+function fallbacksText({ fallbacks: names = [] }: AnyStatus): string | undefined {
+  if (names.length === 0) return undefined;
+  // A newer server may report a name that this program does not know.
+  const effects: Readonly<Record<string, string>> = fallbacks;
+  return `slower on this Node.js: ${names.map((name) => effects[name] ?? name).join('; ')}`;
 }
 
 /** Describes who can use the port. */

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { system } from '../../native/system.ts';
+import { hasFallenBack } from '../../runtime/process/fallbacks.ts';
 import { readIntoSlabs } from '../../runtime/sockets/static-reads.ts';
 
 /**
@@ -89,6 +90,7 @@ export class DescriptorSender {
    * undefined, leaving the socket intact, if it cannot be moved.
    */
   send(number: number, socket: Socket): Buffer | undefined {
+    if (hasFallenBack('socket-handover')) return undefined;
     const handle = handleOf(socket);
     if (this.#pipe === undefined || handle === undefined) return undefined;
     const leftover = stopReading(socket, handle);
@@ -120,8 +122,12 @@ export class DescriptorSender {
     this.#listening = listening;
     listening.onconnection = (_status, accepted) => {
       if (accepted === undefined) return;
-      if (this.#accepted) accepted.close();
-      else this.#accept(accepted);
+      try {
+        if (this.#accepted) accepted.close();
+        else this.#accept(accepted);
+      } catch {
+        this.#confirm(false);
+      }
     };
     if (listening.bind(this.address.name) !== 0 || listening.listen(1) !== 0) this.#confirm(false);
     listening.unref();
@@ -153,10 +159,14 @@ export class DescriptorSender {
   }
 
   #sendHandle(number: number, handle: Handle, sent: () => void): boolean {
-    const request = new (writeBinding().WriteWrap)();
-    request.oncomplete = sent;
     const text = String(number).padStart(NUMBER_LENGTH, '0');
-    return this.#pipe?.writeUtf8String(request, text, handle) === 0;
+    try {
+      const request = new (writeBinding().WriteWrap)();
+      request.oncomplete = sent;
+      return this.#pipe?.writeUtf8String(request, text, handle) === 0;
+    } catch {
+      return false;
+    }
   }
 }
 
@@ -219,9 +229,13 @@ export class DescriptorReceiver {
     const request = new PipeConnectWrap();
     request.oncomplete = (status) => {
       if (status !== 0) return this.close();
-      pipe.writeUtf8String(new (writeBinding().WriteWrap)(), token);
-      pipe.onread = (bytes) => this.#received(pipe, bytes);
-      pipe.readStart();
+      try {
+        pipe.writeUtf8String(new (writeBinding().WriteWrap)(), token);
+        pipe.onread = (bytes) => this.#received(pipe, bytes);
+        pipe.readStart();
+      } catch {
+        this.close();
+      }
     };
     pipe.connect(request, name);
   }

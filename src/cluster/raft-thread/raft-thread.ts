@@ -4,6 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { CheckpointedMachine } from '../../pages/checkpoint-port.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
+import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
 import { Channel } from '../../threads/channel.ts';
@@ -219,6 +220,7 @@ export class RaftThread {
     await started;
     this.#isStarting = false;
     if (await this.#descriptors.works()) return;
+    fallBack('socket-handover');
     this.#descriptors.close();
     this.#deps.logger.warn(
       {},

@@ -24,6 +24,11 @@ export type Status = {
   readonly disk: string;
   /** Why a faster disk I/O backend is not in use. Empty if the one in use is the fastest. */
   readonly diskReason: string;
+  /**
+   * The private interfaces of Node.js that do not work on this server, which therefore uses slower
+   * fallbacks. Older releases omit this field.
+   */
+  readonly fallbacks?: readonly string[];
   /** Whether the disk is full. This server accepts no writes until space is freed. */
   readonly lacksSpace: boolean;
   readonly state: string;

@@ -1,4 +1,4 @@
-import { setFlagsFromString } from 'node:v8';
+import { setV8Flag } from './v8-flags.ts';
 
 /**
  * Makes V8 start a full GC when the heap has grown by 350% since the last one. The default of about
@@ -35,10 +35,7 @@ const lateShrinking = '--memory-reducer-delay-ms=60000';
  */
 const noPretenuring = '--no-allocation-site-pretenuring';
 
-/**
- * The options that `setHeapOptions` sets. If a future V8 version removes one, it prints an error
- * and continues without it.
- */
+/** The options that `setHeapOptions` sets. */
 export const heapOptions: readonly string[] = [
   growth,
   keptLayouts,
@@ -57,7 +54,7 @@ export const heapOptions: readonly string[] = [
  */
 export function setHeapOptions(hasSmallHeaps = false): void {
   for (const option of heapOptions) {
-    setFlagsFromString(option === growth && hasSmallHeaps ? smallGrowth : option);
+    setV8Flag(option === growth && hasSmallHeaps ? smallGrowth : option);
   }
 }
 
@@ -66,5 +63,5 @@ export function setHeapOptions(hasSmallHeaps = false): void {
  * allocating in the old generation.
  */
 export function disablePretenuring(): void {
-  setFlagsFromString(noPretenuring);
+  setV8Flag(noPretenuring);
 }

@@ -1,5 +1,6 @@
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapStatistics } from 'node:v8';
 import { collectGarbage } from './idle-garbage.ts';
+import { setV8Flag } from './v8-flags.ts';
 
 /** The interval at which a thread checks its external buffer memory. */
 const checkIntervalMs = 50;
@@ -10,7 +11,7 @@ const checkIntervalMs = 50;
  * must be set again afterwards.
  */
 export function keepYoungHeapSmall(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
+  setV8Flag('--semi-space-growth-factor=1');
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
+import { hasFallenBack } from '../process/fallbacks.ts';
 import { binding, handleOf, type StreamHandle, type WriteRequest } from './stream-binding.ts';
 
 /**
@@ -143,7 +144,7 @@ function lengthOf(bytes: Uint8Array | readonly Uint8Array[]): number {
  * time, and relies on the stream to enforce that.
  */
 export function canWriteDirectly(socket: Socket): boolean {
-  if ('encrypted' in socket) return false;
+  if ('encrypted' in socket || hasFallenBack('direct-writes')) return false;
   const handle = handleOf(socket);
   return binding !== undefined && handle?.writeBuffer !== undefined && handle.writev !== undefined;
 }

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import type { NativeAddon } from '../../native/addon.ts';
+import { hasFallenBack } from '../process/fallbacks.ts';
 import { descriptorOf } from './socket-handle.ts';
 
 /**
@@ -69,6 +70,7 @@ export class SocketBatch {
    * socket.
    */
   add(socket: Socket, member: BatchMember): BatchedSocket | undefined {
+    if (hasFallenBack('batched-reads')) return undefined;
     const number = this.#numberFor(socket);
     if (number === undefined) return undefined;
     const reader = this.#reader;

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { hasFallenBack } from '../process/fallbacks.ts';
 
 /**
  * The internal handle of an open socket. `socket._handle` is not a public API, but exists in
@@ -21,6 +22,7 @@ interface Inside {
  * expose it.
  */
 export function descriptorOf(socket: Socket): number | undefined {
+  if (hasFallenBack('socket-handles')) return undefined;
   const descriptor = (socket as unknown as Inside)._handle?.fd ?? -1;
   return descriptor < 0 ? undefined : descriptor;
 }
@@ -39,5 +41,5 @@ export function takeHandle(socket: Socket): SocketHandle | undefined {
 
 /** Returns true if the handle can read into a caller-supplied buffer (the `onread` option). */
 export function canReadIntoMemory(handle: SocketHandle | null | undefined): handle is SocketHandle {
-  return typeof handle?.useUserBuffer === 'function';
+  return typeof handle?.useUserBuffer === 'function' && !hasFallenBack('socket-handles');
 }

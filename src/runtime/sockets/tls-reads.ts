@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { NativeAddon } from '../../native/addon.ts';
+import { hasFallenBack } from '../process/fallbacks.ts';
 import { Inbox } from './inbox.ts';
 import type { Reading, TlsRecords } from './reading.ts';
 import { copyToSlab } from './slab-copies.ts';
@@ -86,7 +87,8 @@ class TlsReading implements Reading, BatchMember {
       else if (count === END_OF_STREAM) this.#endSoon();
       else readByStream.call(handle);
     };
-    if (batching !== undefined) this.#joinBatch(batching, socket);
+    if (batching !== undefined && !hasFallenBack('openssl-hooks'))
+      this.#joinBatch(batching, socket);
     this.resume();
   }
 
