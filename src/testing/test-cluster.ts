@@ -5,11 +5,8 @@ import { DataFolder } from './data-folder.ts';
 import { freePorts } from './free-ports.ts';
 import { TestServer } from './test-server.ts';
 
-/**
- * Short timeouts for tests. The election timeout is 15 times `networkLatency`, so the servers
- * detect a failed leader in about half a second instead of the default 3 s.
- */
-const defaultSettings: ServerSettings = { networkLatency: 30, roleInterval: 200 };
+/** Roles are assigned sooner than by default, so that a test waits less for its cluster. */
+const defaultSettings: ServerSettings = { roleInterval: 200 };
 
 /** The polling interval of `leader`. */
 const POLL_MS = 5;

@@ -100,6 +100,7 @@ t.test('a rename may take longer than a transaction may be idle', async (t) => {
 });
 
 t.test('when the leader changes or followers are slow', async (t) => {
+  // The leader must stay in office while both followers are paused.
   const cluster = await TestCluster.of(t, 3, ['--network-latency', '1000']);
   const proxy = await FaultyProxy.before(t, cluster.addresses);
   const direct = (...args: string[]) => dqlited([...args, '-s', cluster.addresses.join()]);

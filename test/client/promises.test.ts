@@ -26,7 +26,7 @@ t.test('the documentation still makes these promises', async (t) => {
 });
 
 t.test('they hold while leaders are killed', async (t) => {
-  const cluster = await TestCluster.of(t, 3, ['--network-latency', '50']);
+  const cluster = await TestCluster.of(t, 3);
   const open = opener(cluster.addresses, (close) => t.teardown(close));
   const observer = await open();
   let told = (await cluster.leader()).address;

@@ -56,7 +56,7 @@ async function threeServers(t: Test): Promise<ServerCommand[]> {
   for (let id = 1; id <= 3; id++) {
     const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
     const joining = id === 1 ? [] : ['--join', `127.0.0.1:${commands[0]?.port}`];
-    const all = [...flags, '--network-latency', '30', ...joining];
+    const all = [...flags, ...joining];
     const command = daemonCommand({ directory, id, port, flags: all });
     running.push(await startServer(command));
     commands.push(command);

@@ -4,7 +4,6 @@ import type { ServerSettings } from '../../src/embedded/index.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { packageModule } from '../support/embedded.ts';
 import { freePort } from '../support/server-process.ts';
-import { LATENCY_MS } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 const { startServer } = await packageModule('server');
@@ -50,8 +49,7 @@ t.test('an application talks to its own server without a socket', async (t) => {
 t.test('it goes on with the other servers when its own has ended', async (t) => {
   const all = await Promise.all([1, 2, 3].map(() => settingsFor(t)));
   const cluster = all.map(({ address }) => address);
-  const settings = { cluster, networkLatency: LATENCY_MS };
-  const servers = await Promise.all(all.map((own) => startServer({ ...own, ...settings })));
+  const servers = await Promise.all(all.map((own) => startServer({ ...own, cluster })));
   t.teardown(() => Promise.all(servers.map((server) => server.stop())));
   const database = await servers[0]?.connect('app');
   await database?.exec('CREATE TABLE n (v)');

@@ -79,13 +79,7 @@ t.test(
     const random = seededRandom(seed);
     const folder = await temporaryDirectory(t);
     const snapshots = ['--snapshot-threshold', '30', '--snapshot-trailing', '30'];
-    const servers = await Listed.of(t, 3, [
-      '--network-latency',
-      '100',
-      '--memory',
-      '4MiB',
-      ...snapshots,
-    ]);
+    const servers = await Listed.of(t, 3, ['--memory', '4MiB', ...snapshots]);
     await servers.startAll();
     const { addresses } = servers;
     const all = addresses.join(',');

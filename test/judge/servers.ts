@@ -30,7 +30,7 @@ export class Servers {
 
   /** @param program the `dqlited` executable to run */
   static async start(t: Test, program: string, flags: readonly string[] = []): Promise<Servers> {
-    const cluster = await TestCluster.empty(t, ['--network-latency', '50', ...flags]);
+    const cluster = await TestCluster.empty(t, flags);
     cluster.command = program;
     for (let i = 0; i < 3; i++) await cluster.add();
     await cluster.untilRoles({ voter: 3 });

@@ -40,7 +40,7 @@ function eventSource(t: Test, url: string): (wanted: RegExp) => Promise<void> {
 }
 
 t.test('three servers', async (t) => {
-  const cluster = await startTestCluster(3, { networkLatency: 100 });
+  const cluster = await startTestCluster(3);
   t.teardown(() => cluster.stop());
   const database = await cluster.connect('app', { exactlyOnce: true, timeoutMs: 120_000 });
   t.teardown(() => database.close());

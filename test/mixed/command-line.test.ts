@@ -11,7 +11,7 @@ t.test(
   'the commands `dump`, `cluster list` and `cluster remove --force` work with C servers',
   { skip: cNodeMissing() ?? false, timeout: 180_000 },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: 22700, latencyMs: 200 });
+    const cluster = await MixedCluster.create(t, { firstPort: 22700 });
     const first = await cluster.add('C');
     const servers = ['--servers', first.address];
 

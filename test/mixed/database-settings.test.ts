@@ -8,7 +8,7 @@ t.test(
   'a C server carries the settings of databases, from the log into its snapshots',
   { skip: cNodeMissing() ?? false, timeout: 180_000 },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: 22780, latencyMs: 200 });
+    const cluster = await MixedCluster.create(t, { firstPort: 22780 });
     const first = await cluster.add('dqlited');
     const c = await cluster.add('C');
     const run = (...args: string[]) => dqlited(['database', ...args, '-s', c.address]);

@@ -8,7 +8,7 @@ import { shellProgram } from '../interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { ciOnly } from '../support/settings.ts';
 import { Data } from './data.ts';
-import { LATENCY_MS, MixedCluster } from './mixed-cluster.ts';
+import { MixedCluster } from './mixed-cluster.ts';
 import { startOn } from './start-on.ts';
 
 // These tests start many processes, which is slow on a busy machine.
@@ -23,9 +23,7 @@ t.test('the daemon finishes a join that a go-dqlite application has begun', asyn
   await writeFile(join(directory, 'info.yaml'), self);
   await writeFile(join(directory, 'cluster.yaml'), `- ${self.replaceAll('\n', '\n  ').trim()}\n`);
   await writeFile(join(directory, 'join'), '');
-  await startOn(t, port, [
-    ...['--data-dir', directory, '--join', first.address, '--network-latency', String(LATENCY_MS)],
-  ]);
+  await startOn(t, port, [...['--data-dir', directory, '--join', first.address]]);
   const roles = await cluster.roles();
 
   t.equal(roles.get(77n), 'spare', 'the server is a member when it is ready');

@@ -9,14 +9,12 @@ import { type Member, MixedCluster } from './mixed-cluster.ts';
 t.setTimeout(300_000);
 
 const FIRST_PORT = 21880;
-/** The configured network latency is high enough that a busy machine does not cause an election. */
-const LATENCY_MS = 200;
 
 t.test(
   'a C server that hangs during a transfer to it does not depose the leader when it wakes',
   { skip: cNodeMissing() ?? false },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: FIRST_PORT, latencyMs: LATENCY_MS });
+    const cluster = await MixedCluster.create(t, { firstPort: FIRST_PORT });
     const leader = await cluster.add('dqlited');
     await cluster.add('dqlited');
     const hung = await cluster.add('C');

@@ -16,7 +16,7 @@ const MISSED_WRITES = 80;
 
 /** Sets up a cluster in which server 1 leads, and a live query on server 2 has seen a write. */
 async function followed(t, firstPort: number) {
-  const cluster = await MixedCluster.create(t, { firstPort, latencyMs: 200 });
+  const cluster = await MixedCluster.create(t, { firstPort });
   await cluster.add('dqlited');
   const follower = await cluster.add('dqlited', 'standby');
   const set = (n: number) => cluster.exec('app', `UPDATE t SET n = ${n}`);

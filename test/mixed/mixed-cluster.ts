@@ -33,7 +33,7 @@ export interface MixedOptions {
    * than this needs a snapshot to catch up.
    */
   readonly snapshotEvery?: number;
-  /** The network latency that the servers assume. Their election timeout is 15 times this value. */
+  /** Overrides the default timing with an election timeout of 15 times this network latency. */
   readonly latencyMs?: number;
   /** Puts server N into failure domain N - 1. Otherwise all servers are in domain 0. */
   readonly apart?: boolean;
@@ -41,11 +41,6 @@ export interface MixedOptions {
   readonly flags?: readonly string[];
 }
 
-/**
- * The network latency that the servers assume by default. They derive from it an election timeout
- * of 450 ms (15 times the latency), which is longer than any stall on the test clock.
- */
-export const LATENCY_MS = 30;
 const DEADLINE_MS = 30_000;
 const ATTEMPT_MS = 5000;
 const PAUSE_MS = 30;
@@ -257,19 +252,20 @@ export class MixedCluster {
 
   #commandOf(member: Omit<Member, 'process'>): ServerCommand {
     const { id, port, directory, kind } = member;
-    const { snapshotEvery: every = 20, latencyMs = LATENCY_MS, apart = false } = this.#options;
+    const { snapshotEvery: every = 20, latencyMs, apart = false } = this.#options;
     const domain = apart ? Number(id) - 1 : 0;
     if (kind === 'C') {
       const options = [
         `threshold=${every}`,
         `trailing=${every}`,
-        `latency=${latencyMs}`,
+        ...(latencyMs === undefined ? [] : [`latency=${latencyMs}`]),
         `domain=${domain}`,
       ];
       return cNodeCommand({ directory, port, id: Number(id), options });
     }
     const flags = [
-      ...['--network-latency', String(latencyMs), '--no-role-management'],
+      ...(latencyMs === undefined ? [] : ['--network-latency', String(latencyMs)]),
+      '--no-role-management',
       ...noDiskHandover,
       ...['--failure-domain', String(domain)],
       ...['--snapshot-threshold', String(every), '--snapshot-trailing', String(every)],

@@ -17,13 +17,6 @@ const page = readFileSync(join(import.meta.dirname, '../../docs/migration.md'), 
 
 /** The address 10.0.0.N:9001 in docs/migration.md maps to local port FIRST_PORT + N. */
 const FIRST_PORT = 21980;
-/**
- * The servers' election timeout is 15 times this network latency, or 750 ms. It has to be that long
- * because the migration guide assumes a particular leader, so a busy machine must not cause
- * elections.
- */
-const LATENCY_MS = 50;
-
 /** Executes the commands in docs/migration.md on this machine. */
 export class Operator {
   readonly #directory: string;
@@ -36,7 +29,7 @@ export class Operator {
 
   /** Starts with three C servers, at 10.0.0.1 to 10.0.0.3. */
   static async ofCCluster(t: Test): Promise<Operator> {
-    const options = { firstPort: FIRST_PORT + 1, snapshotEvery: 200, latencyMs: LATENCY_MS };
+    const options = { firstPort: FIRST_PORT + 1, snapshotEvery: 200 };
     const cluster = await MixedCluster.create(t, options);
     const operator = new Operator(cluster.directory);
     t.teardown(() => operator.stopAllBut([]));
@@ -114,19 +107,17 @@ export class Operator {
   }
 
   async #startC(id: number, port: number): Promise<void> {
-    const options = [`latency=${LATENCY_MS}`];
     const directory = this.#directoryFor(port);
-    await this.#start(cNodeCommand({ id, port, directory, options }));
+    await this.#start(cNodeCommand({ id, port, directory }));
   }
 
   async #startDqlited(args: readonly string[]): Promise<void> {
     const port = portOf(args[args.indexOf('--address') + 1] ?? '');
     const { command } = daemonCommand({ directory: '', port });
     const flags = args.with(args.indexOf('--data-dir') + 1, this.#directoryFor(port));
-    const latency = ['--network-latency', String(LATENCY_MS)];
     await this.#start({
       command,
-      args: [...flags, ...latency, ...noDiskHandover],
+      args: [...flags, ...noDiskHandover],
       port,
       ready: 'ready',
     });

@@ -11,7 +11,6 @@ import type { ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
 import { untilAcknowledged } from '../support/unknown-outcome.ts';
 import { disagreements } from './images.ts';
-import { LATENCY_MS } from './mixed-cluster.ts';
 import { startOn } from './start-on.ts';
 
 // These tests start many processes, which is slow on a busy machine.
@@ -140,7 +139,7 @@ async function startSample(t: Test, sample: Sample): Promise<ServerProcess[]> {
   return Promise.all(
     sample.servers.map(async ([name, port], i) => {
       const flags = [
-        ...['--data-dir', join(base, name), '--network-latency', String(LATENCY_MS)],
+        ...['--data-dir', join(base, name)],
         ...(sample.isAnonymous ? ['--id', String(i + 1), '--address', `127.0.0.1:${port}`] : []),
       ];
       return startOn(t, port, flags);
@@ -160,15 +159,7 @@ t.test('the directory of a go-dqlite application needs no flag but --data-dir', 
   const ports = [23901, 23902, 23903, 23904];
   const known = await Promise.all(ports.map((_, i) => readIdentity(join(base, `n${i + 1}`))));
   await Promise.all(
-    ports.map((port, i) => {
-      const flags = [
-        '--data-dir',
-        join(base, `n${i + 1}`),
-        '--network-latency',
-        String(LATENCY_MS),
-      ];
-      return startOn(t, port, flags);
-    }),
+    ports.map((port, i) => startOn(t, port, ['--data-dir', join(base, `n${i + 1}`)])),
   );
   const servers = ports.map((port) => `127.0.0.1:${port}`);
   const { members } = await new Cluster(servers).members(AbortSignal.timeout(20_000));

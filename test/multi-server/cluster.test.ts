@@ -1,7 +1,7 @@
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
-import { ELECTION_TIMEOUT_MS, type Node, TestCluster } from '../support/test-cluster.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
@@ -71,9 +71,7 @@ t.test('a cluster of three', async (t) => {
       await cluster.start(leader);
     }
     await load.stop();
-    t.comment(
-      `kill -9 to the next acknowledged write: ${pauses.join(', ')} ms; election timeout ${ELECTION_TIMEOUT_MS} ms`,
-    );
+    t.comment(`kill -9 to the next acknowledged write: ${pauses.join(', ')} ms`);
     t.strictSame(await load.check(), allWell);
     const elections = (await termOf(cluster)) - term;
     t.ok(load.failed.length <= 4 * elections, 'an election fails one write of each client at most');
@@ -186,7 +184,8 @@ t.test('a cluster of three', async (t) => {
     // Wait until the standby has been promoted to voter. The removed server is still running, and
     // must not disrupt the leader with elections.
     await cluster.untilRoles({ voter: 3, standby: 0 });
-    await new Promise((resolve) => setTimeout(resolve, 4 * ELECTION_TIMEOUT_MS));
+    const longestElectionTimeoutMs = 3000;
+    await new Promise((resolve) => setTimeout(resolve, 4 * longestElectionTimeoutMs));
     t.equal((await cluster.status(leader)).term, term);
     t.match((await cluster.status(removed)).noLeaderBecause ?? '', /not a member/);
     await load.stop();

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { ciOnly, numberSetting } from '../support/settings.ts';
-import { ELECTION_TIMEOUT_MS, type Node, TestCluster } from '../support/test-cluster.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { allWell } from './acknowledgements.ts';
 import { GoLoad, goLoadMissing } from './go-load.ts';
 
@@ -63,9 +63,7 @@ t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) 
       await cluster.start(leader);
     }
     await load.stop();
-    t.comment(
-      `kill -9 to the next acknowledged write: ${pauses.join(', ')} ms; election timeout ${ELECTION_TIMEOUT_MS} ms`,
-    );
+    t.comment(`kill -9 to the next acknowledged write: ${pauses.join(', ')} ms`);
     t.strictSame(load.failed, [], 'the driver repeats writes whose outcome it does not know');
     t.strictSame(await load.check(), allWell);
   });

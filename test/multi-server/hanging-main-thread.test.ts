@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { startDaemon } from '../support/daemon.ts';
-import { LATENCY_MS, type Node, noDiskHandover, TestCluster } from '../support/test-cluster.ts';
+import { type Node, noDiskHandover, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(240_000);
@@ -15,7 +15,7 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
     directory,
     id,
     port: node.process.port,
-    flags: ['--network-latency', String(LATENCY_MS), ...noDiskHandover],
+    flags: noDiskHandover,
     preload: join(import.meta.dirname, 'hang-on-signal.mjs'),
   });
   const { processId } = node.process;

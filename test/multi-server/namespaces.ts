@@ -5,7 +5,7 @@ import { askControl } from '../../src/operations/observe/control.ts';
 import type { Status } from '../../src/operations/observe/status.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { LATENCY_MS, noDiskHandover } from '../support/test-cluster.ts';
+import { noDiskHandover } from '../support/test-cluster.ts';
 
 const program = join(import.meta.dirname, '../../bin/dqlited');
 const PORT = 9001;
@@ -169,7 +169,7 @@ export class SeparateHosts {
     const list = Array.from({ length: count }, (_, at) => `${this.#subnet}.${at + 1}:${PORT}`);
     const args = [
       ...['start', '--insecure', '--data-dir', this.#directory(number)],
-      ...['--cluster', list.join(), '--network-latency', String(LATENCY_MS), ...this.#flags],
+      ...['--cluster', list.join(), ...this.#flags],
     ];
     return startServer({
       command: 'ip',

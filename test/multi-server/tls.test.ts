@@ -39,10 +39,9 @@ async function finish(t: Test, load: Load): Promise<void> {
 }
 
 t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
-  // Block the main thread for longer than the election timeout. With these flags, an election
-  // starts 1.5 s (15 times the network latency) after the leader's last message, and a statement
+  // Block the main thread for longer than the election timeout. With these flags, a statement
   // runs on the main thread for up to 5 s.
-  const times = ['--network-latency', '100', '--statement-timeout', '5000', '--sql-threads', '0'];
+  const times = ['--statement-timeout', '5000', '--sql-threads', '0'];
   const cluster = await TestCluster.of(t, 3, [...server.flags, ...times], dial);
   const servers = cluster.addresses;
   const database = await connect({ servers, database: 'app', tls: client.texts });

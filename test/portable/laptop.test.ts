@@ -108,7 +108,7 @@ t.test('an embedded server and a test cluster work', laptop, async (t) => {
     own.close();
     await server.stop();
 
-    const cluster = await startTestCluster(3, { networkLatency: 200 });
+    const cluster = await startTestCluster(3);
     const database = await cluster.connect('app', { timeoutMs: 100_000 });
     await database.exec('CREATE TABLE t AS SELECT 42 AS answer');
     const leader = await cluster.leader();

@@ -33,7 +33,7 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
   },
   async (_, { process: { processId } }) => {
     process.kill(processId, 'SIGSTOP');
-    await pause(1500);
+    await pause(2500);
     process.kill(processId, 'SIGCONT');
   },
   async (cluster, leader) => {
@@ -44,7 +44,7 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
 
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
   t.comment(`SERIALIZABILITY_SEED=${seed}`);
-  const cluster = await TestCluster.of(t, 3, ['--network-latency', '40']);
+  const cluster = await TestCluster.of(t, 3);
   const setUp = await SqlConnection.open((await cluster.leader()).process.port, 'app');
   await setUp.exec(
     'CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB); CREATE TABLE receipts (id INTEGER PRIMARY KEY, value)',

@@ -255,8 +255,7 @@ async function cluster(
   const base = await temporaryDirectory(t);
   const start = async (number: number, flags: readonly string[]): Promise<Member> => {
     const directory = join(base, String(number));
-    const all = ['--network-latency', '20', ...flags];
-    const daemon = await startDaemon({ directory, id: number, flags: all });
+    const daemon = await startDaemon({ directory, id: number, flags });
     t.teardown(() => daemon.kill());
     return Object.assign(daemon, { directory });
   };

@@ -6,16 +6,8 @@ import { askControl } from '../../src/operations/observe/control.ts';
 import type { Status } from '../../src/operations/observe/status.ts';
 import { startDaemon, temporaryDirectory } from './daemon.ts';
 import { lastingPort, type ServerProcess } from './server-process.ts';
-import { numberSetting } from './settings.ts';
 import { until } from './until.ts';
 
-/**
- * The network latency that test servers assume. Their election timeout is 15 times this, or 3 s by
- * default, so a busy machine causes an election only if the leader gets no CPU time for that long.
- */
-export const LATENCY_MS = numberSetting('LATENCY_MS', 200);
-/** The election timeout that results from this latency. */
-export const ELECTION_TIMEOUT_MS = 15 * LATENCY_MS;
 /**
  * Disables the slow-disk handover. All tests share one disk, so their load can make a leader's disk
  * look slow and cause a leader change that the test does not expect.
@@ -31,7 +23,10 @@ export interface Node {
   process: ServerProcess;
 }
 
-/** A cluster of daemons, each in its own process. */
+/**
+ * A cluster of daemons, each in its own process. They run with the default settings, except for
+ * `noDiskHandover`. A test should override the election timing only if that is its subject.
+ */
 export class TestCluster {
   readonly nodes: Node[] = [];
   /**
@@ -49,8 +44,7 @@ export class TestCluster {
   private constructor(t: Test, base: string, flags: readonly string[]) {
     this.#t = t;
     this.#base = base;
-    const timing = ['--network-latency', String(LATENCY_MS), '--role-interval', '200'];
-    this.#flags = [...timing, ...noDiskHandover, ...flags];
+    this.#flags = [...noDiskHandover, ...flags];
   }
 
   /**
