@@ -40,6 +40,7 @@ const longFiles = [
   'cli/table-import/dialects',
   'cli/table-import/guesses',
   'cli/table-import/round-trip',
+  'cli/table-import/stable-results',
   'cli/exports',
   'cli/packages',
   'cli/setup',

@@ -33,6 +33,7 @@ const infinities: ReadonlyMap<string, NumberValue> = new Map([
   ['-Inf', { type: 'float', value: Number.NEGATIVE_INFINITY }],
 ]);
 const ipAddress = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$/;
+const threeDigitList = /^\d{3}(?:,\d{3})*$/;
 const currency = /^\s*(?:\p{Sc}|[A-Z]{3})|(?:\p{Sc}|%|[A-Z]{3})\s*$/gu;
 
 /** How a file writes its numbers. */
@@ -81,13 +82,17 @@ export class CsvColumn {
   readonly declared: DeclaredColumn | undefined;
   /** The first cell whose value depends on whether the decimal mark is a point or a comma. */
   ambiguous: string | undefined;
+  /** Whether a cell has a nonzero fraction if its point is a decimal point. */
+  hasFractions = false;
   #paddedAmbiguous: string | undefined;
+  /** The first cell such as 101,102,103 or 10.100.200.100. */
+  #firstList: string | undefined;
   /** The first cell that is neither a number nor an identifier made of digits, such as 007. */
   #firstText: string | undefined;
   /** Counts of the non-empty cells, in total and by kind. */
-  readonly #counts = { all: 0, numbers: 0, blobs: 0, bareNegatives: 0 };
+  readonly #counts = { all: 0, numbers: 0, blobs: 0, negatives: 0, bareNegatives: 0, lists: 0 };
   readonly #rounded = new Tally();
-  /** Integers such as (125) that were read as negative, in a column without a declared type. */
+  /** Amounts such as (8.50) that were read as negative. */
   readonly #negated = new Tally();
   readonly #addresses = new Tally();
   #zeros = new TrailingZeros();
@@ -101,14 +106,12 @@ export class CsvColumn {
   readonly #isNumeric: boolean;
   readonly #isTextual: boolean;
   readonly #nullText: string | undefined;
-  /**
-   * Whether `--null ''` was given. Cells are then read exactly as dqlited's own CSV output writes
-   * them, so that an export round-trips.
-   */
+  readonly #converts: boolean;
+  /** See `CsvRows.isExact`. */
   readonly #isExact: boolean;
   readonly #readings: Readonly<Record<DecimalMark, Reading>>;
 
-  constructor(declared: DeclaredColumn | undefined, options: TableOptions) {
+  constructor(declared: DeclaredColumn | undefined, options: TableOptions, isExact: boolean) {
     const kind = declared?.kind ?? 'any';
     this.declared = declared;
     // For declared types such as DATE or JSON, pass the cells as text and let SQLite's affinity
@@ -117,7 +120,8 @@ export class CsvColumn {
     this.#isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
     this.#expectation = declared?.expectation ?? 'nothing';
     this.#nullText = options.null;
-    this.#isExact = options.null === '';
+    this.#isExact = isExact;
+    this.#converts = options.convert !== false;
     this.#readings = {
       '.': new Reading(notationOf('.', options.thousands)),
       ',': new Reading(notationOf(',', options.thousands)),
@@ -136,9 +140,10 @@ export class CsvColumn {
     counts.all++;
     if (withPoint || withComma) {
       counts.numbers++;
-      if (counts.bareNegatives === counts.all - 1 && isBareNegative(cell)) counts.bareNegatives++;
+      this.#learnShape(cell);
+      this.hasFractions ||= withPoint?.type === 'float' && !Number.isInteger(withPoint.value);
       if (this.#groupCounts.size < 2) this.#groupCounts.add(cell.split(/[.,]/).length);
-    } else if (this.#isExact && blobLiteralIn(cell)) counts.blobs++;
+    } else if (this.#isExact && this.#converts && blobLiteralIn(cell)) counts.blobs++;
     else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
     this.#learnAmount(cell, withPoint, withComma);
     // Ignore a non-numeric cell in a numeric column, so that it doesn't rule out the notation that
@@ -183,12 +188,25 @@ export class CsvColumn {
   }
 
   /**
-   * Whether the column's only numbers are cells such as (1) and (2), which are then more likely to
-   * be text than negative amounts.
+   * Whether the column's only cells in accounting notation are ones such as (1) or 2019-, which may
+   * be footnotes or ranges, and so stay text.
    */
   get hasOnlyBareNegatives(): boolean {
-    const { all, bareNegatives } = this.#counts;
-    return !(this.#isNumeric || this.#isTextual) && all > 0 && bareNegatives === all;
+    const { bareNegatives, negatives } = this.#counts;
+    return !(this.#isNumeric || this.#isTextual) && negatives > 0 && bareNegatives === negatives;
+  }
+
+  /** A cell that may be a list or an IP address, if nothing shows that the column holds numbers. */
+  get possibleList(): string | undefined {
+    return !this.#isNumeric && this.#counts.lists === this.#counts.all
+      ? this.#firstList
+      : undefined;
+  }
+
+  /** Whether a later cell could change how the cells seen so far are read. */
+  get needsFullScan(): boolean {
+    const isOpen = this.ambiguous !== undefined && this.hasNumbersWith('.');
+    return this.hasOnlyBareNegatives || (isOpen && this.declared?.kind === 'integer');
   }
 
   /** Returns the warnings about the cells that have been read since the last call to `reset`. */
@@ -204,7 +222,7 @@ export class CsvColumn {
       ),
       ...this.#negated.warnings(
         (values) =>
-          `${name} has whole numbers that were read as negative: ${values} (a TEXT column keeps them as they are)`,
+          `${name} has amounts that were read as negative: ${values} (--no-convert turns this off)`,
       ),
     ];
     if (declared !== undefined && declared.kind !== 'any') return warnings;
@@ -213,9 +231,9 @@ export class CsvColumn {
         `${name} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`,
       );
     }
-    if (this.hasOnlyBareNegatives) {
+    if (this.hasOnlyBareNegatives && this.#firstText === undefined) {
       warnings.push(
-        `${name} has only cells like (1) or 1-, and is TEXT (an INTEGER column reads them as negative numbers)`,
+        `${name} has cells like (1) or 1-, and is TEXT (an INTEGER column reads them as negative numbers)`,
       );
     }
     return warnings;
@@ -271,7 +289,7 @@ export class CsvColumn {
    */
   reader(style: NumberStyle): CellReader {
     const [nullText, isExact] = [this.#nullText, this.#isExact];
-    const kind = this.declared?.kind;
+    const kind = this.declared?.isUnencoded ? 'any' : this.declared?.kind;
     const type = this.typeWith(style.mark);
     const isNull = (cell: string, isQuoted: boolean): boolean =>
       cell === nullText && !(isExact && isQuoted);
@@ -281,7 +299,7 @@ export class CsvColumn {
         isNull(cell, isQuoted) || (!isExact && isBlank(cell)) ? nullValue : textValue(cell);
     }
     if (type === 'BLOB' || (type === 'TEXT' && !this.#isNumeric)) {
-      const takesBlobs = isExact && (type === 'BLOB' || kind === 'any');
+      const takesBlobs = isExact && this.#converts && (type === 'BLOB' || kind === 'any');
       return (cell, isQuoted) => {
         if (isNull(cell, isQuoted)) return nullValue;
         const blob = takesBlobs ? blobLiteralIn(cell) : undefined;
@@ -292,9 +310,8 @@ export class CsvColumn {
       };
     }
     const readNumber = this.#numberReader(style, type);
-    // Decide whether blank cells are kept as text instead of becoming NULL. They are kept in a new
-    // column that has only blank cells, because that column is created as TEXT.
-    const keepsBlanks = kind === undefined ? type === 'empty' : isExact && kind === 'any';
+    // In an export, a blank cell that is not NULL is a string, if the column can hold one.
+    const keepsBlanks = isExact && (kind === undefined ? type === 'empty' : kind === 'any');
     return (cell, isQuoted, line) => {
       if (keepsBlanks && cell.trim() === '')
         return isNull(cell, isQuoted) ? nullValue : textValue(cell);
@@ -324,7 +341,8 @@ export class CsvColumn {
       if (number !== undefined && (isNumeric || fits(type, number))) {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
         if (!isNumeric && ipAddress.test(cell)) this.#addresses.add(shown(cell), line);
-        if (!isNumeric && number.type === 'integer' && isAccountingNegative(cell)) {
+        if (isAccountingNegative(cell)) {
+          if (!isNumeric && this.#counts.negatives === 0) throw new MisleadingSample();
           this.#negated.add(shown(cell), line);
         }
         return number;
@@ -334,7 +352,21 @@ export class CsvColumn {
     };
   }
 
+  /** Counts the numeric cells that could also be something other than a number. */
+  #learnShape(cell: string): void {
+    const counts = this.#counts;
+    if (isAccountingNegative(cell)) {
+      counts.negatives++;
+      if (isBareNegative(cell)) counts.bareNegatives++;
+    }
+    if (counts.lists === counts.all - 1 && (threeDigitList.test(cell) || ipAddress.test(cell))) {
+      counts.lists++;
+      if (cell.split(/[.,]/).length > 2) this.#firstList ??= cell;
+    }
+  }
+
   #numberIn(cell: string, { notation }: Reading): NumberValue | undefined {
+    if (!this.#converts && isAccountingNegative(cell)) return undefined;
     const number = numberIn(cell, notation, this.#expectation);
     if (number !== undefined) return number;
     return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;

@@ -13,6 +13,8 @@ import {
 const comparedRows = 50;
 /** The title block above a table rarely has more key-value lines than this. */
 const usualPairs = 10;
+/** Beyond this many key-value lines, shape alone does not make a block a title. */
+const maxTitlePairs = 30;
 /** Matches the keys in the summary at the top of a bank statement or report. */
 const summaryKey =
   /\b(account|bank|iban|bic|sort code|holder|owner|customer|client|name|statement|report|period|date|from|to|balance|currency|created|generated|exported|von|bis|compte|titulaire|solde|devise)\b|konto|kunde|inhaber|zeitraum|datum|saldo|währung|erstellt|sortierung/i;
@@ -120,7 +122,40 @@ export function findHeader(
     }
     hasTable ||= hasSameLength && record.cells.length > 1;
   }
-  return choice;
+  const header = choice.rival === undefined ? undefined : headerBelowTitle(records, dialect);
+  return header === undefined ? choice : { header, rival: undefined };
+}
+
+/**
+ * Settles a tie by shape: the header is the first record that fills the table's width, if the lines
+ * above it have one cell each or are set apart by an empty line. Returns undefined if the file has
+ * another shape, or if skipping those lines is likely to drop data.
+ */
+function headerBelowTitle(records: readonly CsvRecord[], dialect: CsvDialect): number | undefined {
+  const reach = records.reduce((max, one) => Math.max(max, filledWidthOf(one)), 0);
+  const at = records.findIndex((one) => filledWidthOf(one) === reach);
+  if (at <= 0) return undefined;
+  const { record, role, rows, width } = new Candidate(records, at);
+  const above = records.slice(0, at);
+  const gap = above.findLastIndex((one, i) => (records[i + 1]?.line ?? 0) > one.lastLine + 1);
+  if (above.slice(gap + 1).some((one) => filledWidthOf(one) > 1)) return undefined;
+  if (role === 'row' || record.cells.some((cell) => missingValue.test(cell))) return undefined;
+  // A single column of values such as "Doe, Jane" has the same shape.
+  const hasSpace = dialect.isSpaced || record.cells[1]?.startsWith(' ');
+  const isPadded = above.some(({ cells }) => cells.length === width);
+  if (gap < 0 && !isPadded && width === 2 && role !== 'header' && hasSpace) return undefined;
+
+  const lines = above.flatMap((one) => linesOf(one, dialect));
+  const several = lines.filter((one) => filledWidthOf(one) > 1);
+  if (several.length > maxTitlePairs) return undefined;
+  if (several.filter(({ cells }) => isFigure(cells[0])).length > 1) return undefined;
+  // The table must outweigh its title. Padded lines could be rows, so below them only the rows that
+  // fill more cells count, unless the header stands out by its content.
+  const wide = several.filter((one) => filledWidthOf(one) > 2);
+  const size = Math.max(several.length, 2 * wide.length, lines.length - several.length);
+  if (role === 'header' || !isPadded) return records.length - at >= size ? at : undefined;
+  const wider = rows.filter((row) => above.every((one) => filledWidthOf(row) > filledWidthOf(one)));
+  return wider.length >= size && 2 * wider.length > rows.length ? at : undefined;
 }
 
 /**

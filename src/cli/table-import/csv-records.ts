@@ -262,14 +262,6 @@ export function filledWidthOf({ cells }: CsvRecord): number {
 }
 
 /**
- * Returns true if a record consists only of delimiters, which is how spreadsheets save an empty
- * row.
- */
-export function isEmpty({ cells, quoted }: CsvRecord): boolean {
-  return quoted.length === 0 && cells.every((cell) => cell === '');
-}
-
-/**
  * Returns true if all cells are empty or whitespace. Such a record says nothing about the layout,
  * but may be a row.
  */

@@ -7,7 +7,6 @@ import {
   csvRecords,
   filledWidthOf,
   isBlank,
-  isEmpty,
   isLabelled,
   widthOf,
 } from './csv-records.ts';
@@ -37,6 +36,11 @@ export class CsvRows {
   readonly source: SourceText;
   readonly layout: CsvLayout;
   readonly options: TableOptions;
+  /**
+   * Whether cells are read as dqlited's own CSV output writes them, with `""` for the empty string
+   * and nothing for NULL. `--null ''` asks for this, unless the file quotes every cell.
+   */
+  readonly isExact: boolean;
 
   /** @throws UsageError if the file is empty */
   static async open(
@@ -51,16 +55,18 @@ export class CsvRows {
     }
     const [first, second] = records;
     if (first === undefined) throw new UsageError(`${source.name} has no rows`);
-    return new CsvRows(source, layout, options, first, second);
+    const isExact = options.null === '' && !(await quotesEveryCell(source, layout));
+    return new CsvRows(source, layout, options, [first, second], isExact);
   }
 
   private constructor(
     source: SourceText,
     layout: CsvLayout,
     options: TableOptions,
-    first: CsvRecord,
-    second: CsvRecord | undefined,
+    [first, second]: readonly [CsvRecord, CsvRecord | undefined],
+    isExact: boolean,
   ) {
+    this.isExact = isExact;
     this.source = source;
     this.layout = layout;
     this.options = options;
@@ -108,6 +114,18 @@ export class CsvRows {
   }
 }
 
+/** Returns true if all cells are quoted, even those that need no quotes. */
+async function quotesEveryCell(source: SourceText, layout: CsvLayout): Promise<boolean> {
+  let hasPlainCell = false;
+  for await (const records of csvRecords(source, layout, layout.lines)) {
+    for (const { cells, quoted } of records) {
+      if (quoted.length < cells.length) return false;
+      hasPlainCell ||= cells.some((cell) => /^\w+$/.test(cell));
+    }
+  }
+  return hasPlainCell;
+}
+
 /** One pass over the rows. It also records what became of every line of the file. */
 class RowPass {
   readonly account = new LineAccount();
@@ -133,9 +151,6 @@ class RowPass {
    * of NULLs.
    */
   #firstNullLine: number | undefined;
-  #firstBlankRow: number | undefined;
-  /** The line number of the first blank row since the last ordinary row (`#last`), if any. */
-  #blankSince: number | undefined;
 
   constructor(file: CsvRows) {
     this.#file = file;
@@ -176,16 +191,13 @@ class RowPass {
     } else this.#hold(record);
   }
 
-  /**
-   * A blank line counts as a row if it contains quotes or spaces, or with `--null ''`, because that
-   * is how a row of NULLs is exported.
-   */
+  /** A blank line is a row only in an export, where it stands for NULLs or blank strings. */
   #takeBlank(record: CsvRecord): void {
-    const { options, width } = this.#file;
+    const { isExact, width } = this.#file;
     const fits = this.#fits(record);
-    if (!fits || (isEmpty(record) && options.null !== '')) {
+    if (!fits || !isExact) {
       this.account.skip('empty', record.line, record.lastLine);
-      if (fits && width > 1) this.#firstNullLine ??= record.line;
+      if (fits && width > 1 && record.quoted.length === 0) this.#firstNullLine ??= record.line;
     } else if (this.#held.length > 0) this.#hold(record);
     else this.#addRow(record);
   }
@@ -227,19 +239,11 @@ class RowPass {
     account.rows++;
     account.rowLines += record.lastLine - record.line + 1;
     this.#rows.push(record);
-    // A row of empty quoted cells can still be the blank line before a footer, because that is how
-    // programs that quote every cell write an empty line.
-    if (isBlank(record) && this.#file.options.null !== '') {
-      this.#firstBlankRow ??= record.line;
-      this.#blankSince ??= record.line;
-      return;
-    }
     if (record.lastLine > record.line) this.#checkSwallowing(record);
     if (this.#last !== undefined && record.line > this.#last.lastLine + 1) this.#gaps++;
     this.#judge.learn(record);
     this.#oddRows?.learn(record);
     this.#last = record;
-    this.#blankSince = undefined;
   }
 
   #checkSwallowing(record: CsvRecord): void {
@@ -253,11 +257,6 @@ class RowPass {
   }
 
   #warnOfBlanks(): void {
-    if (this.#firstBlankRow !== undefined) {
-      this.warnings.push(
-        `lines with only spaces or "" in their cells were loaded as rows, first line ${this.#firstBlankRow}`,
-      );
-    }
     if (this.#firstNullLine !== undefined) {
       this.warnings.push(
         `lines with only delimiters were skipped, first line ${this.#firstNullLine} (--null '' loads them as rows of NULLs)`,
@@ -286,7 +285,7 @@ class RowPass {
   #skipFooter(first: CsvRecord): void {
     const { options, source } = this.#file;
     const held = this.#held;
-    const start = this.#blankSince ?? first.line;
+    const start = first.line;
     if (held.every((record) => this.#fits(record))) {
       throw new UsageError(
         `${source.name}, line ${first.line}: ${shown(labelOf(first))} may begin a footer or a row: say which with ${this.#flagFor(start)} or --skip-footer 0`,

@@ -4,7 +4,7 @@ import { type CellReader, CsvColumn } from './csv-column.ts';
 import { describeDelimiter, detectLayout } from './csv-layout.ts';
 import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
-import { decimalMarkOf, decimalMarkWarnings } from './decimal-mark.ts';
+import { decimalMarkOf, decimalMarkWarnings, refuseLists } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import {
   distinctNames,
@@ -55,15 +55,15 @@ export async function csvTable(
   const targets = existing && targetsOf(file, existing);
   const columns = Array.from({ length: file.width }, (_, i) => {
     const target = targets?.[i];
-    return new CsvColumn(target && new DeclaredColumn(target, options.blobs), options);
+    return new CsvColumn(target && new DeclaredColumn(target, options), options, file.isExact);
   });
   const isSample = !(await scan(file, columns, extent));
-  if (isSample && columns.some((column) => column.hasOnlyBareNegatives))
-    throw new MisleadingSample();
+  if (isSample && columns.some((column) => column.needsFullScan)) throw new MisleadingSample();
   const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
   let mark: DecimalMark | undefined;
   try {
     mark = decimalMarkOf(source.name, columns, layout.delimiter, options);
+    refuseLists(source.name, columns, mark ?? '.', options);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
   } catch (error) {
@@ -92,6 +92,7 @@ export async function csvTable(
   return {
     columns: described.filter(({ isUnused }) => !isUnused),
     findings: [...findingsOf(file, mark), ...declaredColumns.flatMap(({ findings }) => findings)],
+    firstConvertedIn: (line) => declaredColumns.flatMap((one) => one.firstConvertedIn(line)),
     report: () => [
       ...(existing?.generatedWarnings(described.map(({ name }) => name)) ?? []),
       ...(existing ? [] : renameWarnings(names, newNames)),

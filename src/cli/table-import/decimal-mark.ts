@@ -47,16 +47,42 @@ export function decimalMarkOf(
   const isOwnExport = delimiter === ',' && nullText === '';
   const hint = isOwnExport ? undefined : first((column) => column.hintOf(','));
   const doubtful = open.find(
-    ({ ambiguous, declared }) =>
+    ({ ambiguous, declared, hasFractions, likelyThousands }) =>
       ambiguous?.includes(',') ||
       delimiter === ';' ||
       hint !== undefined ||
-      (declared?.kind === 'integer' && !isOwnExport),
+      (declared?.kind === 'integer' &&
+        !isOwnExport &&
+        (hasFractions || (delimiter !== ',' && likelyThousands !== undefined))),
   )?.ambiguous;
   if (doubtful === undefined) return '.';
   const beside = hint === undefined ? '' : ` beside ${shown(hint)}`;
   throw ask(
     `has ${shown(doubtful)}${beside}, which may be a fraction or have a mark for thousands`,
+  );
+}
+
+/**
+ * Rejects a column such as 101,102,103 that would be stored as numbers, although each of its cells
+ * may be a list or an IP address.
+ */
+export function refuseLists(
+  file: string,
+  columns: readonly CsvColumn[],
+  mark: DecimalMark,
+  { decimal, thousands }: TableOptions,
+): void {
+  if (decimal !== undefined || thousands !== undefined) return;
+  const separator = mark === '.' ? ',' : '.';
+  const numeric = columns.filter((column) => column.hasNumbersWith(mark));
+  const cell = numeric.map(({ possibleList }) => possibleList).find(Boolean);
+  const showsThousands = numeric.some(
+    (column) =>
+      !column.possibleList && (column.ambiguous ?? column.proofOf(mark))?.includes(separator),
+  );
+  if (cell === undefined || showsThousands) return;
+  throw new UsageError(
+    `${file} has ${shown(cell)}, which may be one number or ${mark === '.' ? 'a list' : 'an IP address'}: say which with --thousands ${separator} or --thousands none`,
   );
 }
 

@@ -2,7 +2,7 @@ import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import type { ExistingColumn } from './existing-table.ts';
 import { decimalValue, type Expectation } from './numbers.ts';
-import { type BlobEncoding, MisleadingSample, shownValue } from './table.ts';
+import { type BlobEncoding, MisleadingSample, shownValue, type TableOptions } from './table.ts';
 import { Tally } from './tally.ts';
 
 /** Spreadsheets write booleans in the user's language. */
@@ -64,17 +64,27 @@ export class DeclaredColumn {
   readonly #column: ExistingColumn;
   readonly #named: BlobEncoding | undefined;
   /** The evidence gathered so far about how a BLOB column is encoded. */
-  readonly #seen = { any: false, notBase64: false, notHex: false, notPrefixed: false, long: false };
+  readonly #seen = {
+    any: false,
+    notBase64: false,
+    notHex: false,
+    prefixed: false,
+    notPrefixed: false,
+    long: false,
+  };
   #encoding: BlobEncoding = 'text';
   #isSample = false;
   #isCsv = false;
+  readonly #isOwnExport: boolean;
   readonly #misfits = new Tally();
+  readonly #converted = new Tally();
 
-  constructor(column: ExistingColumn, blobs: BlobEncoding | undefined) {
+  constructor(column: ExistingColumn, options: TableOptions) {
     this.kind = column.kind;
     this.expectation = expectations[column.kind] ?? 'nothing';
     this.#column = column;
-    this.#named = blobs;
+    this.#named = options.blobs;
+    this.#isOwnExport = options.null === '';
   }
 
   /** Records a string as evidence of how this column's blobs are encoded. */
@@ -85,6 +95,7 @@ export class DeclaredColumn {
     const isPrefixed = prefixedHexIn(text) !== undefined;
     seen.notBase64 ||= base64In(text) === undefined;
     seen.notHex ||= !isPrefixed && hexIn(text) === undefined;
+    seen.prefixed ||= isPrefixed;
     seen.notPrefixed ||= !isPrefixed && text !== '';
     // A long string of hex digits is strong evidence that the column is hex rather than base64. The
     // exception is a string that contains AAA, which is how base64 encodes a run of zero bytes.
@@ -94,28 +105,42 @@ export class DeclaredColumn {
   /**
    * Chooses the encoding of the column's blobs from the values seen so far. If `isSample` is set,
    * only the start of the file has been seen, and a later value may still contradict the choice.
-   * @throws UsageError if the values might be hex, which is often valid base64 too
+   * Bare hex digits are often valid base64 too, so they are stored as written.
+   * @throws UsageError if they come with a hex prefix, or in an export that must round-trip
    */
   decide(file: string, format: 'csv' | 'json', isSample: boolean): void {
-    const { any, long, notBase64, notHex, notPrefixed } = this.#seen;
+    const { any, long, notBase64, notHex, notPrefixed, prefixed } = this.#seen;
     // Our JSON output encodes blobs as base64, so in JSON assume base64 unless there is strong
     // evidence of hex.
     const isOpen = format === 'csv' ? notPrefixed : long && (notPrefixed || !notBase64);
-    if (!notHex && isOpen) {
-      if (isSample) throw new MisleadingSample();
+    const mayBeHex = !notHex && isOpen;
+    if (mayBeHex && isSample) throw new MisleadingSample();
+    if (mayBeHex && (prefixed || (this.#isOwnExport && !notBase64))) {
       throw new UsageError(
         `${file}: the blobs in ${this.#column.name} may be hexadecimal: say so with --blobs hex, or add --blobs base64 or --blobs text`,
       );
     }
     const hasOnlyLiterals = format === 'csv' && any && !notPrefixed;
-    this.#encoding = this.#named ?? (notBase64 || hasOnlyLiterals ? 'text' : 'base64');
+    this.#encoding = this.#named ?? (notBase64 || mayBeHex || hasOnlyLiterals ? 'text' : 'base64');
     this.#isSample = isSample && this.#named === undefined;
     this.#isCsv = format === 'csv';
   }
 
-  /** Clears the count of mismatches before the file is read again. */
+  /** Whether this is a BLOB column whose values turned out not to be encoded. */
+  get isUnencoded(): boolean {
+    const isText = this.#encoding === 'text' && this.#named === undefined;
+    return this.kind === 'blob' && isText && !this.#seen.prefixed;
+  }
+
+  /** Returns the column's name if its first converted value is in this line. */
+  firstConvertedIn(line: number): string[] {
+    return this.#converted.firstLine === line ? [this.#column.name] : [];
+  }
+
+  /** Clears the counts before the file is read again. */
   reset(): void {
     this.#misfits.reset();
+    this.#converted.reset();
   }
 
   get findings(): string[] {
@@ -125,10 +150,18 @@ export class DeclaredColumn {
   get warnings(): string[] {
     const { declared, name } = this.#column;
     const flag = this.kind === 'blob' ? ' (see --blobs)' : '';
-    return this.#misfits.warnings(
-      (values) =>
-        `${name} is declared ${declared}, which does not fit ${values}; loaded all the same${flag}`,
-    );
+    const encoding = this.#encoding === 'base64' ? 'base64' : 'hexadecimal';
+    const conversion = this.kind === 'blob' ? `${encoding} to bytes` : 'words to 1 and 0';
+    return [
+      ...this.#converted.warnings(
+        (values) =>
+          `${name} is declared ${declared}: converted ${conversion} in ${values} (--no-convert stores them as written)`,
+      ),
+      ...this.#misfits.warnings(
+        (values) =>
+          `${name} is declared ${declared}, which does not fit ${values}; loaded all the same${flag}`,
+      ),
+    ];
   }
 
   /**
@@ -138,6 +171,11 @@ export class DeclaredColumn {
    */
   fit(value: Value, line: number): Value {
     const fitted = value.type === 'null' ? value : this.#fitted(value);
+    const converts = this.kind === 'boolean' || this.kind === 'blob';
+    if (converts && fitted !== undefined && fitted !== value) {
+      // Only the first value is shown, so skip the cost of formatting the others.
+      this.#converted.add(this.#converted.firstLine === undefined ? shownValue(value) : '', line);
+    }
     if (fitted !== undefined) return fitted;
     this.#misfits.add(shownValue(value), line);
     return value;

@@ -60,6 +60,16 @@ export class ExistingTable {
     this.columns = columns.filter(({ isGenerated }) => !isGenerated);
   }
 
+  /** Returns a view of the table in which these columns take booleans and blobs as written. */
+  withoutConversion(names: readonly string[]): ExistingTable {
+    const columns = this.allColumns.map((column): ExistingColumn => {
+      if (!names.includes(column.name)) return column;
+      if (column.kind === 'boolean') return { ...column, kind: 'other' };
+      return column.kind === 'blob' ? { ...column, kind: 'any' } : column;
+    });
+    return new ExistingTable(this.name, columns);
+  }
+
   /**
    * Finds the column that a name in the file refers to, ignoring case and surrounding whitespace.
    */

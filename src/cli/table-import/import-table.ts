@@ -36,6 +36,9 @@ const savepoint = {
   undo: 'ROLLBACK TO dqlited_import; RELEASE dqlited_import',
 };
 
+/** SQLITE_CONSTRAINT_CHECK and SQLITE_CONSTRAINT_FOREIGNKEY. */
+const valueConstraints: ReadonlySet<number> = new Set([275, 787]);
+
 /**
  * Atomically loads a CSV, TSV, JSON or JSON Lines file into a table, creating the table if
  * necessary, and reports what it detected. If the connection has an open transaction, it stays
@@ -91,7 +94,11 @@ export async function loadTable(
     bar.show(bytes, file.sizeBytes);
   };
   const source = new SourceText(file, options.encoding);
-  const existing = await ExistingTable.find(connection, options.table, signal);
+  const found = await ExistingTable.find(connection, options.table, signal);
+  const existing =
+    options.convert === false
+      ? found?.withoutConversion(found.columns.map(({ name }) => name))
+      : found;
   const load = new TableLoad(source, options, existing, connection, signal);
   const findings = (table: FileTable): string =>
     `${file.name}: ${[...(file.isGzipped ? ['gzip'] : []), source.encoding, ...table.findings].join(', ')}`;
@@ -112,6 +119,9 @@ export async function loadTable(
     const columns = load.table?.columns.map(({ name, type }) => `${name} ${type}`.trimEnd());
     say(terminal, `created ${options.table} (${columns?.join(', ')})`);
   }
+  for (const name of load.unconverted) {
+    say(terminal, `${name} was stored as written, because the table rejects the converted values`);
+  }
   for (const line of load.table?.report() ?? []) say(terminal, line);
   const ignored =
     inserted < read
@@ -124,7 +134,11 @@ export async function loadTable(
   say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}${removed}`);
 }
 
-function refuseContradictions({ decimal, delimiter, quote, thousands }: TableOptions): void {
+function refuseContradictions(options: TableOptions): void {
+  const { blobs, convert, decimal, delimiter, quote, thousands } = options;
+  if (convert === false && blobs !== undefined && blobs !== 'text') {
+    throw new UsageError(`--no-convert cannot be combined with --blobs ${blobs}`);
+  }
   if (decimal !== undefined && decimal === thousands) {
     throw new UsageError('--decimal and --thousands must be different marks');
   }
@@ -140,6 +154,8 @@ type LoadCounts = RowInserter['counts'] & { readonly replaced: number };
 class TableLoad {
   /** Undefined until the file's columns are known. */
   table: FileTable | undefined;
+  /** The columns whose constraints reject converted values. */
+  readonly unconverted: string[] = [];
   readonly #source: SourceText;
   readonly #options: TableOptions;
   readonly #existing: ExistingTable | undefined;
@@ -185,10 +201,11 @@ class TableLoad {
     const named = format ?? ((delimiter ?? quote) === undefined ? undefined : 'csv');
     const looksLikeJson =
       /^\s*(\{\s*["}]|\[\s*[[{\]"])/.test(text) || /\.(nd)?jsonl?(\.gz)?$/i.test(this.#source.name);
+    const existing = this.#existing?.withoutConversion(this.unconverted);
     if (!(named?.startsWith('json') ?? looksLikeJson))
-      return csvTable(this.#source, this.#options, this.#existing, extent);
+      return csvTable(this.#source, this.#options, existing, extent);
     const mayBeWrapped = format !== 'jsonl' && !/^\s*\[/.test(text);
-    return jsonTable(this.#source, mayBeWrapped, this.#options, this.#existing, extent);
+    return jsonTable(this.#source, mayBeWrapped, this.#options, existing, extent);
   }
 
   /**
@@ -239,11 +256,34 @@ class TableLoad {
         () => false,
       );
       if (!(error instanceof RefusedRows)) throw error;
-      const mayRepeat = suspects === undefined && (isUndone || transaction === ownTransaction);
-      if (error.count > 1 && mayRepeat) return this.#load(table, error);
+      const mayRepeat = isUndone || transaction === ownTransaction;
+      if (error.count > 1 && suspects === undefined && mayRepeat) return this.#load(table, error);
+      if (error.count === 1 && mayRepeat && this.#stopConverting(table, error)) return this.run();
       const where = error.count > 1 ? ` (in one of the ${error.count} rows from there on)` : '';
       throw badLine(this.#source.name, error.line, `${error.message}${where}`);
     }
+  }
+
+  /**
+   * The schema overrules a declared type, as in `BOOLEAN CHECK (active IN ('Y', 'N'))`: a column
+   * whose very first converted value is rejected takes its values as written. A duplicate key does
+   * not count, because another spelling would merely hide the duplicate.
+   * @returns true if another attempt would send different values
+   */
+  #stopConverting(table: FileTable, { cause, line }: RefusedRows): boolean {
+    if (!(cause instanceof ClientError && valueConstraints.has(cause.wire ?? 0))) return false;
+    const converted = table
+      .firstConvertedIn(line)
+      .filter(
+        (name) => this.#options.blobs === undefined || this.#existing?.find(name)?.kind !== 'blob',
+      );
+    const words = new Set(cause.message.split(/[^\p{L}\p{N}_]+/u));
+    const named = table.columns.map(({ name }) => name).filter((name) => words.has(name));
+    // A constraint on several columns judges the row, not the spelling of one value.
+    if (named.length > 1) return false;
+    const suspects = converted.filter((name) => named.length === 0 || named.includes(name));
+    this.unconverted.push(...suspects);
+    return suspects.length > 0;
   }
 
   async #begin(): Promise<typeof ownTransaction> {

@@ -71,7 +71,7 @@ export async function jsonTable(
       for (const [key, member] of record) {
         if (!kinds.has(key)) {
           const target = existing?.find(key);
-          if (target) declared.set(key, new DeclaredColumn(target, options.blobs));
+          if (target) declared.set(key, new DeclaredColumn(target, options));
           else if (existing) {
             const value = `, for the value ${written(member)}`;
             throw existing.lacks(`${source.name}, line ${lineOf(row)}`, key, value);
@@ -113,6 +113,7 @@ export async function jsonTable(
   return {
     columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
     findings: ['JSON', ...[...declared.values()].flatMap((column) => column.findings)],
+    firstConvertedIn: (line) => [...declared.values()].flatMap((one) => one.firstConvertedIn(line)),
     report: () => [
       ...(existing?.generatedWarnings(names) ?? renameWarnings(keys, names)),
       ...[...declared.values()].flatMap((column) => column.warnings),

@@ -30,6 +30,8 @@ export interface TableOptions {
   readonly decimal?: DecimalMark | undefined;
   readonly thousands?: ThousandsMark | undefined;
   readonly blobs?: BlobEncoding | undefined;
+  /** If false, words for booleans, encoded blobs and amounts like (8.50) are stored as written. */
+  readonly convert?: boolean | undefined;
   readonly dryRun?: boolean | undefined;
   /** The number of lines below the last row. */
   readonly skipFooter?: number | undefined;
@@ -65,6 +67,8 @@ export interface FileTable {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   /** Descriptions of what was detected about the file's format, to show to the user. */
   readonly findings: readonly string[];
+  /** Returns the names of the columns whose first converted boolean or blob is in this line. */
+  firstConvertedIn(line: number): string[];
   /** Returns the warnings and skipped lines, for display. Call it after the last chunk. */
   report(): string[];
   /**

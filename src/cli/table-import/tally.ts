@@ -4,10 +4,17 @@ import { counted } from '../../base/trace.ts';
 export class Tally {
   #count = 0;
   #first = '';
+  #firstLine = 0;
 
   /** @param value the value as it should appear in the warning */
   add(value: string, line: number): void {
-    if (this.#count++ === 0) this.#first = `${value} in line ${line}`;
+    if (this.#count++ > 0) return;
+    this.#first = `${value} in line ${line}`;
+    this.#firstLine = line;
+  }
+
+  get firstLine(): number | undefined {
+    return this.#count === 0 ? undefined : this.#firstLine;
   }
 
   /** Resets the count before the file is read again. */

@@ -42,11 +42,10 @@ function randomFile(random) {
   // the importer could also read as a decimal point.
   const maxDigits = pick([5, 8]);
   const kinds = {
-    integer: (row) => {
+    integer: () => {
       const size = random.int(1, 10 ** random.int(1, maxDigits));
-      // Keep the first row positive. As documented, a column that has only values in parentheses,
-      // such as (1) and (2), is imported as TEXT.
-      const isNegative = row > 0 && chance(30);
+      // As documented, (1) and 1- are numbers only beside an amount such as (1,250).
+      const isNegative = (negative === '-#' || /\D/.test(grouped(String(size)))) && chance(30);
       return [BigInt(isNegative ? -size : size), signed(isNegative, grouped(String(size)))];
     },
     real: () => {
@@ -63,7 +62,7 @@ function randomFile(random) {
   const names = types.map((type, i) => `${type} ${'abcdef'[i]}`);
   const cells = Array.from({ length: chance(2) ? 2500 : random.int(2, 12) }, (_, row) =>
     types.map((type, i) => {
-      if (row < 2 || i === 0 || !chance(10)) return kinds[type](row);
+      if (row < 2 || i === 0 || !chance(10)) return kinds[type]();
       return [type === 'integer' || type === 'real' ? null : '', ''];
     }),
   );
@@ -99,10 +98,7 @@ function randomFile(random) {
     '--header': { header: true },
     '--encoding': { encoding },
   };
-  // A line of quoted empty cells counts as a row.
-  const blank = types.map((type) => (type === 'integer' || type === 'real' ? null : ''));
-  const gap = isPadded && quoting === 'all' ? [blank] : [];
-  const rows = spread.flatMap((row) => (row.length === 0 ? gap : [row.map(([value]) => value)]));
+  const rows = cells.map((row) => row.map(([value]) => value));
   // As documented, the importer reads the dot in 12.500 as a decimal point unless another cell
   // shows it to be a thousands separator (by containing a comma or two dots). If no cell does, pass
   // the separator explicitly.

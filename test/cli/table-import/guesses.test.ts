@@ -124,7 +124,7 @@ t.test(
       (await load(...args)).error ?? (await select('SELECT quote(b) FROM t')).join();
     t.equal(await bytes('b\nAP8=\n', {}, blob), "X'00FF'");
     t.equal(await bytes('{"b":"AP8="}', {}, blob), "X'00FF'");
-    t.match(await bytes('b\n00ff\n', {}, blob), /--blobs hex/);
+    t.match(await bytes('b\n00ff\n', { null: '' }, blob), /--blobs hex/);
     t.equal(await bytes('b\n00ff\n', { blobs: 'hex' }, blob), "X'00FF'");
     t.equal(await bytes('b\ntest\nplain text\n', {}, blob), "'test','plain text'");
     t.match(await load('{"n":"many"}', {}, 'CREATE TABLE t(n INTEGER)'), {
@@ -143,12 +143,13 @@ t.test('the sign of a number is no evidence for its decimal mark', async (t) => 
   }
   t.match(await rowsOf('id;a\n1;1.250-\n2;950\n3;12.500\n'), /--decimal/);
   t.equal(await rowsOf('id;a\n1;1.250-\n2;1.250.000\n'), '1|-1250 / 2|1250000');
-  t.match(await load('a\n(125)\n950\n'), {
-    rows: [[-125n], [950n]],
-    said: /read as negative: 1 value, first "\(125\)" in line 2/,
+  t.match(await load('a\n(125)\n(9.5)\n'), {
+    rows: [[-125], [-9.5]],
+    said: /read as negative: 2 values, first "\(125\)" in line 2/,
   });
-  t.match(await load('a\n(1)\n(2)\n'), { rows: [['(1)'], ['(2)']], said: /a has only cells like/ });
-  t.equal((await load(`a\n${numbered(20_000, () => '(1)')}5\n`)).rows[0][0], -1n);
+  t.match(await load('a\n(1)\n(2)\n'), { rows: [['(1)'], ['(2)']], said: /a has cells like/ });
+  t.equal((await load(`a\n${numbered(20_000, () => '(1)')}(5.5)\n`)).rows[0][0], -1);
+  t.equal((await load(`a\n${numbered(20_000, () => '1999')}2019-\n`)).rows.at(-1)[0], '2019-');
   t.equal(await rowsOf('a\n1995-\n', {}, 'CREATE TABLE t(a DATE)'), '1995-');
 });
 
@@ -215,9 +216,9 @@ t.test('a row with remarks does not make a title of the padded rows above it', a
 });
 
 t.test('a row is not taken for the header below a header with one name', async (t) => {
-  const sparse = 'name,,\nAnn,Rome,x\nBob,Oslo,y\n';
+  const sparse = 'name,,\nAnn,Rome,n/a\nBob,Oslo,y\n';
   t.match(await rowsOf(sparse), /--skip 0 or --skip 1/);
-  t.equal(await rowsOf(sparse, { skip: 0 }), 'Ann|Rome|x / Bob|Oslo|y');
+  t.equal(await rowsOf(sparse, { skip: 0 }), 'Ann|Rome|n/a / Bob|Oslo|y');
   for (const [file, rows] of [
     [
       'name\nSmith, John\nDoe, Jane\n"a\nb"\nFox, Al\nLi, Bo\n',
@@ -239,9 +240,9 @@ t.test('hexadecimal blobs are never read as base64', async (t) => {
     t.equal(await bytes(`b\n${text}\n`), "X'DEADBEEF00'", text);
     t.equal(await bytes(`b\n${text}\n`, { blobs: 'hex' }), "X'DEADBEEF00'", text);
   }
-  for (const file of ['b\nDEADBEEF\n', '{"b":"0xDEADBEEF00"}', '{"b":"00112233deadbeef"}']) {
-    t.match(await bytes(file), /--blobs hex/, file);
-  }
+  t.equal(await bytes('b\nDEADBEEF\n'), "'DEADBEEF'");
+  t.equal(await bytes('{"b":"00112233deadbeef"}'), "'00112233deadbeef'");
+  t.match(await bytes('{"b":"0xDEADBEEF00"}'), /--blobs hex/);
   t.equal(await bytes('b\n0xAB\n', { blobs: 'base64' }), "X'D31001'");
 });
 
@@ -261,8 +262,8 @@ t.test('the values of a generated column are computed, not loaded', async (t) =>
 
 t.test('empty columns, leading spaces and replaced rows are what the report says', async (t) => {
   t.strictSame((await load('a,b\n1,,\n2,,\n')).rows, [
-    [1n, ''],
-    [2n, ''],
+    [1n, null],
+    [2n, null],
   ]);
   t.equal(await rowsOf('a, b\nx, y\n', {}, 'CREATE TABLE t(a, " b")'), 'x| y');
   const replacing = 'CREATE TABLE t(id PRIMARY KEY ON CONFLICT REPLACE, v)';
@@ -323,21 +324,6 @@ t.test(
   },
 );
 
-t.test('a line of spaces or quoted empty cells is a row', async (t) => {
-  for (const [line, row] of [
-    ['" "," "', ' | '],
-    ['"",""', '|'],
-    [' , ', ' | '],
-  ]) {
-    t.equal(await rowsOf(`a,b\nx,y\n${line}\nz,w\n`), `x|y / ${row} / z|w`);
-    t.equal(await rowsOf(`a,b\n${line}\nx,y\n${line}`), `${row} / x|y / ${row}`);
-  }
-  t.match(await load('a,b\nx,y\n"",""\n,\n  \n'), {
-    said: /loaded as rows, first line 3\n.*first line 4 \(--null '' loads.*\nskipped lines 4-5 \(empty\)/,
-  });
-  t.match(await rowsOf('"a","n"\n"x","1"\n"",""\n"Total","1"\n'), /--skip-footer 2 or/);
-});
-
 t.test('a damaged last row is not a footer', async (t) => {
   const dated = 'day,item,n\n2026-01-01,Tea,2\n2026-01-02,Milk,3\n';
   for (const last of [
@@ -378,15 +364,12 @@ t.test('--skip-footer is not advised where it would leave no row', async (t) => 
   t.match((await load('a,b\nTotal,5\n')).said, /loaded like the others\n/);
 });
 
-t.test('a small first table is not a title, but the summary of an account is', async (t) => {
+t.test('a first table is not a title, but the summary of an account is', async (t) => {
   const table = `\nday,n,sum\n${numbered(20, (i) => `2026-01-${10 + i},${i},2.5`)}`;
   for (const first of [
-    'name,city\nAnn,Rome\n',
-    'item,qty\napple,3\npear,4\n',
-    'apple,3\npear,4\n',
-    'Account,Balance\nGiro,100\n',
+    'id,name\n1,Ann\n2,Bob\n',
     'a,b,c,d\n1,2,3,4\n',
-    'item,2025\napple,3\npear,4\n',
+    `item,qty\n${numbered(40, (i) => `item ${i},3`)}`,
   ]) {
     t.match(await rowsOf(first + table), /--skip/, first);
   }
@@ -430,7 +413,7 @@ t.test('lost trailing zeros are reported with decimal commas, too', async (t) =>
 });
 
 t.test('IP addresses that are read as numbers get a warning', async (t) => {
-  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n');
+  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n', { decimal: ',' });
   t.match(said, /may hold IP addresses.*2 values, first "192.168.100.200" in line 2/);
 });
 
