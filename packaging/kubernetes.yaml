@@ -84,6 +84,9 @@ spec:
             - { name: DQLITED_ADDRESS, value: $(POD_NAME).dqlited.$(POD_NAMESPACE).svc:9001 }
             # A single DNS name that resolves to all servers.
             - { name: DQLITED_CLUSTER, value: dqlited:9001 }
+            # Makes the server reject work before the kernel would kill it. Keep it equal to the
+            # container's limit below.
+            - { name: DQLITED_MEMORY_LIMIT, value: 2GiB }
           ports:
             - { name: dqlited, containerPort: 9001 }
           # A server with a large log can take a long time to start.
@@ -101,9 +104,6 @@ spec:
             periodSeconds: 5
           resources:
             requests: { cpu: 250m, memory: 2Gi }
-            # The server sizes its cache and buffers for this limit. Without one, it assumes half of
-            # the node's memory. If DQLITED_MEMORY_LIMIT is set to the same value, it also rejects
-            # work before the kernel would kill it.
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false

@@ -23,6 +23,7 @@ export const linuxSystem: OperatingSystem = {
   openThreadTimes,
   residentBytes: () => process.memoryUsage.rss(),
   cgroupsFile: '/proc/self/cgroup',
+  mountsFile: '/proc/self/mountinfo',
   descriptors,
   descriptorsBelow: (folder) =>
     descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${folder}/`)),

@@ -25,6 +25,8 @@ export interface OperatingSystem {
   residentBytes(): number;
   /** The file that lists the cgroups of this process, or undefined on a system without cgroups. */
   readonly cgroupsFile?: string;
+  /** The file that lists the mounts of this process, among them those of the cgroups. */
+  readonly mountsFile?: string;
   /** Returns the open file descriptors of this process, including sockets. */
   descriptors(): number[];
   /** Returns the descriptors of the open files under a directory. */
