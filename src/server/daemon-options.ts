@@ -207,6 +207,7 @@ export function sessionLimits(config: Config): SessionLimits {
     maxSessions: config.maxConnections,
     busyTimeoutMs: config.busyTimeout,
     idleTransactionTimeoutMs: config.idleTransactionTimeout,
+    isIdleTimeoutExplicit: config.origins.idleTransactionTimeout !== 'default',
     leaderWaitMs: Math.min(2 * electionTimeoutMs(config), LONGEST_LEADER_WAIT_MS),
     statementTimeoutMs: config.statementTimeout,
     slowStatementMs: config.slowStatement,

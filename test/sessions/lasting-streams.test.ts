@@ -1,4 +1,5 @@
 import t from 'tap';
+import { daemonFor } from '../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../support/libsql.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -49,6 +50,13 @@ t.test('a silent stream ends only when it has a transaction or temporary tables'
     stream.baton = JSON.parse(body.split('\n', 1)[0]).baton;
   }
   await open.execute('BEGIN');
+  const patient = [];
+  for (const timeout of ['10m', '0']) {
+    const { address } = await daemonFor(t, ['--idle-transaction-timeout', timeout]);
+    const stream = new LibsqlStream(`http://${address}/app`);
+    await stream.send(execute('BEGIN IMMEDIATE'), execute('CREATE TABLE t (v)'));
+    patient.push(stream);
+  }
   await temporary.execute('CREATE TEMP TABLE own (v)');
   // Wait for these streams to expire. Polling them would reset their idle timers, so open a newer
   // stream that holds a lock, and wait until that lock is released.
@@ -62,6 +70,9 @@ t.test('a silent stream ends only when it has a transaction or temporary tables'
   t.equal(await stateAt(two, written), '33,1,1');
   for (const stream of [open, temporary])
     await t.rejects(stream.execute('SELECT 1'), /STREAM_EXPIRED/);
+  for (const stream of patient) {
+    t.match(await stream.execute('COMMIT'), { rows: [] }, 'an explicit timeout applies');
+  }
 });
 
 t.test('a changed baton runs no SQL, and reaches no other database', async (t) => {

@@ -23,6 +23,8 @@ export interface SessionLimits {
   readonly busyTimeoutMs: number;
   /** An open transaction is rolled back after being idle for this long. 0 disables the timeout. */
   readonly idleTransactionTimeoutMs: number;
+  /** Whether an operator chose that timeout. If not, HTTP uses a shorter one. */
+  readonly isIdleTimeoutExplicit: boolean;
   /** How long clients wait for a new leader after the old one is lost. With 0, they do not wait. */
   readonly leaderWaitMs: number;
   /**
@@ -118,6 +120,7 @@ export const defaultSessionLimits: SessionLimits = {
   maxSessions: 20_000,
   busyTimeoutMs: 5000,
   idleTransactionTimeoutMs: 30_000,
+  isIdleTimeoutExplicit: false,
   leaderWaitMs: 5000,
   followerWaitMs: 1000,
   statementTimeoutMs: 60_000,

@@ -70,6 +70,7 @@ export class LiveSettings {
     const reading = kind.read(text);
     if (!('value' in reading)) return `it must be ${reading.expected}, not "${text}"`;
     this.#values[known] = reading.value;
+    if (known === 'idleTransactionTimeout') this.#limits.isIdleTimeoutExplicit = true;
     if (known === 'logLevel') this.#setLogLevel(reading.value as Config['logLevel']);
     else this.#limits[liveLimits[known as keyof typeof liveLimits]] = reading.value as number;
     return undefined;

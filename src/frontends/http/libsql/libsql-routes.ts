@@ -53,8 +53,8 @@ export interface LibsqlDependencies {
  * `/NAME`, or `/db/NAME`, which works for every name.
  */
 export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
-  const { clientMemory, server } = deps.gateway.shared;
-  const streams = new Streams(deps.sessions, server.id, clientMemory);
+  const { clientMemory, limits, server } = deps.gateway.shared;
+  const streams = new Streams(deps.sessions, server.id, clientMemory, limits);
   const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, deps);
   const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, deps);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');

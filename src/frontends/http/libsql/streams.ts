@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { ServerId } from '../../../base/ids.ts';
 import { holderKey, isShutOut } from '../../../gateway/ports/access.ts';
+import type { SessionLimits } from '../../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { ClientSession } from '../../../sessions/client-session.ts';
 import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
@@ -12,7 +13,7 @@ import { StoredTexts } from './stored-texts.ts';
 
 /**
  * An idle stream releases its session after this long, since HTTP gives no sign that a client has
- * gone away.
+ * gone away. An explicit --idle-transaction-timeout can extend it.
  */
 const IDLE_TIMEOUT_MS = 10_000;
 const CHECK_MS = 500;
@@ -62,6 +63,7 @@ export class Streams {
   readonly #sessions: Sessions;
   readonly #serverId: ServerId;
   readonly #memory: ClientMemory;
+  readonly #limits: SessionLimits;
   /**
    * The idle streams, and the streams that a cursor is still using. Both maps are keyed by baton
    * id, oldest first.
@@ -79,7 +81,8 @@ export class Streams {
   readonly #used = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory) {
+  constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory, limits: SessionLimits) {
+    this.#limits = limits;
     this.#memory = memory;
     this.#sessions = sessions;
     this.#serverId = serverId;
@@ -194,10 +197,19 @@ export class Streams {
     closeStream(stream);
   }
 
+  #idleTimeoutMs({ session }: Stream): number {
+    const { idleTransactionTimeoutMs: timeoutMs, isIdleTimeoutExplicit } = this.#limits;
+    if (!isIdleTimeoutExplicit || session.portableState !== undefined) return IDLE_TIMEOUT_MS;
+    if (timeoutMs === 0 && session.inTransaction) return Number.POSITIVE_INFINITY;
+    // The leader enforces a shorter timeout, and the stream stays to report the rollback.
+    return Math.max(timeoutMs, IDLE_TIMEOUT_MS);
+  }
+
   #releaseSilent(): void {
-    const limit = performance.now() - IDLE_TIMEOUT_MS;
+    const now = performance.now();
     for (const [id, { since, stream }] of this.#waiting) {
-      if (since < limit || isShutOut(stream.session.opening.identity)) this.#release(id);
+      const hasExpired = now - since > this.#idleTimeoutMs(stream);
+      if (hasExpired || isShutOut(stream.session.opening.identity)) this.#release(id);
     }
     if (this.#waiting.size > 0) return;
     clearInterval(this.#timer);
@@ -218,7 +230,7 @@ export function closeStream({ session, texts }: Stream): void {
 
 /** Returns the error for a request whose stream no longer exists. */
 export function expired(): HttpError {
-  const message = `the stream has ended: its client was silent for ${IDLE_TIMEOUT_MS / 1000} s, or its server has ended; an open transaction was rolled back`;
+  const message = `the stream has ended: its client was silent for ${IDLE_TIMEOUT_MS / 1000} s (or for --idle-transaction-timeout, if that is set), or its server has ended; an open transaction was rolled back`;
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 
