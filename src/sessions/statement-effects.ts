@@ -1,4 +1,5 @@
 import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../base/sql-kinds.ts';
+import type { SqlText } from '../base/sql-lexer.ts';
 import { pragmaTraits } from '../base/sql-pragmas.ts';
 
 const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SAVEPOINT']);
@@ -7,9 +8,9 @@ const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SA
  * Returns true if a statement may modify the database. It returns false only if the SQL clearly
  * rules that out.
  */
-export function mayWrite(sql: string): boolean {
-  if (onlyReads(sql) || otherControlWords.has(firstKeyword(sql))) return false;
-  const pragma = pragmaOf(sql);
+export function mayWrite(sql: SqlText, offset = 0): boolean {
+  if (onlyReads(sql, offset) || otherControlWords.has(firstKeyword(sql, offset))) return false;
+  const pragma = pragmaOf(sql, offset);
   if (pragma === undefined) return true;
   const { writes } = pragmaTraits(pragma.name);
   return writes === 'always' || (writes === 'withArgument' && pragma.argument !== undefined);

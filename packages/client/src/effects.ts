@@ -81,7 +81,10 @@ export function effectsOf(statement: SqlText): Effects {
     changesRows || keyword === 'SELECT' || keyword === 'VALUES' || creation?.runsQuery === true;
   return {
     onlyReads: isQuery && onlyReads(statement),
-    writes: changesRows || changingSchema.has(keyword),
+    writes:
+      changesRows ||
+      changingSchema.has(keyword) ||
+      (keyword === 'PRAGMA' && storesValue(statement)),
     returns: isQuery ? 'found' : returnsChanged ? 'changed' : 'none',
     changesRows,
     inserts: inserting.has(keyword),
@@ -90,6 +93,11 @@ export function effectsOf(statement: SqlText): Effects {
     setting: isQuery ? settingOf(statement) : undefined,
     temporary: creation?.isTemporary === true ? 'CREATE TEMP' : attachmentOf(keyword),
   };
+}
+
+function storesValue(statement: SqlText): boolean {
+  const pragma = pragmaOf(statement);
+  return pragma?.argument !== undefined && pragmaTraits(pragma.name).changes === 'database';
 }
 
 function countersIn(statement: SqlText): Counter[] {

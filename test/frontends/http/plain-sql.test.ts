@@ -32,6 +32,41 @@ t.test('a statement is answered with its rows, or with what it has changed', asy
   t.match(await curl('/app?format=xml', 'SELECT 1'), 'is one of table, json, csv');
 });
 
+t.test('a script is atomic wherever SQLite can run it in a transaction', async (t) => {
+  const run = async (body) =>
+    (await fetch(`http://${daemon.address}/atomic`, { method: 'POST', body })).json();
+  const state = 'SELECT count(*) AS n, (SELECT * FROM pragma_user_version) AS version FROM t';
+  await run('CREATE TABLE t (v REFERENCES t, id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1, 1)');
+  for (const script of [
+    'DELETE FROM t; @; PRAGMA user_version = 2',
+    'PRAGMA user_version = 2; DELETE FROM t; PRAGMA optimize; PRAGMA table_info(t); @',
+    'PRAGMA journal_mode = WAL; PRAGMA synchronous = 1; PRAGMA busy_timeout = 1; DELETE FROM t; @',
+    'DELETE FROM t; PRAGMA busy_timeout = 1; PRAGMA foreign_keys = ON; @',
+    'PRAGMA foreign_keys = OFF; INSERT INTO t VALUES (9, 2); @; PRAGMA foreign_keys = ON; VACUUM',
+    'PRAGMA defer_foreign_keys = ON; INSERT INTO t VALUES (9, 2); @',
+    'SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; DELETE FROM t; RELEASE s; @',
+    "DELETE FROM t; ATTACH '' AS x; CREATE TABLE x.y (v); @; DETACH x",
+  ]) {
+    const failure = await run(script.replace('@', 'SELECT * FROM misspelled'));
+    t.same(
+      [failure.statement?.includes('misspelled'), failure.committed],
+      [true, undefined],
+      script,
+    );
+    t.same(await run(state), [{ n: 1, version: 0 }], script);
+  }
+  t.match(await run('SAVEPOINT s; DELETE FROM t'), { code: 'MISSING_COMMIT' });
+  t.match(await run('PRAGMA delete_database; PRAGMA optimize'), { index: 0 });
+  const split =
+    'PRAGMA user_version = 3; SELECT 1; PRAGMA foreign_keys = OFF; DELETE FROM t; SELECT x';
+  t.match(await run(split), { committed: 2, index: 4 });
+  t.same(await run(state), [{ n: 1, version: 3 }]);
+  t.equal(
+    (await run("ATTACH '' AS x; CREATE TABLE x.y (v); DELETE FROM t; DETACH x; VACUUM")).length,
+    5,
+  );
+});
+
 t.test('parameters come with the URL, or as JSON', async (t) => {
   t.equal(
     await curl('/app?format=csv&arg=1&arg=a%26b', 'SELECT ? + 1 AS n, ? AS t'),

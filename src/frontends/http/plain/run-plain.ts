@@ -11,7 +11,8 @@ import type { AnswerSize } from '../sql/answer-size.ts';
 import { HeldText, type ResultTarget } from './answer-text.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
 import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
-import { beginOf, type Statements } from './statements.ts';
+import { planScript } from './script-plan.ts';
+import type { Statements } from './statements.ts';
 
 /** A request to the plain SQL API, with the format of its response. */
 export interface PlainRequest {
@@ -62,32 +63,36 @@ async function runStatement(
 }
 
 /**
- * Runs several statements in one transaction, unless they manage transactions themselves. Returns
- * their combined results.
+ * Runs several statements atomically (see `planScript`), and returns their combined results.
  * @throws HttpError if a statement fails, in which case the transaction is rolled back
  */
 export async function runSeveral(request: PlainRequest): Promise<Text> {
   const { format, session, size, statements } = request;
   const [opening, separator, closing] = isJson(format) ? ['[', ',\n', ']\n'] : ['', '\n\n', '\n'];
   const answer = new HeldText(size);
-  const begin = statements.count > 1 ? await inSlices(beginOf(statements)) : undefined;
-  const first = begin === undefined ? 0 : 1;
+  const plan = statements.count > 1 ? await inSlices(planScript(statements)) : undefined;
+  let completed = 0;
   let committed = 0;
+  let inReadTransaction = false;
   let marked = answer.mark;
   const run = async (step: number): Promise<void> => {
-    const index = step - first;
-    if (begin !== undefined && (index < 0 || index === statements.count)) {
-      await session.run(index < 0 ? begin : 'COMMIT', noParameters, noReader);
-      return;
-    }
+    const action = plan?.[step] ?? step;
     const { commits } = session;
-    answer.beginResult(index === 0 ? opening : separator);
-    await runStatement(request, index, answer);
-    if (session.commits !== commits) committed = index + 1;
+    if (typeof action === 'number') {
+      answer.beginResult(action === 0 ? opening : separator);
+      await runStatement(request, action, answer);
+      completed = action + 1;
+    } else {
+      await session.run(action, noParameters, noReader);
+      const wasRead = inReadTransaction;
+      inReadTransaction = action === 'BEGIN';
+      if (wasRead) return;
+    }
+    if (session.commits !== commits) committed = completed;
   };
   try {
     await runSteps(session, {
-      count: statements.count + 2 * first,
+      count: plan?.length ?? statements.count,
       run,
       mark() {
         marked = answer.mark;

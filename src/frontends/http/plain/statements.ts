@@ -1,4 +1,3 @@
-import { firstKeyword, onlyReads } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
 import { STEP_WORK, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type Bound, memoryOf, noNames } from '../../../sessions/bound-statement.ts';
@@ -161,34 +160,4 @@ function numberFrom(literal: NumberLiteral): Value {
   // 100000000000000000000.
   if (/[.eE]/.test(text) || String(value) === text) return { type: 'float', value };
   throw malformed(`${shown(literal)} is no integer with 64 bits: send it as a text, or as a float`);
-}
-
-/** The first keywords of statements that begin or end a transaction, or cannot run inside one. */
-const nonTransactionalKeywords: ReadonlySet<string> = new Set([
-  'BEGIN',
-  'COMMIT',
-  'END',
-  'ROLLBACK',
-  'SAVEPOINT',
-  'RELEASE',
-  'VACUUM',
-  'PRAGMA',
-  'ATTACH',
-  'DETACH',
-]);
-
-/**
- * Returns the BEGIN statement with which to wrap several statements in one transaction, or
- * undefined if any of them cannot be wrapped.
- */
-export function* beginOf({ at, count, script }: Statements): Work<string | undefined> {
-  let writes = false;
-  for (let i = 0; i < count; i++) {
-    const sql = script?.bytes ?? at(i).sql;
-    const start = script?.startOf(i) ?? 0;
-    if (nonTransactionalKeywords.has(firstKeyword(sql, start))) return undefined;
-    writes ||= !onlyReads(sql, start);
-    yield STEP_WORK + (script?.endOf(i) ?? sql.length) - start;
-  }
-  return writes ? 'BEGIN IMMEDIATE' : 'BEGIN';
 }

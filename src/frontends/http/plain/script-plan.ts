@@ -1,0 +1,61 @@
+import { type Savepoints, savepointsAfter } from '../../../base/savepoints.ts';
+import { firstKeyword, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
+import { isOn, pragmaTraits } from '../../../base/sql-pragmas.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { mayWrite } from '../../../sessions/statement-effects.ts';
+import type { Statements } from './statements.ts';
+
+/** The index of one of the client's statements, or a statement that the server adds. */
+export type ScriptStep = number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT';
+
+/**
+ * Returns the steps that run a script as one transaction. A statement that does not work inside a
+ * transaction splits the script into two. Returns undefined if the script manages its transactions
+ * itself, and so must run as written.
+ */
+export function* planScript({ at, count, script }: Statements): Work<ScriptStep[] | undefined> {
+  const steps: ScriptStep[] = [];
+  let next = 0;
+  let writes = false;
+  let savepoints: Savepoints = [];
+  // Every request starts with the settings of a new connection.
+  let foreignKeys = true;
+  const endPart = (end: number): void => {
+    const wraps = end - next > 1;
+    if (wraps) steps.push(writes ? 'BEGIN IMMEDIATE' : 'BEGIN');
+    while (next < end) steps.push(next++);
+    if (wraps) steps.push('COMMIT');
+    writes = false;
+  };
+  for (let i = 0; i < count; i++) {
+    const sql = script?.bytes ?? at(i).sql;
+    const start = script?.startOf(i) ?? 0;
+    yield STEP_WORK + (script?.endOf(i) ?? sql.length) - start + savepoints.length;
+    const control = transactionControlOf(sql, start);
+    if (control !== undefined) {
+      if (!('name' in control)) return undefined;
+      savepoints = savepointsAfter(savepoints, control);
+      continue;
+    }
+    const keyword = firstKeyword(sql, start);
+    const pragma = keyword === 'PRAGMA' ? pragmaOf(sql, start) : undefined;
+    let runsAlone = keyword === 'VACUUM' || keyword === 'DETACH';
+    // The transaction that this pragma requires is its safeguard, so the client must begin it.
+    if (pragma?.name === 'delete_database') return undefined;
+    if (pragma?.argument !== undefined && savepoints.length === 0) {
+      const { setBefore } = pragmaTraits(pragma.name);
+      runsAlone = setBefore === 'transaction' || (setBefore === 'lock' && !writes);
+      if (pragma.name === 'foreign_keys') {
+        runsAlone &&= isOn(pragma.argument) !== foreignKeys;
+        foreignKeys = isOn(pragma.argument);
+      }
+    }
+    if (runsAlone && savepoints.length === 0) {
+      endPart(i);
+      endPart(i + 1);
+    } else writes ||= keyword !== 'ATTACH' && mayWrite(sql, start);
+  }
+  endPart(count);
+  // The server's COMMIT must not stand in for a missing RELEASE.
+  return savepoints.length > 0 ? undefined : steps;
+}
