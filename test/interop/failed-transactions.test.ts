@@ -72,14 +72,6 @@ const failures = {
   'a limit half-way': [async () => {}, `write ${tooLarge}`],
 };
 
-/**
- * After errors 13 (SQLITE_FULL) and 516 (SQLITE_ABORT_ROLLBACK), dqlite-dbapi considers the
- * transaction to be over. Its `commit()` and `rollback()` then send nothing, so the program has to
- * execute ROLLBACK itself, as the manual explains.
- */
-const endsSilently = (driver, failure) =>
-  ['dqlite-dbapi', 'SQLAlchemy'].includes(driver) && /^an? (abort|limit) half-way/.test(failure);
-
 let databases = 0;
 for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
   t.test(`${name} never stores half a transaction`, { skip: tool.missing ?? false }, async (t) => {
@@ -112,9 +104,7 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
         if (disturb === holdLock) await other.exec('ROLLBACK');
         if (end !== undefined) {
           t.match(await call(`write ${credit}`), /^error/, `${where}: the next statement fails`);
-          const isQuiet = end === 'rollback' || endsSilently(name, failure);
-          t.match(await call(end), isQuiet ? /^ok/ : /^error/, where);
-          if (name === 'dqlite-dbapi' && endsSilently(name, failure)) await call('alone ROLLBACK');
+          t.match(await call(end), end === 'rollback' ? /^ok/ : /^error/, where);
         }
         t.equal(await call('alone INSERT INTO later VALUES (1)'), 'ok', `${where}: it recovers`);
         t.same(await other.query('SELECT n FROM accounts'), [[100n], [100n]], where);
@@ -127,12 +117,12 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
 }
 
 t.test(
-  "with the manual's listener, SQLAlchemy recovers from a query that times out",
+  'SQLAlchemy releases the write lock after a query that times out',
   { skip: python.missing ?? false },
   async (t) => {
     const { address } = await daemonFor(t, ['--statement-timeout', '2s']);
-    const args = [at('transactions/failed_read.py'), at('../../docs/transactions.md'), address];
+    const args = [at('transactions/failed_read.py'), address];
     const { stdout } = await promisify(execFile)(...outside(python.command, args));
-    t.equal(stdout, "9\n['next']\n");
+    t.match(stdout, /--statement-timeout.*\n\['other', 'next'\]\n$/);
   },
 );

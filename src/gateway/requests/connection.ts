@@ -14,7 +14,9 @@ import type { Steps } from '../waiting/task.ts';
  */
 const heartbeatTimeoutMs = 15_000;
 
-export function client(session: Session, _request: RequestOf<'client'>): undefined {
+export function client(session: Session, { id }: RequestOf<'client'>): undefined {
+  // The protocol does not name the driver, but only the Python drivers register an id other than 0.
+  session.replies.infersRollback = id !== 0n;
   session.reply({ kind: 'welcome', heartbeatTimeoutMs });
 }
 

@@ -1,4 +1,4 @@
-import { DqliteError } from '../../base/errors.ts';
+import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Counts } from '../../sql/engine.ts';
 import { EngineBroken } from '../../sql/engine.ts';
@@ -9,6 +9,9 @@ import type { RequestTrace } from './request-trace.ts';
 import type { ToldState } from './session-state.ts';
 import { stateOf } from './session-state.ts';
 
+/** SQLITE_ABORT, NOMEM, INTERRUPT, IOERR, CORRUPT and FULL, after which SQLite may have rolled back. */
+const rollbackCodes: ReadonlySet<number> = new Set([4, 7, 9, 10, 11, 13]);
+
 /** Writes responses and errors in the format that the client requested. */
 export class Replies {
   /**
@@ -16,6 +19,12 @@ export class Replies {
    * server closes the session's database.
    */
   describes = false;
+  /**
+   * True if the driver takes the `rollbackCodes` for the end of the transaction. Its `commit()` would
+   * then report success and its `rollback()` would release nothing, because neither sends a request.
+   * While it has a transaction to end, such a driver gets SQLITE_ERROR instead of these codes.
+   */
+  infersRollback = false;
   /**
    * The session state last reported to the client. Undefined unless the client asked for
    * `sessionState` messages.
@@ -57,7 +66,14 @@ export class Replies {
       this.reportState(open);
       const at = BigInt(position ?? -1);
       this.write({ kind: 'locatedFailure', code: wire, position: at, ...stateOf(open), message });
-    } else this.write({ kind: 'failure', code: wire, message });
+    } else this.write({ kind: 'failure', code: this.#codeFor(wire, open), message });
+  }
+
+  #codeFor(wire: number, open: OpenDatabase | undefined): number {
+    if (!this.infersRollback || open?.transaction.needsEnd !== true) return wire;
+    // These two are kinds of SQLITE_IOERR, but they make the driver reconnect.
+    if (wire === errorTable.notLeader.wire || wire === errorTable.leadershipLost.wire) return wire;
+    return rollbackCodes.has(wire & 0xff) ? errorTable.transactionAborted.wire : wire;
   }
 }
 
