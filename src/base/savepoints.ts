@@ -31,14 +31,3 @@ export function commits(open: Savepoints, control: TransactionControl | undefine
   if (control?.action === 'release') return open.lastIndexOf(control.name) === 0;
   return control?.action === 'commit';
 }
-
-/**
- * Returns true if this statement, when run directly after a failed commit, must fail with the same
- * error as that commit. Drivers retry a COMMIT that failed as busy. The transaction has been rolled
- * back by then, so SQLite would report "no transaction is active", which some drivers treat as
- * success.
- */
-export function repeatsFailedCommit(control: TransactionControl | undefined): boolean {
-  const action = control?.action;
-  return action === 'commit' || action === 'release' || action === 'rollback-to';
-}

@@ -53,6 +53,11 @@ export function createGateway(
         { database, table },
         'a table is being rebuilt: DROP TABLE skipped foreign key actions',
       ),
+    onWritesLost: (database, client, commitError) =>
+      logger.warn(
+        { database, client, commitError },
+        'writes that followed a failed COMMIT were rolled back with its transaction: the client must send ROLLBACK before it reuses the connection',
+      ),
     onSessionBug: (err, database) =>
       logger.error({ err, database }, 'closed a session after an internal error: please report it'),
     onClientMemoryFull: rateLimited((heldBytes) =>

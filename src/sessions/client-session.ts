@@ -1,10 +1,6 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
-import {
-  commits as isCommit,
-  repeatsFailedCommit,
-  type Savepoints,
-  savepointsAfter,
-} from '../base/savepoints.ts';
+import { type FailedTransaction, transitionAfterFailure } from '../base/failed-transaction.ts';
+import { commits as isCommit, type Savepoints, savepointsAfter } from '../base/savepoints.ts';
 import { onlyReads, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import { isSingle } from '../base/sql-statements.ts';
 import type { Identity } from '../gateway/ports/access.ts';
@@ -22,7 +18,7 @@ import {
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
-import { type FailedCommit, newState, type SessionState } from './session-state.ts';
+import { newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
 import { beginsReadOnly, mayWrite } from './statement-effects.ts';
 import {
@@ -67,20 +63,21 @@ export class ClientSession {
   /** The session state after the last statement whose response arrived. */
   #state = newState;
   /**
-   * Set when the transaction or the temporary tables have been lost. All later statements fail,
-   * since they might depend on them.
+   * Set when the temporary tables have been lost. All later statements fail, since they might
+   * depend on them.
    */
   #lost: TransactionLost | undefined;
-  /** Whether the client has yet to end the lost transaction. */
-  #needsEnd = false;
+  /**
+   * A transaction that was lost with its session, or whose COMMIT failed. The leader cannot handle
+   * the next statement, which may go to a session that knows nothing of the failure.
+   */
+  #failed: FailedTransaction<unknown> | undefined;
   /**
    * Set after an error that plain SQLite would never return, such as a lost leader. Clients are not
    * prepared to handle such errors, so all remaining statements of the current request fail with
    * the same error instead of running.
    */
   #halted: Error | undefined;
-  /** Set if the last statement was a COMMIT that failed and ended its transaction. */
-  #failedCommit: FailedCommit | undefined;
   /**
    * The savepoints of the client's transaction, used to tell whether a RELEASE commits. Meaningless
    * outside a transaction.
@@ -121,7 +118,7 @@ export class ClientSession {
 
   /** Whether the client has a transaction to end, even one that has already been lost. */
   get inTransaction(): boolean {
-    return this.#needsEnd || this.#session?.inTransaction === true;
+    return this.#failed?.kind === 'aborted' || this.#session?.inTransaction === true;
   }
 
   /**
@@ -132,7 +129,7 @@ export class ClientSession {
     const isPortable =
       this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
     if (!isPortable) return undefined;
-    const failedCommit = this.#failedCommit;
+    const failedCommit = this.#failed && failedCommitOf(this.#failed.error);
     return failedCommit === undefined ? this.#state : { ...this.#state, failedCommit };
   }
 
@@ -143,7 +140,7 @@ export class ClientSession {
    * on a new stream, where it would run outside any transaction.
    */
   get lost(): boolean {
-    return this.#lost !== undefined && !this.#needsEnd;
+    return this.#lost !== undefined && this.#failed?.kind !== 'aborted';
   }
 
   /**
@@ -164,10 +161,7 @@ export class ClientSession {
     const isReadOnly = beginsReadOnly(given);
     const control = controlOf(isReadOnly ? 'BEGIN' : given);
     const action = control?.action;
-    if (this.#failedCommit !== undefined)
-      await this.#leaveFailedCommit(this.#failedCommit, control);
-    const abandonsLost = this.#needsEnd && action === 'begin';
-    if (abandonsLost) this.#endLostTransaction();
+    const abandoned = this.#failed && (await this.#admitAfterFailure(this.#failed, control));
     const { inTransaction } = this;
     const isExclusive = this.#beginsExclusive && action === 'begin';
     this.#beginsExclusive = false;
@@ -192,13 +186,13 @@ export class ClientSession {
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
-      // If the client tried to replace a lost transaction with a new BEGIN and that BEGIN failed,
-      // mark the transaction as lost again.
-      if (abandonsLost && this.#lost === undefined) this.markTransactionLost();
-      if (action === 'rollback' || isCommit(this.#savepoints, control)) this.#endLostTransaction();
+      // A statement that finds its transaction lost is the first to follow that failure.
+      if (this.#failed !== undefined)
+        this.#failed = transitionAfterFailure(this.#failed, control).next;
+      else if (this.#lost === undefined) this.#failed = abandoned;
       const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
       if (hasEnded && (action === 'commit' || action === 'release')) {
-        this.#failedCommit = failedCommitOf(error);
+        this.#failed = { kind: 'commitFailed', error };
       }
       if (!hasEnded || action !== 'rollback' || !(await this.#replaceLostTransaction()))
         throw error;
@@ -207,21 +201,23 @@ export class ClientSession {
   }
 
   /**
-   * Handles the statement that follows a failed COMMIT. The leader responds to a retried COMMIT
-   * with the original error. This does the same, because the statement may go to a different
-   * session, which knows nothing of the failure.
-   * @throws the original error if the client retries the COMMIT
+   * Clears the way for a statement that follows a failed transaction, and returns the state to go
+   * back to if that statement fails.
+   * @throws the transaction's error if the statement must not run
    */
-  async #leaveFailedCommit(
-    failedCommit: FailedCommit,
+  async #admitAfterFailure(
+    failed: FailedTransaction<unknown>,
     control: TransactionControl | undefined,
-  ): Promise<void> {
-    if (repeatsFailedCommit(control)) throw errorOfFailedCommit(failedCommit);
-    if (control?.action === 'rollback') {
+  ): Promise<FailedTransaction<unknown> | undefined> {
+    const { next, verdict } = transitionAfterFailure(failed, control);
+    this.#failed = verdict === 'run' ? undefined : next;
+    // Only the leader produces results, and nothing is sent to it while the failure lasts.
+    if (this.#failed !== undefined) throw failed.error;
+    if (verdict === 'acknowledge') {
       if (isRollbackByServer(this.#halted)) this.#halted = undefined;
       await this.#replaceLostTransaction();
     }
-    this.#failedCommit = undefined;
+    return next;
   }
 
   /**
@@ -259,21 +255,14 @@ export class ClientSession {
     this.#giveBack();
     this.#beginsExclusive = withLock;
     this.#lost = undefined;
-    this.#needsEnd = false;
     const { failedCommit, ...rest } = state;
-    this.#failedCommit = failedCommit;
+    this.#failed = failedCommit && {
+      kind: 'commitFailed',
+      error: errorOfFailedCommit(failedCommit),
+    };
     // Use `state` itself rather than a copy where possible. Reads are served on a follower only if
     // the session's state is the `newState` object, which is compared by identity.
     this.#state = failedCommit === undefined ? state : rest;
-  }
-
-  /**
-   * Called when the client ends a lost transaction. No later statement can depend on that
-   * transaction, so the session becomes usable again, unless temporary tables were lost as well.
-   */
-  #endLostTransaction(): void {
-    this.#needsEnd = false;
-    if (this.#state.irreplaceable === 0) this.#lost = undefined;
   }
 
   /**
@@ -281,10 +270,8 @@ export class ClientSession {
    * until the client ends the transaction.
    */
   markTransactionLost(): void {
-    this.#needsEnd = true;
-    this.#lost ??= new TransactionLost(
-      'the transaction was rolled back, run it again from its start',
-    );
+    if (this.#failed?.kind === 'aborted') return;
+    this.#recordLoss('the transaction was rolled back, run it again from its start', true);
   }
 
   /**
@@ -347,7 +334,8 @@ export class ClientSession {
 
   async #ask<T>(sql: string, question: Question<T>): Promise<T> {
     if (this.#closed) throw clientHasLeft();
-    const ended = this.#halted ?? this.#lost;
+    const ended =
+      this.#halted ?? (this.#failed?.kind === 'aborted' ? this.#failed.error : this.#lost);
     if (ended !== undefined) throw ended;
     const isNew = this.#session === undefined && this.#state === newState;
     const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
@@ -477,13 +465,19 @@ export class ClientSession {
   }
 
   #lose(inTransaction: boolean): TransactionLost {
-    this.#needsEnd = inTransaction;
-    this.#lost = new TransactionLost(
+    return this.#recordLoss(
       inTransaction
         ? 'the leader has changed: the transaction was rolled back, run it again from its start'
         : 'the leader has changed, and the temporary tables of this connection are gone: the statement was not executed, run it again on a new connection',
+      inTransaction,
     );
-    return this.#lost;
+  }
+
+  #recordLoss(message: string, inTransaction: boolean): TransactionLost {
+    const error = new TransactionLost(message);
+    if (inTransaction) this.#failed = { kind: 'aborted', savepoints: this.#savepoints, error };
+    if (this.#state.irreplaceable === 1) this.#lost ??= error;
+    return error;
   }
 
   #drop(session: WireSession): void {

@@ -127,6 +127,43 @@ for (const [name, { begin = 'BEGIN', error, options, run }] of Object.entries(ab
   });
 }
 
+t.test(
+  'a driver that infers a rollback from the code gets 516 only once that is true',
+  async (t) => {
+    const { a, harness } = await open();
+    a.send(request.client(7));
+    await a.expect('welcome');
+    await a.exec(`BEGIN; ${debit}`);
+    await harness.advance(1000);
+    t.match(await a.exec(credit), /^failure 1 transaction rolled back because it was idle/);
+    t.match(await a.exec('COMMIT'), /^failure 516 /);
+    t.equal(await a.query(balances), '100 100');
+  },
+);
+
+t.test('writes that follow a failed COMMIT are reported if they are rolled back', async (t) => {
+  for (const moving of ['none', 'all']) {
+    const { a, harness } = await open({ moving });
+    await a.exec('CREATE TABLE child (id REFERENCES accounts DEFERRABLE INITIALLY DEFERRED)');
+    for (const [sql, end, isLost] of [
+      [credit, () => a.exec('ROLLBACK'), true],
+      [balances, () => a.exec('ROLLBACK'), false],
+      ['DELETE FROM child', () => a.exec('COMMIT'), false],
+      [credit, () => harness.advance(1000), true],
+      [credit, () => a.session.close(), true],
+    ]) {
+      t.match(await a.exec('BEGIN; INSERT INTO child VALUES (9); COMMIT'), /^failure 787/);
+      await a.query(sql);
+      await end();
+      t.same(
+        harness.lostWrites.splice(0),
+        isLost ? ['FOREIGN KEY constraint failed'] : [],
+        `${end}`,
+      );
+    }
+  }
+});
+
 t.test('a transaction that SAVEPOINT began ends with the RELEASE of that savepoint', async (t) => {
   const { a, harness } = await open();
   await a.exec(`SAVEPOINT s; ${debit}; SAVEPOINT s`);

@@ -97,6 +97,8 @@ export class Harness {
   readonly pool: ThreadPool | undefined;
   readonly stopped: string[] = [];
   readonly engineFailures: unknown[] = [];
+  /** The errors of the failed COMMITs after which writes were rolled back. */
+  readonly lostWrites: string[] = [];
   readonly slowStatements: SlowStatement[] = [];
   /**
    * One entry for each time that the memory shared by all clients ran out. The entry is the number
@@ -173,6 +175,7 @@ export class Harness {
         isConnected: async () => false,
       },
       onSlowStatement: (statement) => this.slowStatements.push(statement),
+      onWritesLost: (_database, _client, commitError) => this.lostWrites.push(commitError),
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),
       trace,
       ...(options.identifyGrant && { identifyGrant: options.identifyGrant }),

@@ -1,10 +1,9 @@
 import { abortCode, conflictCode, errorTable } from '../../../src/base/error-table.ts';
 import {
-  commits,
-  repeatsFailedCommit,
-  type Savepoints,
-  savepointsAfter,
-} from '../../../src/base/savepoints.ts';
+  type FailedTransaction,
+  transitionAfterFailure,
+} from '../../../src/base/failed-transaction.ts';
+import { commits, type Savepoints, savepointsAfter } from '../../../src/base/savepoints.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Limit } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
@@ -22,16 +21,7 @@ export class SessionState {
   #connection: DatabaseConnection | undefined;
   #savepoints: Savepoints = [];
   #hasWritten = false;
-  /**
-   * The error that aborted a transaction which the caller still considers open. Later statements
-   * fail with it, so that they are not autocommitted individually.
-   */
-  #aborted: unknown;
-  /**
-   * The error of the last statement, if it was a failed COMMIT that ended the transaction. Retrying
-   * the COMMIT returns the same error.
-   */
-  #failedCommit: unknown;
+  #failed: FailedTransaction<unknown> | undefined;
   /** The PRAGMA statements to replay, keyed by setting name, in execution order. */
   readonly #settings = new Map<string, string>();
   /** Whether the connection has state that cannot be recreated on another one. */
@@ -49,7 +39,7 @@ export class SessionState {
 
   /** Whether the transaction was rolled back although the caller has not ended it. */
   get isAborted(): boolean {
-    return this.#aborted !== undefined;
+    return this.#failed?.kind === 'aborted';
   }
 
   /** Whether the open transaction, if any, may have written. */
@@ -83,7 +73,7 @@ export class SessionState {
       throw notExecuted(error);
     }
     this.#connection = connection;
-    if (this.inTransaction) this.#aborted ??= lostTransaction();
+    if (this.inTransaction && !this.isAborted) this.#abort(lostTransaction());
     for (const counter of this.#setCounters) this.#lostCounters.add(counter);
     if (!this.#isIrreplaceable) return;
     this.#isIrreplaceable = false;
@@ -96,8 +86,8 @@ export class SessionState {
    * previous connection, which was lost
    */
   async admit(statements: readonly Effects[], limit: Limit): Promise<void> {
-    if (this.isAborted || this.#failedCommit !== undefined) {
-      await this.#admitAfterFailure(statements[0], limit);
+    if (this.#failed !== undefined) {
+      await this.#admitAfterFailure(this.#failed, statements[0], limit);
     }
     if (this.#lostCounters.size === 0) return;
     let hasChanged = false;
@@ -116,7 +106,7 @@ export class SessionState {
 
   /** Records the effects of statements that succeeded. */
   ran(statements: readonly Effects[]): void {
-    this.#failedCommit = undefined;
+    if (!this.isAborted) this.#failed = undefined;
     for (const statement of statements) {
       const { changesRows, control, inserts, setting, temporary } = statement;
       if (this.isAborted && control?.action === 'begin') this.#transactionEnded();
@@ -162,7 +152,7 @@ export class SessionState {
       if (this.inTransaction && !this.isAborted) return this.#lostIn(statements, told);
       return statements.every(endsWithConnection) ? notExecuted(told) : told;
     }
-    if (this.isAborted || this.#failedCommit !== undefined) {
+    if (this.#failed !== undefined) {
       // The request was meant to end the failed transaction or begin a new one, but it failed too.
       // Roll back, so that the session is in the same state however far the request got.
       await rollBack(connection);
@@ -179,10 +169,11 @@ export class SessionState {
     // Decide whether the server aborted the transaction from the original error as well as from
     // `fate`, the result of probing the connection. Servers before release 0.3.0 report an aborted
     // transaction only once, in the original error, so the probe alone would miss it.
-    if (fate === 'aborted' || (isAbort(error) && !hasCommit)) this.#aborted = abortedBy(error);
+    if (fate === 'aborted' || (isAbort(error) && !hasCommit)) this.#abort(abortedBy(error));
     else {
       this.#transactionEnded();
-      if (hasCommit && (statements.length === 1 || isAbort(error))) this.#failedCommit = told;
+      if (hasCommit && (statements.length === 1 || isAbort(error)))
+        this.#failed = { kind: 'commitFailed', error: told };
     }
     return told;
   }
@@ -199,7 +190,7 @@ export class SessionState {
     const mayBeCommitted =
       ends && !isRollback && !(error instanceof ClientError && error.code === 'notLeader');
     const told = mayBeCommitted ? error : lostTransaction(error);
-    if (ends && !isRollback) this.#failedCommit = told;
+    if (ends && !isRollback) this.#failed = { kind: 'commitFailed', error: told };
     return told;
   }
 
@@ -208,21 +199,21 @@ export class SessionState {
    * COMMIT. The server cannot do so itself, because the connection may have been replaced, or
    * `fateOf` may already have ended the transaction while probing its state.
    */
-  async #admitAfterFailure(first: Effects | undefined, limit: Limit): Promise<void> {
-    const control = first?.control;
-    const aborted = this.#aborted;
-    if (aborted === undefined) {
-      if (repeatsFailedCommit(control)) throw this.#failedCommit;
-    } else if (control?.action !== 'begin' && control?.action !== 'rollback') {
-      if (commits(this.#savepoints, control)) {
-        this.#transactionEnded();
-        this.#failedCommit = aborted;
-      }
-      throw aborted;
-    }
-    if (control?.action !== 'rollback') {
-      this.#failedCommit = undefined;
+  async #admitAfterFailure(
+    failed: FailedTransaction<unknown>,
+    first: Effects | undefined,
+    limit: Limit,
+  ): Promise<void> {
+    const { next, verdict } = transitionAfterFailure(failed, first?.control);
+    if (verdict === 'run') {
+      this.#failed = next;
       return;
+    }
+    // Nothing is sent while the failure lasts, because the rest of the SQL string would run too.
+    if (next !== undefined) {
+      if (next.kind === 'commitFailed') this.#transactionEnded();
+      this.#failed = next;
+      throw failed.error;
     }
     // The caller is about to roll back a transaction that no longer exists on the server. Open an
     // empty one, since the ROLLBACK would otherwise fail.
@@ -232,10 +223,14 @@ export class SessionState {
     });
   }
 
+  #abort(error: unknown): void {
+    this.#failed = { kind: 'aborted', savepoints: this.#savepoints, error };
+  }
+
   #transactionEnded(): void {
     this.#savepoints = [];
     this.#hasWritten = false;
-    this.#aborted = undefined;
+    this.#failed = undefined;
     this.#settings.delete('defer_foreign_keys');
   }
 

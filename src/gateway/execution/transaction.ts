@@ -1,12 +1,8 @@
 import { assertSession } from '../../base/assert.ts';
 import { abortCode, conflictCode } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
-import {
-  commits,
-  repeatsFailedCommit,
-  type Savepoints,
-  savepointsAfter,
-} from '../../base/savepoints.ts';
+import { type FailedTransaction, transitionAfterFailure } from '../../base/failed-transaction.ts';
+import { commits, type Savepoints, savepointsAfter } from '../../base/savepoints.ts';
 import type { TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
 import { isDeterministic, isSqliteRollback } from '../../sql/sqlite-failures.ts';
@@ -14,6 +10,7 @@ import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { Answer } from './attempt.ts';
+import type { LostWritesWatch } from './lost-writes-watch.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
 import type { ReservedIds } from './reserved-ids.ts';
 
@@ -49,8 +46,7 @@ export type TransactionState =
   | { readonly kind: 'concurrent'; readonly validation: Validation }
   /** An ordinary transaction on an SQL thread, where it stays until it ends. */
   | ({ readonly kind: 'onThread'; readonly thread: TransactionThread } & Ordinary)
-  | { readonly kind: 'aborted'; readonly savepoints: Savepoints; readonly error: DqliteError }
-  | { readonly kind: 'commitFailed'; readonly error: DqliteError };
+  | FailedTransaction<DqliteError>;
 
 interface Ordinary {
   readonly savepoints: Savepoints;
@@ -108,6 +104,7 @@ export class Transaction {
   readonly #writeAccess: WriteAccess;
   readonly #ids: ReservedIds;
   readonly #isUsable: () => boolean;
+  readonly #watch: LostWritesWatch;
   #state = none;
   #movesEarly = false;
   #rollback: Statement | undefined;
@@ -120,8 +117,10 @@ export class Transaction {
     connection: Connection,
     writeAccess: WriteAccess,
     ids: ReservedIds,
+    watch: LostWritesWatch,
     isUsable: () => boolean,
   ) {
+    this.#watch = watch;
     this.#connection = connection;
     this.#writeAccess = writeAccess;
     this.#ids = ids;
@@ -188,25 +187,10 @@ export class Transaction {
     this.#noticeLoss();
     const state = this.#state;
     if (state.kind !== 'aborted' && state.kind !== 'commitFailed') return true;
-    if (control?.action === 'rollback') {
-      this.#state = none;
-      return false;
-    }
-    if (state.kind === 'commitFailed') {
-      if (repeatsFailedCommit(control)) throw state.error;
-      this.#state = none;
-      return true;
-    }
-    // Remain in the aborted state until the BEGIN succeeds, since BEGIN IMMEDIATE can fail with
-    // "busy".
-    if (control?.action === 'begin') return true;
-    // A client that began its transaction with SAVEPOINT cleans up by sending ROLLBACK TO and
-    // RELEASE in one request, so keep that savepoint for the RELEASE.
-    if (control?.action === 'rollback-to' && state.savepoints.lastIndexOf(control.name) === 0) {
-      this.#state = { ...state, savepoints: [control.name] };
-      return false;
-    }
-    throw state.error;
+    const { next = none, verdict } = transitionAfterFailure(state, control);
+    this.#state = next;
+    if (verdict === 'reject') throw state.error;
+    return verdict === 'run';
   }
 
   /** Call this after a statement has succeeded. */
@@ -219,11 +203,13 @@ export class Transaction {
         this.#state = { kind: 'local', savepoints: savepointsAfter([], control), keepsLock: false };
       }
     } else if (!this.#survives()) {
+      if (action === 'commit' || action === 'release') this.#watch.committed();
       // From the client's point of view an interrupted query has not failed, but the interrupt may
       // still have rolled back the transaction.
       if (action === 'commit' || action === 'rollback' || action === 'release') this.#end(none);
       else this.abort(DqliteError.of('notRepeated', 'a query did not stop in time'));
-    } else if (control !== undefined && 'savepoints' in state) {
+    } else if (control === undefined) this.#watch.statementSucceeded();
+    else if ('savepoints' in state) {
       this.#state = { ...state, savepoints: savepointsAfter(state.savepoints, control) };
     }
     this.#settle();
@@ -240,9 +226,9 @@ export class Transaction {
     }
     // Some drivers do not send ROLLBACK after a failed COMMIT, so a failed COMMIT has to end the
     // transaction.
-    const mayContinue = this.isOpen && isMistake(error);
-    if (!mayContinue && this.needsEnd && commits(savepointsOf(this.#state), control)) {
-      this.#end({ kind: 'commitFailed', error });
+    if (this.needsEnd && commits(savepointsOf(this.#state), control)) {
+      if (this.isOpen && isMistake(error)) this.#watch.commitFailed(error);
+      else this.#end({ kind: 'commitFailed', error });
     }
     this.#settle();
   }
@@ -328,6 +314,7 @@ export class Transaction {
   #end(next: TransactionState): void {
     const state = this.#state;
     this.#state = next;
+    this.#watch.ended();
     if (state.kind === 'onThread') state.thread.release();
     if (this.#isUsable()) this.#rollBackHere();
     this.replay.clear();

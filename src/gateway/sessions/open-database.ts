@@ -8,6 +8,7 @@ import type { Connection, Engine } from '../../sql/engine.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
+import { LostWritesWatch } from '../execution/lost-writes-watch.ts';
 import { ReservedIds } from '../execution/reserved-ids.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
@@ -116,7 +117,10 @@ export class OpenDatabase {
       kept: repeated,
       isEnabled: () => machine.settings.of(database.name).ids === 'reserved',
     });
-    const transaction = new Transaction(connection, writeAccess, ids, () => !isLost());
+    const watch = new LostWritesWatch(this.tally, (commitError) =>
+      shared.onWritesLost?.(textOfName(database.name), client, commitError),
+    );
+    const transaction = new Transaction(connection, writeAccess, ids, watch, () => !isLost());
     const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
     const context: ExecutionContext = {
       requester,

@@ -43,6 +43,8 @@ export interface SharedDependencies {
    * rebuilding it.
    */
   readonly onTableRebuilt?: (database: string, table: string) => void;
+  /** Called when writes that followed a failed COMMIT are rolled back. See `LostWritesWatch`. */
+  readonly onWritesLost?: (database: string, client: string, commitError: string) => void;
   /**
    * Called before a session is discarded because of a bug. If this callback is omitted, the bug
    * terminates the process, so that no test can miss it.
@@ -89,6 +91,7 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onTableRebuilt: SharedDependencies['onTableRebuilt'];
+  readonly onWritesLost: SharedDependencies['onWritesLost'];
   readonly onSessionBug: NonNullable<SharedDependencies['onSessionBug']>;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
@@ -127,6 +130,7 @@ export class Shared {
     this.sqlThreads = deps.sqlThreads;
     this.onSlowStatement = deps.onSlowStatement;
     this.onTableRebuilt = deps.onTableRebuilt;
+    this.onWritesLost = deps.onWritesLost;
     this.onSessionBug = deps.onSessionBug ?? rethrow;
     this.onAudit = deps.onAudit;
     this.logIn = deps.logIn;
