@@ -127,6 +127,28 @@ t.test('a savepoint rolls back only its own work', async (t) => {
   ]);
 });
 
+t.test('a savepoint cannot silently undo a write that ran in parallel', async (t) => {
+  const beside = (statement) =>
+    database.transaction(async (tx) => {
+      await tx.exec("INSERT INTO notes (text) VALUES ('first')");
+      let resume = () => {};
+      const parallel = new Promise<void>((resolve) => {
+        resume = resolve;
+      }).then(() => tx.run(statement));
+      const failing = tx.savepoint(async () => {
+        await tx.query("INSERT INTO notes (text) VALUES ('inside') RETURNING id");
+        resume();
+        await parallel;
+        await tx.exec("INSERT INTO notes (text) VALUES ('first')");
+      });
+      await failing.catch(() => {});
+    });
+  await t.rejects(beside("INSERT INTO notes (text) VALUES ('parallel')"), /await each savepoint/);
+  t.strictSame(await database.query('SELECT text FROM notes'), []);
+  await beside('SELECT 1');
+  t.strictSame(await database.query('SELECT text FROM notes'), [{ text: 'first' }]);
+});
+
 t.test('a reserved session keeps its connection until it is released', async (t) => {
   const session = await database.reserve();
   await session.exec('CREATE TEMP TABLE mine (v)');

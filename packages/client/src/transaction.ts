@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { Deadline, earlierOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
@@ -8,6 +9,14 @@ import { notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
 import { fateOf, isAbort } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
+
+/** A savepoint whose callback is running. */
+interface OpenSavepoint {
+  /** Has a value in the callback, and in all asynchronous work that the callback starts. */
+  readonly scope: AsyncLocalStorage<true>;
+  /** Whether code outside the callback has written since the savepoint began. */
+  hasOutsideWrites: boolean;
+}
 
 /**
  * Runs statements within one transaction. It is valid only until the transaction's callback
@@ -29,6 +38,9 @@ export class Transaction extends Queries {
    */
   #check: Promise<void> | undefined;
   #savepoints = 0;
+  readonly #open = new Set<OpenSavepoint>();
+  /** Set once a savepoint could not be rolled back by itself. The transaction must not commit. */
+  #doomed: ClientError | undefined;
   #ended = false;
 
   /** @internal */
@@ -40,10 +52,26 @@ export class Transaction extends Queries {
 
   /**
    * Calls `run` inside a savepoint. If it throws, only its changes are rolled back and the error is
-   * rethrown. Catch the error to continue the transaction.
+   * rethrown. Catch the error to continue the transaction. If other code wrote on the transaction
+   * in the meantime, its changes would be lost too, so the whole transaction fails instead.
    */
   async savepoint<T>(run: () => Promise<T>): Promise<T> {
     const name = `dqlited_${++this.#savepoints}`;
+    const savepoint: OpenSavepoint = { scope: new AsyncLocalStorage(), hasOutsideWrites: false };
+    this.#open.add(savepoint);
+    try {
+      return await savepoint.scope.run(true, () => this.#runSavepoint(name, savepoint, run));
+    } finally {
+      this.#open.delete(savepoint);
+      savepoint.scope.disable();
+    }
+  }
+
+  async #runSavepoint<T>(
+    name: string,
+    savepoint: OpenSavepoint,
+    run: () => Promise<T>,
+  ): Promise<T> {
     await this.exec(`SAVEPOINT ${name}`);
     try {
       const result = await run();
@@ -55,7 +83,17 @@ export class Transaction extends Queries {
         () => true,
         () => false,
       );
-      if (isOpen) await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
+      if (isOpen && !savepoint.hasOutsideWrites)
+        await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
+      // Check again, because another write may have been sent just ahead of the rollback.
+      if (isOpen && savepoint.hasOutsideWrites) {
+        this.#doomed = new ClientError(
+          'misuse',
+          'a savepoint failed while other code was writing on its transaction, so the whole transaction is rolled back: await each savepoint before you run other statements',
+          { cause: error },
+        );
+        throw this.#doomed;
+      }
       throw error;
     }
   }
@@ -113,6 +151,10 @@ export class Transaction extends Queries {
     if (this.#unchecked !== undefined || this.#check !== undefined) await this.expectOpen();
     this.#expectNotEnded();
     refuseInTransaction(call.statements);
+    for (const savepoint of this.#open) {
+      if (savepoint.scope.getStore() === true) continue;
+      savepoint.hasOutsideWrites ||= call.statements.some(({ onlyReads }) => !onlyReads);
+    }
     const deadline = earlierOf(this.#deadline, Deadline.of(call.options));
     try {
       return await this.#loan.run(call.statements, deadline, () => send(deadline));
@@ -124,6 +166,7 @@ export class Transaction extends Queries {
 
   #expectNotEnded(): void {
     if (this.#ended) throw new ClientError('misuse', 'the transaction has ended');
+    if (this.#doomed !== undefined) throw this.#doomed;
   }
 
   #failed(error: unknown): void {
