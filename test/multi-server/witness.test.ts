@@ -64,6 +64,9 @@ t.test('two servers and a witness', async (t) => {
     const dump = run(program, ['dump', '--from', witness, 'app', '-']);
     await t.rejects(dump, { stderr: /this server is a witness/ });
     t.equal((await statusOf(WITNESS)).isWitness, true);
+    const probes = [`${witness}/readyz`, `${witness}/readyz?sql`, `${leading}/readyz?sql`];
+    const statuses = probes.map(async (url) => (await fetch(`http://${url}`)).status);
+    t.same(await Promise.all(statuses), [200, 503, 200]);
   });
 
   await t.test('status says what the cluster survives', async (t) => {

@@ -1,6 +1,6 @@
 import { type Identity, readerOf } from '../../gateway/ports/access.ts';
 import { expositionType } from '../../operations/metrics/exposition.ts';
-import type { Health } from '../../operations/observe/health.ts';
+import { type Health, withoutSql } from '../../operations/observe/health.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { Exchange } from './exchange.ts';
@@ -26,7 +26,12 @@ function publicRoutes(operations: Operations): readonly Route[] {
       method: 'GET',
       path: '/readyz',
       needs: 'nothing',
-      handle: async (exchange) => answerReady(exchange, await operations.health()),
+      handle: async (exchange) => {
+        const health = await operations.health();
+        // A healthy witness must pass the plain check, or an orchestrator's rolling update stalls.
+        const refusesSql = exchange.query.has('sql') && (await operations.status()).isWitness;
+        answerReady(exchange, refusesSql ? withoutSql(health) : health);
+      },
     },
     {
       method: 'GET',

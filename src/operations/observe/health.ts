@@ -10,7 +10,7 @@ export type Health = {
 
 /** One of the checks that a server must pass to be ready. */
 export type HealthCheck = {
-  readonly name: 'leader' | 'log' | 'databases';
+  readonly name: 'leader' | 'log' | 'databases' | 'sql';
   readonly ok: boolean;
   /** A one-sentence explanation of the result. */
   readonly message: string;
@@ -41,6 +41,12 @@ export interface HealthFacts {
 export function healthOf(facts: HealthFacts): Health {
   const checks = [leaderCheck(facts), logCheck(facts), databasesCheck(facts)];
   return { ready: checks.every(({ ok }) => ok), checks };
+}
+
+/** Returns a witness's health from the viewpoint of a load balancer for SQL clients. */
+export function withoutSql({ checks }: Health): Health {
+  const message = 'this server is a witness, and runs no SQL';
+  return { ready: false, checks: [...checks, { name: 'sql', ok: false, message }] };
 }
 
 function leaderCheck({ transition, leader, noLeaderBecause }: HealthFacts): HealthCheck {
