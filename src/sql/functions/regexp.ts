@@ -65,7 +65,7 @@ export class RegexpFunction implements ScalarFunction {
       throw sqlError(`REGEXP pattern too long: more than ${patternLimits.length} characters`);
     }
     call.spend(given.length * workPerCharacter);
-    const pattern = withoutUnicodeEscapes(given);
+    const pattern = withLowerBounds(withoutUnicodeEscapes(given));
     const { bytes, instructions, work } = costOfPattern(pattern);
     if (instructions > patternLimits.instructions || work > patternLimits.work) {
       throw sqlError(
@@ -95,6 +95,17 @@ export class RegexpFunction implements ScalarFunction {
       this.#newest = undefined;
     }
   }
+}
+
+/**
+ * Rewrites `x{,3}`, which SQLite's REGEXP accepts and RE2 would match literally, to `x{0,3}`.
+ * Escapes, quoted text and character classes are left unchanged.
+ */
+function withLowerBounds(pattern: string): string {
+  const tokens = /\\(?:Q.*?(?:\\E|$)|.)|\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]])*|\{(,\d+\})/gs;
+  return pattern.replace(tokens, (token, rest?: string) =>
+    rest === undefined ? token : `{0${rest}`,
+  );
 }
 
 /**

@@ -16,6 +16,7 @@ t.test('functions agree with native SQLite beyond ASCII', { skip }, async (t) =>
     "SELECT soundex('Müller'), soundex('Émile'), soundex('Иван'), soundex('a' || char(0) || 'b'), soundex(1e100)",
     `SELECT soundex(column1) FROM (VALUES ${rows.join()})`,
     String.raw`SELECT 'é' REGEXP '^\u00e9$', '\u00e9' REGEXP '^\\u00e9$', '😀' REGEXP '^.$', 'é' REGEXP '\w', 'é' REGEXP '[à-ü]'`,
+    String.raw`SELECT 'xx' REGEXP '^x{,3}$', 'xxxx' REGEXP '^x{,3}$', '0' REGEXP '[{,3}]', '{,3}' REGEXP '^\{,3}$'`,
     "SELECT value FROM generate_series('9007199254740993', '9007199254740994x')",
     "SELECT value, start, stop, step FROM generate_series('5', 6.9)",
     "SELECT value, stop FROM generate_series(x'37') LIMIT 1",
