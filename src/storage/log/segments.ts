@@ -9,7 +9,7 @@ import type { StallWatch } from '../disk/stall-watch.ts';
 import { batchHeaderBytes, entryBytes } from './segment.ts';
 import { type ClosedSegment, closeSegmentFile, copySegmentUpTo } from './segment-files.ts';
 import { batchBytesLimit, type FinishedSegment, SegmentWriter } from './segment-writer.ts';
-import { SpareSegments } from './spare-segments.ts';
+import { type KeptSpare, SpareSegments } from './spare-segments.ts';
 
 export interface SegmentsOptions {
   readonly disk: Disk;
@@ -80,6 +80,11 @@ export class Segments {
   /** The index of the next entry. */
   get next(): Index {
     return this.#next;
+  }
+
+  /** See `SpareSegments.adopt`. */
+  adoptSpares(kept: readonly KeptSpare[]): Promise<void> {
+    return this.#spares.adopt(kept);
   }
 
   /** Starts creating an open segment for the next entries. */
@@ -224,7 +229,7 @@ export class Segments {
     this.#currentFirst = next;
   }
 
-  /** Closes the open segment and removes the spare ones. */
+  /** Closes the open segment and the spare ones. */
   async close(): Promise<void> {
     this.finishCurrent();
     await this.settled();

@@ -2,12 +2,27 @@ import { join } from 'node:path';
 import { openSegmentName } from '../directory/file-names.ts';
 import type { Disk, LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
+import type { OpenSegment } from './segment-names.ts';
 
 /**
  * The size of the first log segment created after startup. It is smaller than usual, so that it is
  * ready quickly.
  */
 const firstBytes = 1024 * 1024;
+
+/** With less free space than this, a spare segment that is released may be impossible to replace. */
+const minFreeBytes = 32 * 1024 * 1024;
+
+/** Returns true if the disk is so full that the spare segments must outlive a restart. */
+export async function mustKeepSpares(disk: Disk, directory: string): Promise<boolean> {
+  const freeBytes = await disk.freeBytes?.(directory);
+  return freeBytes !== undefined && freeBytes < minFreeBytes;
+}
+
+/** A spare segment that the previous run left behind. */
+export interface KeptSpare extends OpenSegment {
+  readonly sizeBytes: number;
+}
 
 /** A zero-filled open segment. Both the file and its name are durable. */
 export interface SpareSegment {
@@ -58,15 +73,31 @@ export class SpareSegments {
     this.#target = target;
   }
 
+  /** Takes over the previous run's spares, given in counter order. Call it before anything else. */
+  async adopt(kept: readonly KeptSpare[]): Promise<void> {
+    for (const { counter, name, sizeBytes } of kept) {
+      const path = join(this.#directory, name);
+      this.#ready.push({ path, sizeBytes, file: await this.#disk.openLog(path) });
+      this.#counter = counter;
+    }
+  }
+
   /**
    * Starts creating the first segment. It is small, so that the first entries barely have to wait
    * for it.
    */
   prepare(): void {
     this.#making ??= this.#make(Math.min(this.#sizeBytes, firstBytes));
-    this.#making.catch((error: unknown) => {
-      if (!this.#closed) this.#failed(error);
-    });
+    const hasAdopted = this.#ready.length > 0;
+    this.#making.then(
+      () => {
+        // An adopted segment may have been taken meanwhile, when no refill could start.
+        if (hasAdopted) this.#refill();
+      },
+      (error: unknown) => {
+        if (!this.#closed) this.#failed(error);
+      },
+    );
   }
 
   /** Returns the lowest-numbered spare segment, waiting for one if none is ready. */
@@ -80,13 +111,17 @@ export class SpareSegments {
     return spare;
   }
 
-  /** Removes the unused segments. Call `Space.giveUp` first, or this may block on a full device. */
+  /**
+   * Removes the unused segments, unless the disk is nearly full. Call `Space.giveUp` first, or this
+   * may block on a full device.
+   */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#making?.catch(() => {});
+    const keeps = await mustKeepSpares(this.#disk, this.#directory);
     for (const { file, path } of this.#ready.splice(0)) {
       await file.close();
-      await this.#disk.remove(path);
+      if (!keeps) await this.#disk.remove(path);
     }
   }
 
