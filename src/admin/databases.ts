@@ -57,7 +57,7 @@ export class Databases {
   /** Creates an empty database. */
   async create(name: string): Promise<void> {
     await LockedDatabase.with(this.#leader, name, async (locked) => {
-      if (await this.#exists(name)) throw existsAlready(name);
+      if (await this.exists(name)) throw existsAlready(name);
       await locked.markCreated();
       await locked.commit();
     });
@@ -192,7 +192,7 @@ export class Databases {
    * Reports whether a database exists. Asks for its settings instead of listing all databases, so
    * that the cost does not depend on how many there are.
    */
-  async #exists(name: string): Promise<boolean> {
+  async exists(name: string): Promise<boolean> {
     try {
       return (await askForSettings(this.#leader, name)) !== undefined;
     } catch (error) {
@@ -203,12 +203,12 @@ export class Databases {
   }
 
   async #checkExists(name: string): Promise<void> {
-    if (!(await this.#exists(name))) throw doesNotExist(name);
+    if (!(await this.exists(name))) throw doesNotExist(name);
   }
 
   async #checkNames(from: string, to: string): Promise<void> {
     await this.#checkExists(from);
-    if (await this.#exists(to)) throw existsAlready(to);
+    if (await this.exists(to)) throw existsAlready(to);
   }
 
   #tablesOf(name: string): Promise<number> {
@@ -262,7 +262,7 @@ export class Databases {
    */
   #dropUnchanged(name: string, content: bigint): Promise<boolean> {
     const attempt = async (locked: LockedDatabase): Promise<boolean> => {
-      if (!(await this.#exists(name))) return true;
+      if (!(await this.exists(name))) return true;
       if ((await locked.content()) !== content) return false;
       await locked.markDeleted();
       await locked.commit();

@@ -1,36 +1,43 @@
 import {
   closeSync,
   fsyncSync,
-  ftruncateSync,
   mkdirSync,
   mkdtempSync,
   openSync,
   readSync,
   rmSync,
+  truncateSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
 import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
+import type { ReplayedDatabase } from './replay.ts';
+import type { RestoreSpace } from './restore-space.ts';
 import { writeAll } from './whole-write.ts';
 
 const chunkBytes = 256 * pageBytes;
 
 /**
  * A database that is restored into a file, so that its size is not limited by memory. The file
- * grows and shrinks as transactions are applied.
+ * grows and shrinks as transactions are applied. It is open only while it is read or written, so
+ * the number of databases is not limited by file descriptors.
  */
 class DatabaseFile {
   readonly path: string;
-  readonly #file: number;
+  readonly #beforeResize: (addedPages: number) => void;
   #pageCount = 0;
-  /** The parts of a multi-part transaction that have been received so far. */
-  #arriving: PartsFile | undefined;
+  /**
+   * The incomplete multi-part transaction. Pages beyond the end of the database are written in
+   * place, up to `pageCount`, because truncation undoes that. The others wait in `held`.
+   */
+  #arriving: { readonly held: PartsFile; pageCount: number } | undefined;
 
-  constructor(path: string) {
+  constructor(path: string, beforeResize: (addedPages: number) => void) {
     this.path = path;
-    this.#file = openSync(path, 'wx+', 0o600);
+    this.#beforeResize = beforeResize;
+    closeSync(openSync(path, 'wx', 0o600));
   }
 
   /** The number of pages, or 0 if the database was deleted. */
@@ -41,39 +48,47 @@ class DatabaseFile {
   /** Applies the pages of a transaction. `Database.applyRemote` is the in-memory equivalent. */
   applyRemote(pages: readonly Page[]): void {
     const pageCount = isDeletion(pages) ? 0 : this.#pageCountAfter(pages);
-    // Truncated pages must read as zeros if the database grows again.
-    if (pageCount !== this.#pageCount) ftruncateSync(this.#file, pageCount * pageBytes);
+    if (pageCount !== this.#pageCount) {
+      this.#beforeResize(pageCount - this.#pageCount);
+      // Truncated pages must read as zeros if the database grows again.
+      truncateSync(this.path, pageCount * pageBytes);
+      this.#pageCount = pageCount;
+    }
+    this.#write(pages.filter(({ number }) => number <= pageCount));
+  }
+
+  /** Stores one part of a transaction. The database is unchanged until `applyParts`. */
+  applyPart(pages: readonly Page[]): void {
+    this.#arriving ??= { held: new PartsFile(`${this.path}-parts`), pageCount: this.#pageCount };
+    // Page 1 always waits, because applying it sets the size of the database.
+    const end = Math.max(1, this.#pageCount);
+    const pageCount = highestPage(pages, this.#arriving.pageCount);
+    this.#beforeResize(pageCount - this.#arriving.pageCount);
+    this.#arriving.pageCount = pageCount;
+    this.#arriving.held.add(pages.filter(({ number }) => number <= end));
+    this.#write(pages.filter(({ number }) => number > end));
+  }
+
+  /** Applies all stored parts. Call this after the last one. */
+  applyParts(): void {
+    if (this.#arriving === undefined) return;
+    const { held, pageCount } = this.#arriving;
+    this.#arriving = undefined;
     this.#pageCount = pageCount;
-    const kept = pages.filter(({ number }) => number <= pageCount);
-    // Write each run of consecutive pages with a single system call.
-    for (let from = 0, to = 1; from < kept.length; to++) {
-      const first = kept[from]?.number ?? 0;
-      if (kept[to]?.number === first + to - from) continue;
-      writeAll(
-        this.#file,
-        kept.slice(from, to).map(({ content }) => content),
-        at(first),
-      );
-      from = to;
+    try {
+      for (const pages of held.pages()) this.applyRemote(pages);
+    } finally {
+      held.remove();
     }
   }
 
-  /** Buffers one part of a transaction. The database is unchanged until `applyParts`. */
-  applyPart(pages: readonly Page[]): void {
-    this.#arriving ??= new PartsFile(`${this.path}-parts`);
-    this.#arriving.add(pages);
-  }
-
-  /** Applies all buffered parts. Call this after the last one. */
-  applyParts(): void {
-    for (const pages of this.#arriving?.pages() ?? []) this.applyRemote(pages);
-    this.dropParts();
-  }
-
-  /** Discards the buffered parts. */
+  /** Discards the stored parts. */
   dropParts(): void {
-    this.#arriving?.remove();
+    if (this.#arriving === undefined) return;
+    this.#beforeResize(this.#pageCount - this.#arriving.pageCount);
+    this.#arriving.held.remove();
     this.#arriving = undefined;
+    truncateSync(this.path, this.#pageCount * pageBytes);
   }
 
   /** Yields the file's contents in chunks of whole pages. */
@@ -81,7 +96,7 @@ class DatabaseFile {
     const size = this.#pageCount * pageBytes;
     for (let from = 0; from < size; from += chunkBytes) {
       const chunk = Buffer.alloc(Math.min(chunkBytes, size - from));
-      readSync(this.#file, chunk, 0, chunk.length, from);
+      this.#whileOpen((file) => readSync(file, chunk, 0, chunk.length, from));
       yield chunk;
     }
   }
@@ -91,30 +106,84 @@ class DatabaseFile {
    * 19 hold the journal mode, where 1 means rollback journal.
    */
   finish(): void {
-    writeAll(this.#file, [Buffer.from([1, 1])], 18);
-    fsyncSync(this.#file);
+    this.dropParts();
+    this.#whileOpen((file) => {
+      writeAll(file, [Buffer.from([1, 1])], 18);
+      fsyncSync(file);
+    });
   }
 
-  close(): void {
+  /** Deletes the file, to free its space once it has been copied. */
+  remove(): void {
     this.dropParts();
-    closeSync(this.#file);
+    rmSync(this.path);
+  }
+
+  /** Writes each run of consecutive pages with a single system call. */
+  #write(pages: readonly Page[]): void {
+    this.#whileOpen((file) => {
+      for (let from = 0, to = 1; from < pages.length; to++) {
+        const first = pages[from]?.number ?? 0;
+        if (pages[to]?.number === first + to - from) continue;
+        const run = pages.slice(from, to).map(({ content }) => content);
+        writeAll(file, run, at(first));
+        from = to;
+      }
+    });
+  }
+
+  #whileOpen(use: (file: number) => void): void {
+    const file = openSync(this.path, 'r+');
+    try {
+      use(file);
+    } finally {
+      closeSync(file);
+    }
   }
 
   #pageCountAfter(pages: readonly Page[]): number {
     const pageOne = pages.findLast(({ number }) => number === 1);
     const claimed = pageOne === undefined ? 0 : claimedPageCount(pageOne.content);
-    if (claimed > 0) return claimed;
-    return pages.reduce((highest, { number }) => Math.max(highest, number), this.#pageCount);
+    return claimed > 0 ? claimed : highestPage(pages, this.#pageCount);
   }
+}
+
+/** A database that is not being restored. Only its existence is tracked. */
+class SkippedDatabase implements ReplayedDatabase {
+  exists = false;
+
+  applyRemote(pages: readonly Page[]): void {
+    this.exists = !isDeletion(pages);
+  }
+
+  applyParts(): void {
+    this.exists = true;
+  }
+
+  applyPart(): void {}
+
+  dropParts(): void {}
+}
+
+export interface DatabaseFilesOptions {
+  /** See `Databases.only`. */
+  readonly only?: string | undefined;
+  /** Consulted before any file grows. */
+  readonly space?: RestoreSpace;
 }
 
 /** A set of named databases, stored as files in one directory. */
 export class DatabaseFiles {
+  readonly only: string | undefined;
+  readonly space: RestoreSpace | undefined;
   readonly #directory: string;
   readonly #files = new Map<string, DatabaseFile>();
-  #created = 0;
+  readonly #skipped = new Map<string, SkippedDatabase>();
+  #usedBytes = 0;
 
-  constructor(directory: string) {
+  constructor(directory: string, { only, space }: DatabaseFilesOptions = {}) {
+    this.only = only;
+    this.space = space;
     this.#directory = directory;
     mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
@@ -124,13 +193,28 @@ export class DatabaseFiles {
     return new Map([...this.#files].filter(([, { pageCount }]) => pageCount > 0));
   }
 
+  /** The names of the existing databases that `only` excludes. */
+  get skipped(): string[] {
+    return [...this.#skipped].filter(([, { exists }]) => exists).map(([name]) => name);
+  }
+
   /** Returns the database with this name, creating it if necessary. */
-  open(name: string): DatabaseFile {
-    const known = this.#files.get(name);
+  open(name: string): ReplayedDatabase {
+    const known = this.#files.get(name) ?? this.#skipped.get(name);
     if (known !== undefined) return known;
+    if (this.only !== undefined && name !== this.only) {
+      const skipped = new SkippedDatabase();
+      this.#skipped.set(name, skipped);
+      return skipped;
+    }
     // Number the files, because database names may contain characters that are invalid in file
     // names.
-    const file = new DatabaseFile(join(this.#directory, String(++this.#created)));
+    const path = join(this.#directory, String(this.#files.size + 1));
+    const file = new DatabaseFile(path, (addedPages) => {
+      const totalBytes = this.#usedBytes + addedPages * pageBytes;
+      if (addedPages > 0) this.space?.require(totalBytes, this.#usedBytes);
+      this.#usedBytes = totalBytes;
+    });
     this.#files.set(name, file);
     return file;
   }
@@ -144,8 +228,9 @@ export class DatabaseFiles {
     return digests;
   }
 
+  /** Discards incomplete transactions. */
   close(): void {
-    for (const file of this.#files.values()) file.close();
+    for (const file of this.#files.values()) file.dropParts();
   }
 }
 
@@ -157,11 +242,12 @@ export class DatabaseFiles {
 export async function withDatabaseFiles<T>(
   prefix: string,
   use: (files: DatabaseFiles) => Promise<T>,
+  options: DatabaseFilesOptions = {},
 ): Promise<T> {
   const directory = mkdtempSync(prefix);
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   process.once('exit', remove);
-  const files = new DatabaseFiles(directory);
+  const files = new DatabaseFiles(directory, options);
   try {
     return await use(files);
   } finally {
@@ -169,6 +255,10 @@ export async function withDatabaseFiles<T>(
     remove();
     process.off('exit', remove);
   }
+}
+
+function highestPage(pages: readonly Page[], atLeast: number): number {
+  return pages.reduce((highest, { number }) => Math.max(highest, number), atLeast);
 }
 
 function at(page: number): number {

@@ -8,6 +8,7 @@ import { type Chain, chainAfter } from './chain.ts';
 import type { Run } from './log-run.ts';
 import type { DatabaseDigest } from './page-digests.ts';
 import type { RestorePlan } from './restore-plan.ts';
+import type { RestoreSpace } from './restore-space.ts';
 
 /** A database that is being restored. The methods are documented in `DatabaseFile`. */
 export interface ReplayedDatabase extends RestoredDatabase {
@@ -18,6 +19,9 @@ export interface ReplayedDatabase extends RestoredDatabase {
 
 /** The destination of a restore. */
 export interface Databases {
+  /** If set, only the database of this name is stored. The pages of the others are discarded. */
+  readonly only?: string | undefined;
+  readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
   /** Reads all databases back and returns their digests. */

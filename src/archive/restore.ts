@@ -1,12 +1,13 @@
 import type { Clock } from '../base/clock.ts';
 import { Failure } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { restoreDatabases } from '../replica/snapshot-reader.ts';
 import { readAhead } from './ahead.ts';
 import type { Archive } from './archive.ts';
 import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
-import { firstDifference } from './page-digests.ts';
+import { type DatabaseDigest, firstDifference } from './page-digests.ts';
 import { type Databases, Replay } from './replay.ts';
 import { planRestore, type RestorePlan, type RestoreTarget } from './restore-plan.ts';
 
@@ -115,16 +116,26 @@ async function replayPlanned(
   );
   const marks = plan.force ? [] : await timeline.digestMarks();
   const mark = marks.findLast((one) => isIncluded(one) && one.index >= (snapshot?.index ?? 0));
-  const chain = snapshot && (await timeline.describeSnapshot(snapshot)).chain;
+  const manifest = snapshot && (await timeline.describeSnapshot(snapshot));
+  const recorded = mark === undefined ? [] : (await timeline.readDigests(mark)).databases;
+  const expected = recorded.filter(({ name }) => name === (databases.only ?? name));
+  // The restore passes through the states of both the snapshot and the digests, so it needs room
+  // for each.
+  databases.space?.require(
+    Math.max(
+      databases.only === undefined ? (manifest?.sizeBytes ?? 0) : 0,
+      expected.reduce((sum, { pages }) => sum + pages * pageBytes, 0),
+    ),
+  );
   if (snapshot !== undefined) {
     await restoreDatabases(timeline.readSnapshot(snapshot), (name) => databases.open(name), clock);
   }
-  const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain });
+  const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain: manifest?.chain });
   let comparedMs: number | undefined;
   if (mark !== undefined) {
     await replayUpTo(mark.index, plan, replay, snapshots);
     if (replay.index === mark.index) {
-      await compare(plan, mark, databases);
+      await compare(expected, mark, databases);
       comparedMs = mark.timeMs;
     }
   }
@@ -223,12 +234,11 @@ function gapOf(replay: Replay, resumes: Index, snapshots: readonly SnapshotName[
  * Verifies the restored databases against the digests that a server computed at the same log index.
  */
 async function compare(
-  { timeline }: RestorePlan,
+  expected: readonly DatabaseDigest[],
   mark: MarkName,
   databases: Databases,
 ): Promise<void> {
-  const expected = await timeline.readDigests(mark);
-  const name = firstDifference(expected.databases, await databases.digests());
+  const name = firstDifference(expected, await databases.digests());
   if (name === undefined) return;
   throw new Failure(
     `the database "${textOfName(name)}" in the archive does not match the digests that a server recorded at ${textOf(mark.timeMs)}: restore to an earlier time, or pass --force to restore it anyway`,

@@ -1,20 +1,81 @@
-import { createInterface } from 'node:readline';
-import type { Terminal } from './output/terminal.ts';
+// A command that destroys data asks first if stdin is a terminal, unless --yes is given.
 
-/** Prints a warning, and returns true if the user confirms by typing the database's name. */
-export async function confirmsByName(
+import { existsSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { Option } from 'commander';
+import { signalOf } from '../../packages/client/src/deadline.ts';
+import { Databases } from '../admin/databases.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
+import { UsageError } from '../base/errors.ts';
+import { escaped } from '../base/terminal-text.ts';
+import type { Terminal } from './output/terminal.ts';
+import type { ServersOptions } from './shared-options.ts';
+
+export interface ConfirmOptions {
+  readonly yes?: boolean;
+}
+
+export interface Question {
+  /** A sentence that says what would be lost. */
+  readonly warning: string;
+  /** The name that the user must type, if a whole database is at stake. Otherwise "y" suffices. */
+  readonly database?: string;
+  /** The error message if the user declines. */
+  readonly declined: string;
+}
+
+/** @param action what the command asks about, such as "replacing a file" */
+export function yesOption(action: string): Option {
+  return new Option('--yes', `do not ask for confirmation before ${action}`);
+}
+
+/** Returns whether `confirm` would ask. If not, there is no need to find out what is at stake. */
+export function wouldAsk(terminal: Terminal, { yes }: ConfirmOptions): boolean {
+  return yes !== true && terminal.in.isTTY === true;
+}
+
+/** @throws UsageError if the user is asked, and does not agree */
+export async function confirm(
   terminal: Terminal,
-  warning: string,
-  name: string,
-): Promise<boolean> {
+  options: ConfirmOptions,
+  { database, declined, warning }: Question,
+): Promise<void> {
+  if (!wouldAsk(terminal, options)) return;
+  const prompt = database === undefined ? 'Continue? [y/N]' : 'Type its name to confirm:';
   const lines = createInterface({ input: terminal.in, output: terminal.err });
-  try {
-    const typed = await new Promise<string>((resolve) => {
-      lines.once('close', () => resolve(''));
-      lines.question(`${warning} Type its name to confirm: `, resolve);
-    });
-    return typed === name;
-  } finally {
-    lines.close();
-  }
+  const typed = await new Promise<string>((resolve) => {
+    lines.once('close', () => resolve(''));
+    lines.question(`${escaped(warning)} ${prompt} `, resolve);
+  });
+  lines.close();
+  const agrees = database === undefined ? /^y(es)?$/i.test(typed.trim()) : typed === database;
+  if (!agrees) throw new UsageError(declined);
+}
+
+/** Calls `confirm` if the cluster has this database. */
+export async function confirmReplacingDatabase(
+  terminal: Terminal,
+  options: ConfirmOptions & ServersOptions,
+  database: string,
+  declined: string,
+): Promise<void> {
+  if (!wouldAsk(terminal, options)) return;
+  const { dial, servers, timeout } = options;
+  const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
+  if (!(await new Databases(leader).exists(database))) return;
+  const warning = `This replaces everything in the live database ${database}.`;
+  await confirm(terminal, options, { warning, database, declined });
+}
+
+/** Calls `confirm` once if any of these files exists. */
+export async function confirmReplacingFiles(
+  terminal: Terminal,
+  options: ConfirmOptions,
+  paths: readonly string[],
+): Promise<void> {
+  const [first, ...others] = wouldAsk(terminal, options) ? paths.filter(existsSync) : [];
+  if (first === undefined) return;
+  const more = others.length > 0 ? ` and ${others.length} more` : '';
+  const warning = `This replaces the file ${first}${more}.`;
+  await confirm(terminal, options, { warning, declined: 'nothing was written' });
 }

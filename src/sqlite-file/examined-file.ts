@@ -22,8 +22,11 @@ export class DamagedFile extends Failure {
   readonly finding: string;
 
   constructor(name: string, finding: string) {
+    const orSkip = finding.startsWith('malformed database schema')
+      ? '. If its own program can read it, load it with `dqlited import --skip-check`'
+      : '';
     super(
-      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or save its rows with \`sqlite3 ${name} .recover\``,
+      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or save its rows with \`sqlite3 ${name} .recover\`${orSkip}`,
     );
     this.finding = finding;
   }

@@ -16,7 +16,7 @@ const ENTRY = new URL(
 );
 
 /** The number of pages to read at a time. */
-const PART_PAGES = 256;
+export const PART_PAGES = 256;
 
 /** Controls how a file is validated. */
 export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
@@ -48,13 +48,7 @@ export async function withSqliteFile<T>(
   work: (file: SqliteFile) => Promise<T>,
 ): Promise<T> {
   const path = await regularFile(given);
-  const before = await stateOf(path);
-  const refuseChanges = async (): Promise<void> => {
-    if (isDeepStrictEqual(await stateOf(path), before)) return;
-    throw new Failure(
-      `${name} was changed meanwhile: end the programs that write to it, and try again`,
-    );
-  };
+  const refuseChanges = await changeDetector(path, name);
   // A file that is modified while being read looks corrupt, so check for modifications before
   // reporting an error.
   const explained = <R>(result: Promise<R>): Promise<R> =>
@@ -133,7 +127,7 @@ class Examination {
  * Returns a regular file's path with symlinks resolved, because SQLite keeps the WAL and the
  * journal next to the real file.
  */
-async function regularFile(name: string): Promise<string> {
+export async function regularFile(name: string): Promise<string> {
   try {
     if (name !== '-' && (await stat(name)).isFile()) return await realpath(name);
   } catch (error) {
@@ -142,6 +136,17 @@ async function regularFile(name: string): Promise<string> {
   throw new UsageError(
     `${name} is no regular file: name an SQLite file, or add --table NAME for CSV or JSON`,
   );
+}
+
+/** Returns a function that throws a `Failure` if the database has been modified since this call. */
+export async function changeDetector(path: string, name: string): Promise<() => Promise<void>> {
+  const before = await stateOf(path);
+  return async () => {
+    if (isDeepStrictEqual(await stateOf(path), before)) return;
+    throw new Failure(
+      `${name} was changed meanwhile: end the programs that write to it, and try again`,
+    );
+  };
 }
 
 /**

@@ -7,6 +7,7 @@ import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
 import type { Role } from '../../protocol/log.ts';
+import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
 import { logsInStatus } from '../local-overview.ts';
 import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
 import { type MemberDetails, memberTable } from '../output/cluster-output.ts';
@@ -134,9 +135,12 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     .description('remove a server; its data directory must never be used again')
     .argument('<server>', 'the id or address of the server')
     .option(...force)
-    .action(async (server: string, options: ChangeOptions) => {
+    .addOption(yesOption('removing the server'))
+    .action(async (server: string, options: ChangeOptions & ConfirmOptions) => {
+      const member = await memberOf(server, options, signalOf({ timeoutMs: options.timeout }));
+      const warning = `This removes server ${member.id} at ${member.address}, whose copy of the data cannot be used again.`;
+      await confirm(terminal, options, { warning, declined: 'no server was removed' });
       const signal = signalOf({ timeoutMs: options.timeout });
-      const member = await memberOf(server, options, signal);
       await new Cluster(options.servers, options.dial).remove(member.id, signal, options.force);
       say(terminal, `server ${member.id} at ${member.address} was removed: you can stop it now`);
     });

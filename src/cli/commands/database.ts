@@ -7,7 +7,7 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { databaseSettingTable, unknownSetting } from '../../protocol/database-settings.ts';
-import { confirmsByName } from '../confirm.ts';
+import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -27,9 +27,17 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
   withServers(group.command('drop'), CHANGE_TIMEOUT_MS)
     .description('delete a database and all its contents')
     .argument('<name>', 'the database')
-    .option('--yes', 'do not ask for confirmation')
-    .action(async (name: string, options: ServersOptions & { readonly yes?: boolean }) => {
-      if (options.yes !== true) await confirm(terminal, name);
+    .addOption(yesOption('deleting the database'))
+    .action(async (name: string, options: ServersOptions & ConfirmOptions) => {
+      if (options.yes !== true && terminal.in.isTTY !== true) {
+        throw new UsageError(`this deletes ${name} and everything in it: add --yes if you mean it`);
+      }
+      const warning = `This deletes everything in ${name}.`;
+      await confirm(terminal, options, {
+        warning,
+        database: name,
+        declined: 'nothing was dropped',
+      });
       await databases(options).drop(name);
       say(terminal, `dropped ${name}`);
     });
@@ -90,11 +98,24 @@ function addSettings(group: Command, terminal: Terminal): void {
     .argument('<name>', 'the database')
     .argument('<setting>', 'see below')
     .argument('<value>', 'the new value')
+    .addOption(yesOption('deleting a change feed'))
     .addHelpText('after', `\nSettings (the first value is the default):\n${help.join('\n')}`)
-    .action(async (name: string, setting: string, value: string, options: ServersOptions) => {
-      await databases(options).set(name, setting, value);
-      say(terminal, `${name} has ${setting} ${value} now`);
-    });
+    .action(
+      async (
+        name: string,
+        setting: string,
+        value: string,
+        options: ServersOptions & ConfirmOptions,
+      ) => {
+        const mayEndFeed = setting === 'changes' && value === 'off' && wouldAsk(terminal, options);
+        if (mayEndFeed && (await databases(options).settings(name)).changes === 'on') {
+          const warning = `This deletes the change feed of ${name}, so its readers cannot resume.`;
+          await confirm(terminal, options, { warning, declined: 'nothing was changed' });
+        }
+        await databases(options).set(name, setting, value);
+        say(terminal, `${name} has ${setting} ${value} now`);
+      },
+    );
 }
 
 function textOfSettings(all: Settings, only: string | undefined, asJson: boolean): string {
@@ -137,13 +158,4 @@ async function withBar(
   } finally {
     bar.end();
   }
-}
-
-/** @throws UsageError unless the user confirms by typing the name */
-async function confirm(terminal: Terminal, name: string): Promise<void> {
-  if (terminal.in.isTTY !== true) {
-    throw new UsageError(`this deletes ${name} and everything in it: add --yes if you mean it`);
-  }
-  if (await confirmsByName(terminal, `This deletes everything in ${name}.`, name)) return;
-  throw new UsageError('nothing was dropped');
 }

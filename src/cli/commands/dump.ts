@@ -14,11 +14,12 @@ import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.t
 import { address as anyAddress } from '../../operations/settings/setting-kinds.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { describeMissing } from '../../sqlite-file/missing-features.ts';
+import { type ConfirmOptions, confirmReplacingFiles, wouldAsk, yesOption } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
 
-interface DumpOptions extends ServersOptions {
+interface DumpOptions extends ServersOptions, ConfirmOptions {
   readonly from?: string;
   readonly all?: true;
 }
@@ -42,6 +43,7 @@ export function addDumpCommand(program: Command, terminal: Terminal): void {
     .argument('[file]', 'file to write, "-" for stdout (default: the name of the database)')
     .option('--from <ADDRESS>', 'copy from this server instead of the leader', parserOf(anyAddress))
     .option('--all', 'copy every database into a directory (default: the current one)')
+    .addOption(yesOption('replacing a file'))
     .addHelpText(
       'after',
       `
@@ -77,7 +79,10 @@ async function dumpOne(
   const name = nameOfText(database);
   const isFileName = !/[/\\]|^\.\.?$/.test(database) && name.length <= MAX_FILE_NAME_BYTES;
   const target = file ?? (isFileName ? database : fileNameOf(name));
-  if (target !== '-') return writeFile(terminal, source, name, target);
+  if (target !== '-') {
+    await source.confirmReplacing([target]);
+    return writeFile(terminal, source, name, target);
+  }
   // Output to stdout cannot be taken back, so retry only until the dump starts to arrive, and never
   // after printing has begun.
   const image = await source.read(name, async (found) => found);
@@ -90,6 +95,9 @@ async function dumpOne(
  */
 async function dumpAll(terminal: Terminal, source: DumpSource, directory: string): Promise<void> {
   const databases = await source.list();
+  await source.confirmReplacing(
+    databases.map(({ exactName }) => join(directory, fileNameOf(exactName))),
+  );
   await mkdir(directory, { recursive: true });
   if (databases.length === 0) say(terminal, 'there are no databases');
   const written = new Set<bigint | undefined>();
@@ -142,15 +150,25 @@ function fileNameOf(name: string, withHash = false): string {
  */
 class DumpSource {
   readonly #terminal: Terminal;
-  readonly #leader: LeaderAccess;
+  readonly #options: DumpOptions;
   readonly #from: string | undefined;
+  #leader: LeaderAccess;
   #connection: DumpConnection | undefined;
   #hasWarned = false;
 
-  constructor(terminal: Terminal, { dial, from, servers, timeout }: DumpOptions) {
+  constructor(terminal: Terminal, options: DumpOptions) {
     this.#terminal = terminal;
-    this.#leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
-    this.#from = from;
+    this.#options = options;
+    this.#from = options.from;
+    this.#leader = leaderOf(options);
+  }
+
+  /** Asks before files are replaced. The user's time does not count toward --timeout. */
+  async confirmReplacing(paths: readonly string[]): Promise<void> {
+    if (!wouldAsk(this.#terminal, this.#options)) return;
+    this.close();
+    await confirmReplacingFiles(this.#terminal, this.#options, paths);
+    this.#leader = leaderOf(this.#options);
   }
 
   list(): ReturnType<typeof listDatabases> {
@@ -197,6 +215,10 @@ class DumpSource {
     if (this.#from === undefined) return this.#leader.openDumps();
     return DumpConnection.open(this.#from, signal, dial);
   }
+}
+
+function leaderOf({ dial, servers, timeout }: DumpOptions): LeaderAccess {
+  return new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
 }
 
 async function writeFile(

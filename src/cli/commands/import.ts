@@ -2,10 +2,12 @@ import { type Command, Option } from 'commander';
 import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { loadFile } from '../../admin/load.ts';
+import { type LoadedFile, loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
+import { uncheckedFile } from '../../sqlite-file/unchecked-file.ts';
+import { type ConfirmOptions, confirmReplacingDatabase, yesOption } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
@@ -16,9 +18,10 @@ import { tableOptions } from '../table-import/table-options.ts';
 export const importTimeoutMs = 3_600_000;
 
 /** The options for importing an SQLite file. */
-export interface ImportOptions extends ServersOptions {
+export interface ImportOptions extends ServersOptions, ConfirmOptions {
   readonly force?: boolean;
   readonly quickCheck?: boolean;
+  readonly skipCheck?: boolean;
 }
 
 /**
@@ -46,6 +49,13 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
         'skip checking indexes against their tables, which is slow for large files',
       ).conflicts('table'),
     )
+    .addOption(
+      new Option(
+        '--skip-check',
+        'load the pages as they are, even if they are corrupt or dqlited cannot parse the schema',
+      ).conflicts('table'),
+    )
+    .addOption(yesOption('replacing a database'))
     .addHelpText(
       'after',
       `
@@ -61,13 +71,14 @@ Examples:
   const forTables = tableOptions();
   for (const option of forTables) command.addOption(option);
   withServers(command, importTimeoutMs).action(
-    (database: string, path: string, options: ImportOptions & Partial<TableOptions>) => {
+    async (database: string, path: string, options: ImportOptions & Partial<TableOptions>) => {
       const { table } = options;
       if (table !== undefined) return importRows(terminal, database, path, { ...options, table });
       const given = forTables.find(
         (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
       );
       if (given !== undefined) throw new UsageError(`${given.long} needs --table NAME`);
+      await confirmReplacingDatabase(terminal, options, database, 'nothing was imported');
       return importFile(terminal, database, path, options);
     },
   );
@@ -121,11 +132,11 @@ export async function importFile(
   terminal: Terminal,
   database: string,
   path: string,
-  { dial, force = false, quickCheck = false, servers, timeout }: ImportOptions,
+  { dial, force = false, quickCheck = false, servers, skipCheck, timeout }: ImportOptions,
 ): Promise<void> {
   const signal = signalOf({ timeoutMs: timeout });
   const leader = new LeaderAccess(servers, dial, signal);
-  await withSqliteFile(path, { force, isQuick: quickCheck, signal }, async (file) => {
+  const upload = async (file: LoadedFile): Promise<void> => {
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
@@ -136,6 +147,10 @@ export async function importFile(
     );
     say(terminal, `loaded ${bytes} bytes into ${database}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
+  };
+  if (skipCheck) return upload(await uncheckedFile(path));
+  await withSqliteFile(path, { force, isQuick: quickCheck, signal }, async (file) => {
+    await upload(file);
     for (const warning of file.warnings(database)) say(terminal, warning);
   });
 }

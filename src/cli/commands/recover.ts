@@ -3,11 +3,12 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Recovery } from '../../operations/offline/recovery.ts';
 import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
 import type { Role, Server } from '../../protocol/log.ts';
+import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf } from '../shared-options.ts';
 
-interface RecoverOptions {
+interface RecoverOptions extends ConfirmOptions {
   readonly member?: readonly Server[];
   readonly dryRun?: boolean;
 }
@@ -33,6 +34,7 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
       addMember,
     )
     .option('--dry-run', 'show the changes without applying them')
+    .addOption(yesOption('changing the membership'))
     .addHelpText(
       'after',
       `
@@ -50,8 +52,15 @@ Examples:
     .action(async (directory: string, options: RecoverOptions) => {
       const { recoverDataDirectory } = await import('../../operations/offline/recovery.ts');
       const dryRun = options.dryRun === true;
+      const asks = !dryRun && wouldAsk(terminal, options);
+      if (asks) {
+        const plan = await recoverDataDirectory(directory, options.member, { dryRun: true });
+        await print(terminal, recoveryText(plan));
+        const warning = 'This discards every write that only other servers have.';
+        await confirm(terminal, options, { warning, declined: 'nothing was changed' });
+      }
       const recovery = await recoverDataDirectory(directory, options.member, { dryRun });
-      await print(terminal, recoveryText(recovery));
+      if (!asks) await print(terminal, recoveryText(recovery));
       for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
     });
 }

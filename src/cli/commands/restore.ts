@@ -1,18 +1,12 @@
-import { rmSync } from 'node:fs';
-import { mkdtemp } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { type Command, Option } from 'commander';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
-import { Databases } from '../../admin/databases.ts';
-import { LeaderAccess } from '../../admin/leader-access.ts';
 import type { Restored } from '../../archive/restore.ts';
 import { isLocal } from '../../base/address.ts';
-import { UsageError } from '../../base/errors.ts';
+import { isExpected, UsageError } from '../../base/errors.ts';
 import type { RestoreRequest } from '../../operations/offline/restoration.ts';
 import { settings, variableOf } from '../../operations/settings/options.ts';
+import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
-import { confirmsByName } from '../confirm.ts';
+import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
 import { parseMoment } from '../moment.ts';
 import { say, type Terminal } from '../output/terminal.ts';
@@ -43,11 +37,11 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     .addOption(timelineOption('the newest, or the one that was current at --at'))
     .option(
       '--force',
-      "continue even if the pages differ from a server's digests, or the time is ambiguous",
+      "continue even if the pages differ from a server's digests, the time is ambiguous, or the disk seems too small",
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
     .option('--as <NAME>', 'restore into the running cluster, as the database NAME')
-    .option('--yes', 'do not ask for confirmation before --as replaces an existing database')
+    .addOption(yesOption('replacing a database or a file'))
     .addOption(
       new Option('--address <ADDRESS>', 'the address of the new server')
         .env(variableOf('address'))
@@ -95,6 +89,7 @@ async function restoreOne(
   database: string,
   options: RestoreOptions,
 ): Promise<Restored> {
+  await confirmReplacingFiles(terminal, options, [path]);
   const { restoreToFile } = await import('../../operations/offline/restoration.ts');
   const request = requestOf(options, terminal);
   return endingOnInterrupt(() => restoreToFile(request, database, path));
@@ -131,43 +126,28 @@ async function restoreAs(
   database: string,
   options: RestoreOptions,
 ): Promise<void> {
-  await confirmReplacement(terminal, name, options);
-  const directory = await mkdtemp(join(tmpdir(), 'dqlited-restore-'));
-  const remove = (): void => rmSync(directory, { recursive: true, force: true });
-  process.once('exit', remove);
-  try {
-    const path = join(directory, 'database');
-    const restored = await restoreOne(terminal, path, database, options);
-    // Use `force` to skip the check for modules, functions and collations that dqlited lacks. The
-    // cluster accepted this schema once, so it must be possible to restore it.
-    await importFile(terminal, name, path, { ...options, force: true });
-    say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
-  } finally {
-    remove();
-    process.off('exit', remove);
-  }
+  const declined = 'nothing was restored: choose another name with --as';
+  await confirmReplacingDatabase(terminal, options, name, declined);
+  const { withRestoredFile } = await import('../../operations/offline/restoration.ts');
+  const restored = await endingOnInterrupt(() =>
+    withRestoredFile(requestOf(options, terminal), database, async (path) => {
+      // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
+      await importFile(terminal, name, path, { ...options, skipCheck: true });
+      await warnOfDamage(terminal, name, path);
+    }),
+  );
+  say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
 }
 
-/**
- * Asks before replacing a live database, unless stdin is not a terminal.
- * @throws UsageError if the user declines
- */
-async function confirmReplacement(
-  terminal: Terminal,
-  name: string,
-  options: RestoreOptions,
-): Promise<void> {
-  if (options.yes === true || terminal.in.isTTY !== true) return;
-  const signal = signalOf({ timeoutMs: options.timeout });
-  const existing = await new Databases(
-    new LeaderAccess(options.servers, options.dial, signal),
-  ).list();
-  if (!existing.some((database) => database.name === name)) return;
-  if (
-    await confirmsByName(terminal, `This replaces everything in the live database ${name}.`, name)
-  )
-    return;
-  throw new UsageError('nothing was restored: choose another name with --as');
+async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
+  const options = { force: true, isQuick: false, name, signal: undefined };
+  await withSqliteFile(path, options, (file) => file.sound).catch((error: unknown) => {
+    if (!isExpected(error)) throw error;
+    say(
+      terminal,
+      `warning: ${name} matches the archive, but has not passed SQLite's integrity check: run "PRAGMA integrity_check" on it, and if it is corrupt, restore an earlier time`,
+    );
+  });
 }
 
 function newestIn({ timeline, timeMs }: Restored): string {

@@ -1,4 +1,4 @@
-import { rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { nullLogger } from '../../base/logger.ts';
@@ -39,6 +39,11 @@ export async function convertToC(path: string): Promise<Identity | undefined> {
   } finally {
     await directory.close();
   }
+}
+
+/** Returns whether `convertToC` would delete any change feeds. */
+export async function hasChangeFeeds(path: string): Promise<boolean> {
+  return (await readdir(join(path, changesFolderName)).catch(() => [])).length > 0;
 }
 
 async function replaceCheckpoint(directory: string): Promise<void> {

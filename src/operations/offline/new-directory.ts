@@ -17,7 +17,10 @@ export async function mustBeFresh(directory: string): Promise<void> {
   throw new UsageError(`${directory} holds the data of a server: choose an empty directory`);
 }
 
-/** Initializes the data directory of a new single-server cluster that contains these databases. */
+/**
+ * Initializes the data directory of a new single-server cluster that contains these databases. Each
+ * file is deleted once it has been copied, so that only one database at a time is stored twice.
+ */
 export async function fillDataDirectory(
   path: string,
   address: string,
@@ -72,5 +75,6 @@ async function* contentOf({ existing }: DatabaseFiles): AsyncGenerator<Uint8Arra
   for (const [name, file] of existing) {
     yield headOfDatabase({ name, pageCount: file.pageCount });
     yield* file.chunks();
+    file.remove();
   }
 }

@@ -1,3 +1,4 @@
+import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { type DatabaseFiles, withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
@@ -5,13 +6,19 @@ import { textOf } from '../../archive/names.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore-plan.ts';
+import { RestoreSpace } from '../../archive/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
+import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createFolder } from '../../storage/disk/create-folder.ts';
+import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { isInternalDatabase } from './internal-database.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
+
+/** The maximum number of databases that an error message lists. */
+const MAX_LISTED_NAMES = 20;
 
 /** Selects the archive and the point in time to restore. */
 export interface RestoreRequest extends Omit<RestoreTarget, 'nowMs'> {
@@ -30,22 +37,43 @@ export async function restoreToFile(
   file: string,
 ): Promise<Restored> {
   const path = await targetOf(file);
-  return withRestored(dirname(path), request, async (files, restored) => {
-    const { existing } = files;
-    for (const [name, { path: restoredPath }] of existing) {
-      if (await isInternalDatabase(name, restoredPath)) existing.delete(name);
-    }
-    const found = existing.get(nameOfText(database));
-    if (found === undefined) {
-      const names = [...existing.keys()].map(textOfName).join(', ') || 'none';
-      throw new UsageError(
-        `there was no database "${database}" at that time; the databases were: ${names}`,
-      );
-    }
-    found.finish();
-    placeSqliteFile(found.path, path);
+  const workspace = { parent: dirname(path), advice: 'name a file on another disk', database };
+  return withRestored(workspace, request, async (files, restored) => {
+    placeSqliteFile(await finishedFile(files, database), path);
     return restored;
   });
+}
+
+/** Restores one database to a temporary SQLite file, which exists until `use` resolves. */
+export function withRestoredFile(
+  request: RestoreRequest,
+  database: string,
+  use: (path: string) => Promise<void>,
+): Promise<Restored> {
+  const workspace = { parent: tmpdir(), advice: 'name another directory in TMPDIR', database };
+  return withRestored(workspace, request, async (files, restored) => {
+    await use(await finishedFile(files, database));
+    return restored;
+  });
+}
+
+/**
+ * Turns a restored database into a standalone file, and returns its path.
+ * @throws UsageError if the database did not exist
+ */
+async function finishedFile(files: DatabaseFiles, database: string): Promise<string> {
+  const name = nameOfText(database);
+  const found = files.existing.get(name);
+  if (found !== undefined && !(await isInternalDatabase(name, found.path))) {
+    found.finish();
+    return found.path;
+  }
+  const others = files.skipped.filter((other) => !isInternalName(other));
+  const listed = others.splice(0, MAX_LISTED_NAMES).map(textOfName).join(', ') || 'none';
+  const more = others.length > 0 ? ` and ${others.length} more` : '';
+  throw new UsageError(
+    `there was no database "${database}" at that time; the databases were: ${listed}${more}`,
+  );
 }
 
 /**
@@ -62,19 +90,26 @@ export async function restoreToDirectory(
   const path = resolve(directory);
   await createFolder(path);
   await mustBeFresh(path);
-  return withRestored(path, request, async (files, restored) => {
+  const workspace = { parent: path, advice: 'name a directory on another disk' };
+  return withRestored(workspace, request, async (files, restored) => {
     const databaseCount = files.existing.size;
     await fillDataDirectory(path, address, files);
     return { ...restored, databaseCount };
   });
 }
 
-/**
- * Restores all databases to temporary files, which exist until `use` resolves.
- * @param parent the directory in which to create them
- */
+/** Where a restore keeps its temporary files. */
+interface Workspace {
+  readonly parent: string;
+  /** Tells the user how to choose another `parent`. */
+  readonly advice: string;
+  /** The database to restore. Defaults to all. */
+  readonly database?: string;
+}
+
+/** Restores databases to temporary files, which exist until `use` resolves. */
 async function withRestored<T>(
-  parent: string,
+  { advice, database, parent }: Workspace,
   { cluster, place, ...wish }: RestoreRequest,
   use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
 ): Promise<T> {
@@ -85,7 +120,16 @@ async function withRestored<T>(
     );
   }
   const archive = await findArchive(place, cluster);
-  return withDatabaseFiles(join(parent, '.restoring-'), async (files) =>
-    use(files, await restore(archive, { ...wish, nowMs: Date.now() }, files, nodeClock)),
+  // --force skips the check, because a file system that compresses can hold more than it reports.
+  const space = new RestoreSpace(parent, advice, (directory) =>
+    wish.force ? undefined : freeSpaceOf(directory)?.freeBytes,
   );
+  const work = async (files: DatabaseFiles): Promise<T> =>
+    use(files, await restore(archive, { ...wish, nowMs: Date.now() }, files, nodeClock));
+  const only = database === undefined ? undefined : nameOfText(database);
+  try {
+    return await withDatabaseFiles(join(parent, '.restoring-'), work, { only, space });
+  } catch (error) {
+    throw space.explain(error);
+  }
 }

@@ -1,0 +1,37 @@
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import type { LoadedFile } from '../admin/load.ts';
+import { UsageError } from '../base/errors.ts';
+import { pageBytes } from '../protocol/commands.ts';
+import { changeDetector, PART_PAGES, regularFile } from './sqlite-file.ts';
+
+/** The offset of the page count in the file header. */
+const PAGE_COUNT_OFFSET = 28;
+
+/**
+ * Returns a file's pages exactly as they are. SQLite does not read them, so the database may be
+ * corrupt, or have a schema that only another build of SQLite can parse.
+ * @throws UsageError if the file alone is not a whole database with the servers' page size
+ */
+export async function uncheckedFile(name: string): Promise<LoadedFile> {
+  const path = await regularFile(name);
+  const refuseChanges = await changeDetector(path, name);
+  for (const companion of [`${path}-wal`, `${path}-journal`]) {
+    if (!(await stat(companion).catch(() => undefined))?.size) continue;
+    throw new UsageError(
+      `part of ${name} is in ${companion}: open and close the database with its own program first`,
+    );
+  }
+  const pageCount = (await stat(path)).size / pageBytes;
+  const [first] = await createReadStream(path, { end: pageBytes - 1 }).toArray();
+  if (pageCount < 1 || first.readUInt32BE(PAGE_COUNT_OFFSET) !== pageCount) {
+    throw new UsageError(
+      `${name} is cut off, or is not an SQLite database with pages of ${pageBytes} bytes`,
+    );
+  }
+  async function* pages(): AsyncGenerator<Buffer> {
+    yield* createReadStream(path, { highWaterMark: PART_PAGES * pageBytes });
+    await refuseChanges();
+  }
+  return { pageCount, pages };
+}
