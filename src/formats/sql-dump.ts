@@ -1,6 +1,7 @@
 import { hasKeyword } from '../base/sql-kinds.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
+import { RowDumper, selectionOf } from './sql-dump-rows.ts';
 import { isOneOf, quotedName, quotedText } from './sql-names.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
@@ -44,16 +45,50 @@ export async function dumpAsSql(
   const entries = await schemaOf(source, tables);
   if (entries.length === 0) await source.checkEmpty();
   const hasVirtual = entries.some(({ isVirtual }) => isVirtual);
-  await source.write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
+  const header = tables.length === 0 ? await headerPragmasOf(source) : '';
+  const ignoresChecks = await violatesChecks(source, entries);
+  const rows = new RowDumper((piece) => source.write(piece));
+  await source.write(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${header}`);
+  if (ignoresChecks) await source.write('PRAGMA ignore_check_constraints=ON;\n');
   if (hasVirtual) await source.write('PRAGMA writable_schema=ON;\n');
   for (const entry of entries) {
     await source.write(createStatementFor(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
-    await dumpRows(source, entry.name, filter, preservesRowids);
+    await dumpRows(source, rows, { table: entry.name, filter, preservesRowids });
   }
+  await rows.end();
+  if (ignoresChecks) await source.write('PRAGMA ignore_check_constraints=OFF;\n');
   if (hasVirtual) await source.write('PRAGMA writable_schema=RESET;\n');
   await source.write('COMMIT;\n');
+}
+
+/** Returns the statements that set the application's fields in the database header. */
+async function headerPragmasOf(source: DumpSource): Promise<string> {
+  let script = '';
+  for (const pragma of ['user_version', 'application_id']) {
+    await source.query(`PRAGMA main.${pragma}`, ([value]) => {
+      if (textIn(value) !== '0') script += `PRAGMA ${pragma}=${textIn(value)};\n`;
+    });
+  }
+  return script;
+}
+
+/** Returns whether any row was stored in spite of a CHECK constraint, and so would fail to load. */
+async function violatesChecks(
+  source: DumpSource,
+  entries: readonly SchemaEntry[],
+): Promise<boolean> {
+  for (const { isVirtual, name, sql, type } of entries) {
+    if (type !== 'table' || isVirtual || !hasKeyword(sql, 'CHECK')) continue;
+    const query = `SELECT 1 FROM pragma_quick_check(${quotedText(name)}, 'main') WHERE quick_check LIKE 'CHECK %'`;
+    const isViolated = await queryBoolean(source, query, true).catch((error: Error) => {
+      // The rows can be dumped even if the check needs something that only the application has.
+      if (!/^(unknown function|no such (function|collation))/.test(error.message)) throw error;
+    });
+    if (isViolated) return true;
+  }
+  return false;
 }
 
 /**
@@ -107,9 +142,8 @@ function createStatementFor(
 
 async function dumpRows(
   source: DumpSource,
-  table: string,
-  filter: string,
-  preservesRowids: boolean,
+  rows: RowDumper,
+  { filter, preservesRowids, table }: { table: string; filter: string; preservesRowids: boolean },
 ): Promise<void> {
   const columns: string[] = [];
   const taken = new Set<string>();
@@ -131,11 +165,8 @@ async function dumpRows(
   const names = writesRowid ? `(${columns.join()})` : '';
   const start = Buffer.from(`INSERT INTO ${quotedName(table)}${names} VALUES(`);
   await source.query(
-    `SELECT ${columns.map(literalOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
-    (row) => {
-      const literals = row.flatMap((value) => [comma, literalIn(value)]);
-      return source.write(Buffer.concat([start, ...literals.slice(1), endOfRow]));
-    },
+    `SELECT ${columns.map(selectionOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
+    (row) => rows.insert(start, row),
     true,
   );
 }
@@ -173,28 +204,6 @@ async function queryBoolean(source: DumpSource, sql: string, isLong = false): Pr
   };
   await source.query(sql, take, isLong);
   return answer === '1';
-}
-
-const comma = Buffer.from(',');
-const endOfRow = Buffer.from(');\n');
-
-/**
- * Returns an expression that selects a column as an SQL literal. The literal is sent as a blob to
- * preserve invalid UTF-8. Strings that contain NUL or CR are written in hex: NUL cannot appear in a
- * string literal, and `sqlite3` drops a CR at the end of a line. A floating-point zero is sent as a
- * float, because `quote` drops its sign.
- */
-function literalOf(column: string): string {
-  const bytes = `CAST(${column} AS BLOB)`;
-  const isFragile = `typeof(${column}) = 'text' AND (instr(${bytes}, x'00') OR instr(${bytes}, x'0d'))`;
-  const literal = `iif(${isFragile}, 'CAST(' || quote(${bytes}) || ' AS TEXT)', quote(${column}))`;
-  return `iif(typeof(${column}) = 'real' AND ${column} = 0, ${column}, CAST(${literal} AS BLOB))`;
-}
-
-/** Returns the bytes of the literal for a value selected with `literalOf`. */
-function literalIn(value: Value): Uint8Array {
-  if (value.type === 'blob') return value.value;
-  return Buffer.from(value.type === 'float' && Object.is(value.value, -0) ? '-0.0' : '0.0');
 }
 
 function textIn(value: Value | undefined): string {

@@ -1,0 +1,104 @@
+import type { Value } from '../protocol/values.ts';
+
+/**
+ * The approximate maximum length of the values in one statement. It is well below the default of
+ * --max-statement-size, which a memory limit lowers.
+ */
+const MAX_LITERAL_BYTES = 2 * 1024 ** 2;
+/** Hexadecimal takes two characters per byte. */
+const PIECE_BYTES = MAX_LITERAL_BYTES / 2;
+
+const PIECES = 'temp.dqlited_dump_pieces';
+
+/** A value's type, and its bytes. For a number or NULL, these are its literal. */
+interface Cell {
+  readonly type: 'text' | 'blob' | 'literal';
+  readonly bytes: Buffer;
+}
+
+/**
+ * Returns an expression that selects a column for `RowDumper`. Text and blobs are sent as a blob,
+ * which preserves invalid UTF-8, after the first letter of their type. The server does not quote
+ * them, because that could exceed --max-value-size. A floating-point zero is sent as a float,
+ * because `quote` drops its sign.
+ */
+export function selectionOf(column: string): string {
+  const tagged = `CASE typeof(${column}) WHEN 'text' THEN 't' || ${column} WHEN 'blob' THEN 'b' || ${column} ELSE '=' || quote(${column}) END`;
+  return `iif(typeof(${column}) = 'real' AND ${column} = 0, ${column}, CAST(${tagged} AS BLOB))`;
+}
+
+/**
+ * Writes rows as INSERT statements of limited length. A value that does not fit is first collected
+ * in a temporary table, so that the row is still inserted whole, as its constraints may require.
+ */
+export class RowDumper {
+  readonly #write: (piece: string | Buffer) => Promise<void>;
+  #hasPiecesTable = false;
+
+  constructor(write: (piece: string | Buffer) => Promise<void>) {
+    this.#write = write;
+  }
+
+  /**
+   * @param start the statement up to its first value
+   * @param row columns that were selected with `selectionOf`
+   */
+  async insert(start: Buffer, row: readonly Value[]): Promise<void> {
+    const expressions: string[] = [];
+    let bytesLeft = MAX_LITERAL_BYTES;
+    let usesPieces = false;
+    for (const [column, cell] of row.map(cellOf).entries()) {
+      const isLong = cell.type !== 'literal' && 2 * cell.bytes.length > Math.max(0, bytesLeft);
+      const expression = isLong ? await this.#writePieces(column, cell) : literalOf(cell);
+      expressions.push(expression);
+      bytesLeft -= expression.length;
+      usesPieces ||= isLong;
+    }
+    await this.#write(Buffer.concat([start, Buffer.from(`${expressions.join()});\n`, 'latin1')]));
+    if (usesPieces) await this.#write(`DELETE FROM ${PIECES};\n`);
+  }
+
+  /** Call this after the last row of the dump. */
+  async end(): Promise<void> {
+    if (this.#hasPiecesTable) await this.#write(`DROP TABLE ${PIECES};\n`);
+  }
+
+  /** Returns the expression that joins the pieces. */
+  async #writePieces(column: number, { bytes, type }: Cell): Promise<string> {
+    if (!this.#hasPiecesTable) await this.#write(`CREATE TABLE ${PIECES}(col, piece);\n`);
+    this.#hasPiecesTable = true;
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      const hex = hexOf(bytes.subarray(at, at + PIECE_BYTES));
+      await this.#write(`INSERT INTO ${PIECES} VALUES(${column},${hex});\n`);
+    }
+    const pieces = `SELECT piece FROM ${PIECES} WHERE col=${column} ORDER BY rowid`;
+    return `(SELECT CAST(group_concat(piece,'') AS ${type.toUpperCase()}) FROM (${pieces}))`;
+  }
+}
+
+function cellOf(value: Value): Cell {
+  if (value.type !== 'blob') {
+    const isNegative = value.type === 'float' && Object.is(value.value, -0);
+    return { type: 'literal', bytes: Buffer.from(isNegative ? '-0.0' : '0.0') };
+  }
+  const { buffer, byteOffset, length } = value.value;
+  const bytes = Buffer.from(buffer, byteOffset + 1, length - 1);
+  const tag = String.fromCharCode(value.value[0] ?? 0);
+  if (tag === '=') return { type: 'literal', bytes };
+  return { type: tag === 't' ? 'text' : 'blob', bytes };
+}
+
+/**
+ * Returns a literal, with its bytes decoded as Latin-1. Text that contains NUL or CR is written in
+ * hex: NUL cannot appear in a string literal, and `sqlite3` drops a CR at the end of a line.
+ */
+function literalOf({ bytes, type }: Cell): string {
+  if (type === 'blob') return hexOf(bytes);
+  const text = bytes.toString('latin1');
+  if (type === 'literal') return text;
+  return /[\0\r]/.test(text) ? `CAST(${hexOf(bytes)} AS TEXT)` : `'${text.replaceAll("'", "''")}'`;
+}
+
+function hexOf(bytes: Buffer): string {
+  return `X'${bytes.toString('hex').toUpperCase()}'`;
+}
