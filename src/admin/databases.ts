@@ -1,9 +1,10 @@
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { errorTable, Failure, UsageError } from '../base/errors.ts';
+import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { type ListedDatabase, listDatabases } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { asStandaloneFile } from './dump.ts';
@@ -66,6 +67,17 @@ export class Databases {
   /** Deletes a database and all of its contents. */
   async drop(name: string): Promise<void> {
     await this.#checkExists(name);
+    try {
+      await this.#drop(name);
+    } catch (error) {
+      if (!(error instanceof ClientError && isCorruptionCode(error.wire ?? 0))) throw error;
+      // SQLite cannot even lock a database whose header is corrupt, but a load does not involve it.
+      await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, false);
+      await this.#drop(name);
+    }
+  }
+
+  async #drop(name: string): Promise<void> {
     await LockedDatabase.with(this.#leader, name, async (locked) => {
       // Another client may have dropped the database while we waited for the lock.
       await this.#checkExists(name);

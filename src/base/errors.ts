@@ -11,6 +11,14 @@ export class WireError extends Error {
   readonly code = 'DQL_WIRE';
 }
 
+const sqliteCorrupt = 11;
+const sqliteNotADatabase = 26;
+
+/** Returns true if SQLite's extended result code means that a database's contents are invalid. */
+export function isCorruptionCode(extendedCode: number): boolean {
+  return [sqliteCorrupt, sqliteNotADatabase].includes(extendedCode & 0xff);
+}
+
 /** An expected request failure, which is returned to the client as a FAILURE response. */
 export class DqliteError extends Error {
   override readonly name = 'DqliteError';
@@ -55,6 +63,17 @@ export class DqliteError extends Error {
   /** Reconstructs an error received from another thread, since its class is lost in transit. */
   static restored(code: string, wire: number, message: string, position?: number): DqliteError {
     return new DqliteError(code as ErrorName | 'sqlite', wire, message, position);
+  }
+
+  /**
+   * Creates the error for a corrupt database. `finding` comes first, because programs recognize
+   * SQLite's messages by their start.
+   */
+  static corruption(database: string, finding: string, extendedCode = sqliteCorrupt): DqliteError {
+    return DqliteError.fromSqlite(
+      extendedCode,
+      `${finding} (corruption in database "${database}")`,
+    );
   }
 
   /** Creates an error from SQLite's extended result code and message. */

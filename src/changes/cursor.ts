@@ -29,6 +29,12 @@ export class Cursor {
   readonly #levels: Level[] = [];
   #level: Level | undefined;
   #record: Buffer | undefined;
+  /**
+   * The pages entered and the record bytes passed so far. Neither exceeds the size of the file,
+   * unless pages or cells are referenced more than once, which could make a traversal endless.
+   */
+  #enteredPages = 0;
+  #recordBytes = 0;
 
   /**
    * @param root the root page, or 0 for an empty tree
@@ -53,6 +59,7 @@ export class Cursor {
   /** Descends to the first child or cell of the current subtree. */
   *enter(): Generator<Wait, BtreePage> {
     if (this.depth >= mostLevels) throw new DamagedDatabaseError('a b-tree leads in a circle');
+    if (++this.#enteredPages > this.#file.pageCount) throw largerThanFile();
     const buffer = PageBuffer.take();
     yield this.#file.read(this.subtree, buffer);
     const page = new BtreePage(this.subtree, buffer, this.#file.usableBytes);
@@ -91,8 +98,8 @@ export class Cursor {
   *readRecord(): Generator<Wait, Buffer> {
     const { cell } = this;
     assert(cell !== undefined, 'a record is read from a cell');
-    const { usableBytes, pageCount } = this.#file;
-    if (cell.recordBytes > Math.min(usableBytes * pageCount, 2 ** 31)) {
+    const { usableBytes } = this.#file;
+    if (cell.recordBytes > 2 ** 31) {
       throw new DamagedDatabaseError(`page ${cell.number} has a record that is too long`);
     }
     const record = Buffer.allocUnsafe(cell.recordBytes);
@@ -118,6 +125,8 @@ export class Cursor {
     if (position >= (page.isLeaf ? page.cellCount : 2 * page.cellCount + 1)) return false;
     if (page.isLeaf || (position & 1) === 1) {
       page.readCell(page.isLeaf ? position : position >> 1);
+      this.#recordBytes += page.recordBytes;
+      if (this.#recordBytes > this.#file.pageCount * this.#file.usableBytes) throw largerThanFile();
       this.subtree = 0;
       this.cell = page;
       if (page.overflow !== 0) this.#note(page.overflow, page.number);
@@ -132,4 +141,8 @@ export class Cursor {
   #note(page: number, parent: number): void {
     if (this.#parents !== undefined) this.#parents[page] = parent;
   }
+}
+
+function largerThanFile(): DamagedDatabaseError {
+  return new DamagedDatabaseError('a b-tree is larger than the file');
 }

@@ -1,4 +1,5 @@
-import { DqliteError } from '../base/errors.ts';
+import { DqliteError, isCorruptionCode } from '../base/errors.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 
@@ -42,6 +43,25 @@ export function limitError(
     default:
       return undefined;
   }
+}
+
+/** If SQLite's error means that the database is corrupt, returns an error that names the database. */
+export function corruptionError(
+  { database }: CoreConnection,
+  code: number,
+  message: string,
+): DqliteError | undefined {
+  const name = textOfName(database.name);
+  if (isCorruptionCode(code)) return DqliteError.corruption(name, message, code);
+  // SQLite has no specific code for an invalid schema format number in the header.
+  const isBadFormat = code === resultCode.error && message === 'unsupported file format';
+  return isBadFormat ? DqliteError.corruption(name, message) : undefined;
+}
+
+/** Returns the error for `SqliteCore.isSchemaEndless`. */
+export function endlessSchema({ database }: CoreConnection): DqliteError {
+  const finding = 'malformed database schema - it has more rows than the file can hold';
+  return DqliteError.corruption(textOfName(database.name), finding);
 }
 
 /** Returns the error for a failed allocation in SQLite. */

@@ -10,7 +10,13 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
-import { expandsTooMuch, limitError, outOfMemory } from './connection-errors.ts';
+import {
+  corruptionError,
+  endlessSchema,
+  expandsTooMuch,
+  limitError,
+  outOfMemory,
+} from './connection-errors.ts';
 import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
@@ -320,6 +326,11 @@ export class SqliteConnection implements CoreConnection {
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);
     const pointer = core.prepare(this.pointer, start, sql.length - offset + 1);
+    if (core.isSchemaEndless(this)) {
+      if (pointer > 0) core.finalize(pointer);
+      this.#hasPartialSchema = true;
+      throw endlessSchema(this);
+    }
     if (this.discardPartialSchema()) {
       if (pointer > 0) core.finalize(pointer);
       throw DqliteError.of('interrupted');
@@ -544,6 +555,9 @@ export class SqliteConnection implements CoreConnection {
     if (limit !== undefined) return limit;
     const position = this.core.build.api.sqlite3_error_offset(this.pointer);
     const message = this.core.errorMessage(this.pointer);
-    return DqliteError.fromSqlite(code, message, position < 0 ? undefined : position);
+    return (
+      corruptionError(this, code, message) ??
+      DqliteError.fromSqlite(code, message, position < 0 ? undefined : position)
+    );
   }
 }

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { existsSync, statSync } from 'node:fs';
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
@@ -16,6 +17,7 @@ const cacheKibibytes = 256 * 1024;
 /** The offset of the text encoding in the file header. The values 2 and 3 mean UTF-16. */
 const encodingAt = 56;
 const notADatabase = 26;
+const stepsPerCheck = 1000;
 
 /** Thrown if SQLite finds that a file is corrupt. */
 export class DamagedFile extends Failure {
@@ -60,9 +62,11 @@ export class ExaminedFile {
     this.#refuseUtf16();
     this.#database = this.#translatingErrors(() => {
       const database = sqlite.connect(path);
-      if (isImported && !this.#isTruncated())
-        this.conversions.push(...removeRandomRowids(database));
-      database.exec(`PRAGMA cache_size=-${cacheKibibytes}; PRAGMA wal_checkpoint`);
+      this.#boundedByFile(database, path, () => {
+        if (isImported && !this.#isTruncated())
+          this.conversions.push(...removeRandomRowids(database));
+        database.exec(`PRAGMA cache_size=-${cacheKibibytes}; PRAGMA wal_checkpoint`);
+      });
       return database;
     });
     this.#refuseUtf16();
@@ -165,6 +169,29 @@ export class ExaminedFile {
         throw new Failure(`the rows of ${table} in ${this.#name} have changed with the page size`);
       }
     }
+  }
+
+  /**
+   * Limits `readSchema` to two VM steps per byte of the database, which is plenty for a valid
+   * schema. SQLite does not notice b-tree pages with several parents, which can yield endless rows.
+   */
+  #boundedByFile(database: Database, path: string, readSchema: () => void): void {
+    const { capi } = this.#sqlite.api;
+    const walBytes = existsSync(`${path}-wal`) ? statSync(`${path}-wal`).size : 0;
+    let stepsLeft = 2 * (this.#file.state.sizeBytes + walBytes);
+    const stops = (): number => {
+      stepsLeft -= stepsPerCheck;
+      return Number(stepsLeft < 0);
+    };
+    capi.sqlite3_progress_handler(database, stepsPerCheck, stops, 0);
+    try {
+      readSchema();
+    } catch (error) {
+      if (stepsLeft >= 0) throw error;
+    } finally {
+      capi.sqlite3_progress_handler(database, 0, 0, 0);
+    }
+    if (stepsLeft < 0) throw new DamagedFile(this.#name, 'its schema is larger than the file');
   }
 
   #pragma(name: string): number {

@@ -206,8 +206,9 @@ export function* freePages(
   const pageOne = read(1);
   if (pageOne === undefined) return;
   let next = word(pageOne, firstTrunkAt);
-  // Bound the loop, because a corrupt freelist could contain a cycle.
-  for (let left = freePageCount(pageOne); next !== 0 && left > 0; left--) {
+  // A corrupt freelist may contain a cycle, and its length in the header may be wrong too.
+  const length = Math.min(freePageCount(pageOne), claimedPageCount(pageOne));
+  for (let left = length; next !== 0 && left > 0; left--) {
     const trunk = read(next);
     if (trunk === undefined) return;
     const count = Math.min(word(trunk, 4), pageBytes / 4 - 2);

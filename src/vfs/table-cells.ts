@@ -7,20 +7,22 @@ export const databaseHeaderBytes = 100;
 export type ReadPage = (page: number) => Uint8Array | undefined;
 
 /**
- * Calls `visit` for each row of a table, with its page and the offset of its record. Overflow pages
- * are not followed, so a long record is incomplete. A corrupt table produces wrong rows rather than
- * an error.
+ * Calls `visit` for each row of a table, in no particular order, with its page and the offset of
+ * its record. Overflow pages are not followed, so a long record is incomplete. A corrupt table
+ * produces wrong rows rather than an error.
  */
 export function visitRecords(
   read: ReadPage,
   root: number,
   visit: (page: Buffer, record: number) => void,
 ): void {
-  // Iterating over the set also visits the pages added along the way, each exactly once.
-  const numbers = new Set([root]);
-  for (const number of numbers) {
-    const bytes = read(number);
+  // Visit each page once, and remember only pages that exist, so that the file's size bounds the work.
+  const visited = new Set<number>();
+  const pending = [root];
+  for (let number = pending.pop(); number !== undefined; number = pending.pop()) {
+    const bytes = number === 0 || visited.has(number) ? undefined : read(number);
     if (bytes === undefined) continue;
+    visited.add(number);
     const page = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const start = number === 1 ? databaseHeaderBytes : 0;
     if (page[start] === leafPage) {
@@ -29,8 +31,8 @@ export function visitRecords(
         visit(page, afterVarint(page, afterVarint(page, cell)));
       }
     } else if (page[start] === interiorPage) {
-      for (const cell of cellsOf(page, start, 12)) numbers.add(page.readUInt32BE(cell));
-      numbers.add(page.readUInt32BE(start + 8));
+      for (const cell of cellsOf(page, start, 12)) pending.push(page.readUInt32BE(cell));
+      pending.push(page.readUInt32BE(start + 8));
     }
   }
 }

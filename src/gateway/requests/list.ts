@@ -1,6 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
+import { peekAt } from '../../replica/freed-pages.ts';
 import { countTables } from '../../vfs/count-tables.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -32,7 +33,7 @@ export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
       name,
       sizeBytes: database.committedPageCount * pageBytes,
       writtenMs: lastWriteMs,
-      tables: withTables ? countTables((page) => database.page(page, database.committed)) : 0,
+      tables: withTables ? countTables((page) => peekAt(database, page, database.committed)) : 0,
     });
   }
   session.reply({ kind: withTables ? 'databasesWithTables' : 'databases', databases });

@@ -71,16 +71,20 @@ async function verifyTimeline(
   return withFiles(async (files) => {
     const restored = await restorePlanned(plan, files, nodeClock);
     const databases = [];
+    const findings: string[] = [];
     for (const [name, file] of files.existing) {
       file.finish();
       const damage = await findDamage(file.path);
       if (damage !== undefined) {
-        throw new Failure(
+        findings.push(
           `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
         );
       }
       if (await isInternalDatabase(name, file.path)) continue;
       databases.push({ name: textOfName(name), pages: file.pageCount });
+    }
+    if (findings.length > 0) {
+      throw new Failure(`${findings.join('; ')}. All other databases are intact`);
     }
     return { ...restored, compared, alone: snapshots.length - compared, databases };
   });

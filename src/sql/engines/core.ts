@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
 import { cStringLength } from '../../vfs/files/linear-memory.ts';
 import type { MainFile } from '../../vfs/files/main-file.ts';
@@ -34,6 +35,12 @@ const confinedBytes = 4096;
 const confinedPatternBytes = 100;
 /** SQLITE_DBSTATUS_DEFERRED_FKS */
 const deferredForeignKeys = 10;
+
+/**
+ * Loading a valid schema takes less than one VM step per byte of the database. These further steps
+ * allow for the schemas of temporary databases.
+ */
+const spareSchemaSteps = 250_000;
 
 /** Indexed by the result of `sqlite3_txn_state`. */
 const transactionStates = ['none', 'read', 'write'] as const;
@@ -125,6 +132,10 @@ export class SqliteCore {
   readonly compileBudget = new CompileBudget();
   #probed = false;
   #compiling = false;
+  /** The VM steps that the last `prepare` has spent on loading the schema. */
+  #schemaSteps = 0;
+  /** The number of VM steps between calls to each connection's progress handler. */
+  readonly #progressSteps = new WeakMap<CoreConnection, number>();
   /** The open connections, keyed by their `sqlite3 *`. */
   readonly #connections = new Map<number, CoreConnection>();
   readonly #byFile = new Map<MainFile, CoreConnection>();
@@ -173,7 +184,11 @@ export class SqliteCore {
     const stops = (pointer: number): boolean => {
       const connection = this.#connections.get(pointer);
       if (!this.#compiling) this.compileBudget.progressed();
-      else if (this.isRunning(pointer)) this.compileBudget.restart();
+      else if (connection !== undefined && this.isRunning(pointer)) {
+        this.compileBudget.restart();
+        this.#schemaSteps += this.#progressSteps.get(connection) ?? 0;
+        if (this.isSchemaEndless(connection)) return true;
+      }
       return connection !== undefined && this.mustStop(connection, false);
     };
     build.stackGuard.isOverBudget = () => this.compileBudget.refuses();
@@ -281,6 +296,15 @@ export class SqliteCore {
     return transactionStates[this.build.api.sqlite3_txn_state(connection, schema)] ?? 'none';
   }
 
+  /**
+   * Returns true if the last `prepare` read more of the schema than the file can hold. SQLite does
+   * not notice b-tree pages with several parents, so a few corrupt pages can yield billions of rows.
+   */
+  isSchemaEndless({ database, file }: CoreConnection): boolean {
+    const steps = this.#schemaSteps - spareSchemaSteps;
+    return steps > 0 && steps > Math.max(file.sizeBytes, database.head.pageCount * pageBytes);
+  }
+
   /** Returns true if the running statement must stop. See `StopCheck`. */
   mustStop(connection: CoreConnection, beforeLongStep: boolean): boolean {
     // Never stop after a commit. SQLite still calls the progress handler then, and stopping would
@@ -295,7 +319,9 @@ export class SqliteCore {
   /**
    * Makes SQLite call the connection's `shouldStop` every `steps` VM steps. 0 disables the calls.
    */
-  watchProgress({ pointer }: CoreConnection, steps: number): void {
+  watchProgress(connection: CoreConnection, steps: number): void {
+    const { pointer } = connection;
+    this.#progressSteps.set(connection, steps);
     const { api } = this.build;
     api.sqlite3_progress_handler(pointer, steps, this.#callbacks.progress, pointer);
   }
@@ -357,6 +383,8 @@ export class SqliteCore {
     const results = this.#results;
     let code: number;
     this.#compiling = true;
+    // SQLite also calls the progress handler while it compiles a long statement, so allow for that.
+    this.#schemaSteps = -lengthWithNul;
     try {
       code = api.sqlite3_prepare_v3(connection, start, lengthWithNul, 0, results, results + 4);
     } catch (error) {

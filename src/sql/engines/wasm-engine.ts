@@ -119,8 +119,13 @@ export class WasmEngine implements Engine {
     build.configure(pointer, option.doubleQuotedStringsInDml, doubleQuotedStrings);
     build.configure(pointer, option.doubleQuotedStringsInDdl, doubleQuotedStrings);
     this.#added?.addTo(connection);
-    this.#core.execute(pointer, this.#settings[use]);
-    this.#core.probeValues(connection);
+    // Some of these pragmas load the schema. Hide the real one, so that a database whose schema
+    // cannot be parsed can still be opened, and then repaired, replaced, dropped or read as pages.
+    connection.file.whileEmpty(() => {
+      this.#core.execute(pointer, this.#settings[use]);
+      this.#core.probeValues(connection);
+      this.#core.forgetSchema(connection);
+    });
     this.#core.admitClients(connection);
     connection.takeDependency();
   }

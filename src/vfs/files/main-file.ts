@@ -78,6 +78,7 @@ export class MainFile {
   faultedSlot = 0;
   /** Polled periodically while a statement reads. Returning true interrupts the statement. */
   shouldStop: (() => boolean) | undefined;
+  #appearsEmpty = false;
   #touched: TouchedPages | undefined;
   /** True if SQLite's page cache must be invalidated before the next transaction. */
   #dropsCache = false;
@@ -192,6 +193,19 @@ export class MainFile {
     return this.#snapshot;
   }
 
+  /**
+   * Runs `work` while SQLite sees a file without pages, so that the outcome cannot depend on the
+   * database's contents. To SQLite, it then looks as if another process had filled the file.
+   */
+  whileEmpty(work: () => void): void {
+    this.#appearsEmpty = true;
+    try {
+      work();
+    } finally {
+      this.#appearsEmpty = false;
+    }
+  }
+
   read(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#dropsCache && offset === changeCounterAt) {
@@ -231,7 +245,7 @@ export class MainFile {
     this.#touched?.add(number);
     const own = this.#transaction?.page(number);
     const content = own ?? this.database.page(number, version, !this.interruptsOnPageFault);
-    if (content === undefined) {
+    if (content === undefined || this.#appearsEmpty) {
       memory.fill(0, pointer, pointer + length);
       return resultCode.shortRead;
     }
@@ -292,6 +306,7 @@ export class MainFile {
   }
 
   get sizeBytes(): number {
+    if (this.#appearsEmpty) return 0;
     const source = this.#transaction ?? this.#version ?? this.database.committed;
     return source.pageCount * pageBytes;
   }

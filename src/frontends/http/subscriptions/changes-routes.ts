@@ -1,3 +1,5 @@
+import { DqliteError } from '../../../base/errors.ts';
+import { DamagedDatabaseError } from '../../../changes/pages.ts';
 import { type Cursor, parseCursor } from '../../../feed/cursor.ts';
 import type { Feed } from '../../../feed/feed.ts';
 import type { Feeds } from '../../../feed/feeds.ts';
@@ -40,6 +42,8 @@ export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[]
     const subject = { kind: 'changes', database: wish.database } as const;
     return subscribe(exchange, deps.subscriptions, subject, (stream) =>
       follow(wish, stream, deps).catch((error: unknown) => {
+        if (error instanceof DamagedDatabaseError)
+          throw DqliteError.corruption(wish.database, error.message);
         throw error instanceof FeedEnd ? failureOf(error, wish, stream.hasBegun) : error;
       }),
     );
