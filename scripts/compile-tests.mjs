@@ -87,6 +87,16 @@ export async function compileVariant(path, source) {
   return tree;
 }
 
+/**
+ * Compiles the TypeScript in a directory that `compileTests` ignores.
+ * @param {string} folder relative to the repository
+ */
+export async function compileFolder(folder) {
+  for (const path of sourcesIn(folder)) {
+    await compileFile(path, readFileSync(join(root, path), 'utf8'));
+  }
+}
+
 /** Rewrites the stack frames in `text` that refer to compiled files to refer to their sources. */
 export function withSourcePositions(text) {
   if (!text.includes('.cache/compiled/')) return text;

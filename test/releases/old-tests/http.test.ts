@@ -1,0 +1,4 @@
+import t from 'tap';
+import { runOldTests } from './run.ts';
+
+runOldTests(t, 'http');

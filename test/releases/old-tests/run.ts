@@ -1,0 +1,59 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { outside } from '../../support/outside.ts';
+import { releases } from '../../support/releases.ts';
+import { textSetting } from '../../support/settings.ts';
+import { checkOutTests } from './checkout.ts';
+
+/** Assigns a file to the first area that matches its path under `test/`. */
+const areas = {
+  import: /^cli\/.*(import|export|dump|moving-data)/,
+  cli: /^cli\//,
+  client: /^client\//,
+  http: /^frontends\/http\/|^(server|sessions|cluster|multi-server)\/(http|libsql|websocket)/,
+};
+
+/** A black-box test starts a server, runs a command or uses the client. */
+const usesProduct =
+  /\/(daemon|test-cluster|command-line|built-program|sql-command|importer|main|index)\.ts'/;
+
+/** These test how a checkout is built and laid out, which is not part of what a release offers. */
+const testsOfTheBuild = /^cli\/(setup|packages|programs|upgrade-in-place)\./;
+
+/** Restricts a run to the files whose version and path match, as in `OLD_TESTS='0.2.0 cli/dump'`. */
+const selection = new RegExp(textSetting('OLD_TESTS', ''));
+
+/** Runs one area's black-box tests of the last two releases against today's build. */
+export function runOldTests(t, area) {
+  t.setTimeout(1_800_000);
+  const byAge = (a, b) => a.version.localeCompare(b.version, 'en', { numeric: true });
+  for (const release of releases().sort(byAge).slice(-2)) {
+    t.test(`the ${area} tests of ${release.version}`, { timeout: 1_800_000 }, async (t) => {
+      const { directory, files } = await checkOutTests(t, release);
+      const chosen = files.filter(
+        ({ name, source }) =>
+          Object.keys(areas).find((key) => areas[key].test(name)) === area &&
+          usesProduct.test(source) &&
+          !testsOfTheBuild.test(name),
+      );
+      t.ok(chosen.length > 0, `the release has ${chosen.length} such files`);
+      for (const { name, script } of chosen) {
+        if (selection.test(`${release.version} ${name}`)) await runFile(t, name, script, directory);
+      }
+    });
+  }
+}
+
+async function runFile(t, name, script, cwd) {
+  const command = ['CI=1', 'NIGHTLY=', process.execPath, '--enable-source-maps', script];
+  const child = spawn(...outside('env', command), { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
+  const [[code], out, err] = await Promise.all([
+    once(child, 'exit'),
+    text(child.stdout),
+    text(child.stderr),
+  ]);
+  const passed = Number(/^# \{.* pass: (\d+)/m.exec(out)?.[1] ?? 0);
+  const report = `${out.replace(/^\s*(ok \d|1\.\.|# Subtest).*\n/gm, '')}${err}`;
+  t.ok(code === 0 && passed > 0, `${name}: ${passed} assertions hold`, { report });
+}
