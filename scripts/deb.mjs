@@ -24,15 +24,12 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
+import { SHIPPED_NODE } from './node-releases.mjs';
 import { setUpOrExit } from './setup.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const { version: ownVersion } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-/**
- * The version of Node.js that the Debian package bundles. The tests run servers on this version.
- */
-const NODE_RELEASE = '26.15.0';
 const nodeWanted = 'bin/node in an unpacked release of Node.js with --node';
 const home = 'usr/lib/dqlited';
 const docs = 'usr/share/doc/dqlited';
@@ -167,7 +164,7 @@ function neededLibc(tree) {
  */
 function nodeRelease() {
   const name = `node-linux-${process.arch}`;
-  const folder = join(root, 'node_modules/.cache/dqlited-deb', NODE_RELEASE);
+  const folder = join(root, 'node_modules/.cache/dqlited-deb', SHIPPED_NODE);
   run(
     'npm',
     'install',
@@ -175,7 +172,7 @@ function nodeRelease() {
     folder,
     '--no-save',
     '--prefer-offline',
-    `${name}@${NODE_RELEASE}`,
+    `${name}@${SHIPPED_NODE}`,
   );
   return join(folder, 'node_modules', name, 'bin/node');
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run release [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
- * their checksums to SHA256SUMS. `--node` is passed to scripts/deb.mjs.
+ * `npm run package [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
+ * their checksums to SHA256SUMS. `--node` is passed to scripts/deb.mjs. `npm run release` does the
+ * same, but only for a commit that has passed every test.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

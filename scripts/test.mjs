@@ -1,6 +1,6 @@
 /**
  * `npm test` sets up the checkout, checks types, lint and formatting, and runs the tests according
- * to test/plan.ts. Each file runs once. The output has one line per task and a report for each
+ * to test/plan.ts. No file is retried. The output has one line per task and a report for each
  * failure, and ends with `N passed, N failed[, N skipped]`. Each task's report is appended to
  * test.log as soon as the task finishes. The log ends with what was skipped and how long each task
  * took.
@@ -9,11 +9,13 @@
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
+import { delimiter, dirname, join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { installedProgram } from './installed-program.mjs';
+import { OLDEST_NODE, SHIPPED_NODE } from './node-releases.mjs';
 import { childCpuSeconds, runInParallel } from './parallel.mjs';
+import { cleanCommit, headCommit, recordRun } from './passed-runs.mjs';
 import { Progress } from './progress.mjs';
 import { setUpOrExit } from './setup.mjs';
 import { startTestClock } from './test-clock.mjs';
@@ -32,7 +34,7 @@ const isNightly = isCi && Boolean(inherited.NIGHTLY);
  * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
  * fire.
  */
-const FILE_TIMEOUT_MS = (isNightly ? 240 : 20) * 60_000;
+const FILE_TIMEOUT_MS = (isNightly ? 240 : 30) * 60_000;
 /** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
 
@@ -84,44 +86,62 @@ if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
 // and compilation are not charged to the first task.
 childCpuSeconds();
 const plan = await import(pathToFileURL(compiledPath('test/plan.ts')).href);
+const { nodeRelease } = await import(pathToFileURL(compiledPath('test/interop/tools.ts')).href);
 
 const named = process.argv.slice(2).map((path) => relative(root, resolve(path)));
 const isWholeRun = named.length === 0;
+const testedCommit = isCi && isWholeRun ? cleanCommit(root) : undefined;
+/** The files that this CI run takes over from `.ci/nightly`. */
+const share =
+  isCi && isWholeRun && !isNightly
+    ? plan.nightlyShare(testFiles('test').filter(runsNightly), headCommit(root) ?? '0')
+    : [];
 const tests = isWholeRun
   ? tasksFor(plannedFiles('test'))
-  : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : [fileTask(path)]));
-tests.sort((a, b) => plan.rank(a.name) - plan.rank(b.name));
-const tasks = isWholeRun && !isNightly ? [...checks, ...tests] : tests;
+  : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : fileTasks(path)));
+tests.sort((a, b) => plan.rank(a.file) - plan.rank(b.file));
+const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(fileTasks), ...tests] : tests;
 
 writeFileSync(LOG_FILE, '');
 const progress = new Progress(tasks.length);
+printShare();
 await runInParallel(
-  tasks.filter(({ name }) => !plan.runsAlone(name)),
+  tasks.filter(({ runsAlone }) => !runsAlone),
   runTask,
 );
-for (const task of tasks.filter(({ name }) => plan.runsAlone(name))) await runTask(task);
+for (const task of tasks.filter(({ runsAlone }) => runsAlone)) await runTask(task);
 progress.end();
 if (clock !== undefined) {
   const seconds = (await clock.stop()) / 1000;
   appendFileSync(LOG_FILE, `# The test clock waited ${seconds.toFixed(1)} s for the machine\n`);
 }
 printSummary();
+if (testedCommit !== undefined && testedCommit === cleanCommit(root)) {
+  recordRun(root, testedCommit, isNightly ? 'nightly' : 'run', counts.failed === 0);
+}
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
 function isFolder(path) {
   return statSync(resolve(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
+function testFiles(folder) {
+  return (
+    readdirSync(join(root, folder), { recursive: true })
+      .map((path) => join(folder, path))
+      // The packages and releases that tests install may contain tests of their own.
+      .filter((path) => path.endsWith('.test.ts') && !/\/(node_modules|bin)\//.test(path))
+      .sort()
+  );
+}
+
 /**
- * Returns the files under `folder` that belong to this run. Each omitted file counts as one skip.
+ * Returns the files under `folder` that belong to this run, apart from its share of the nightly
+ * files. Each omitted file counts as one skip.
  */
 function plannedFiles(folder) {
-  const all = readdirSync(join(root, folder), { recursive: true })
-    // Skip node_modules, because the packages that tests install may contain tests of their own.
-    .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
-    .map((path) => join(folder, path))
-    .sort();
-  if (isNightly) return all.filter((file) => plan.runsNightly(file) || hasNightlyPart(file));
+  const all = testFiles(folder).filter((file) => !share.includes(file));
+  if (isNightly) return all.filter(runsNightly);
   const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
   counts.skipped += omitted.length;
   leftOut.push(...omitted.map((file) => `  ${file}`));
@@ -129,10 +149,11 @@ function plannedFiles(folder) {
 }
 
 /**
- * Reports whether a file has a nightly-only test or a nightly setting (see
- * test/support/settings.ts).
+ * Reports whether the plan assigns a file to `.ci/nightly`, or the file has a nightly-only test or
+ * a nightly setting (see test/support/settings.ts).
  */
-function hasNightlyPart(file) {
+function runsNightly(file) {
+  if (plan.runsNightly(file)) return true;
   return /\bnightly(Only\b|: \d)/.test(readFileSync(join(root, file), 'utf8'));
 }
 
@@ -146,40 +167,70 @@ function tasksFor(files) {
     const members = files.filter((file) => plan.sharedFolder(file) === folder);
     return testTask(folder, ['scripts/shared-process.mjs', ...members]);
   });
-  return [...shared, ...files.filter((file) => !plan.sharedFolder(file)).map(fileTask)];
+  return [...shared, ...files.filter((file) => !plan.sharedFolder(file)).flatMap(fileTasks)];
 }
 
-function fileTask(file) {
-  return testTask(file, [compiledPath(file)]);
+/** Returns one task for each release of Node.js on which the file must run. */
+function fileTasks(file) {
+  const task = testTask(file, [compiledPath(file)]);
+  if (!isCi || !plan.dependsOnNode(file)) return [task];
+  return [OLDEST_NODE, SHIPPED_NODE].map((version) => {
+    const { command, missing } = nodeRelease(version);
+    if (missing !== undefined) {
+      process.stderr.write(`dqlited: cannot install Node.js ${version}: ${missing}\n`);
+      process.exit(1);
+    }
+    // The servers and commands that the test starts find Node.js in PATH.
+    const PATH = `${dirname(command)}${delimiter}${inherited.PATH}`;
+    const name = `${file} on Node.js ${version}`;
+    return { ...task, name, node: command, environment: { ...task.environment, PATH } };
+  });
 }
 
-function testTask(name, args) {
+function testTask(file, args) {
   // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
   // on every start, which doubles a process's startup time.
-  const certificates = plan.downloads(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
+  const certificates = plan.downloads(file) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
   const preloads = [inherited.LD_PRELOAD, clock?.library].filter(Boolean);
   // A test may start this runner again, which must not put a second clock on top of the first.
-  const time = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
-  const environment = { ...certificates, ...time };
-  return { name, isTest: true, args: ['--enable-source-maps', ...args], environment };
+  const testClock = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
+  const time = plan.needsRealClock(file) ? { TEST_CLOCK: 'real' } : testClock;
+  const isNightlyTask = isNightly || share.includes(file);
+  return {
+    name: file,
+    file,
+    isNightlyTask,
+    runsAlone: plan.runsAlone(file),
+    args: ['--enable-source-maps', ...args],
+    environment: { ...certificates, ...time, NIGHTLY: isNightlyTask ? '1' : '' },
+  };
 }
 
-async function runTask({ name, isTest, args, environment }) {
+async function runTask(task) {
+  const { name } = task;
   progress.begin(name);
   const startedAt = performance.now();
-  const { code, lines, cpuSeconds } = await run(args, environment);
+  const { code, lines, cpuSeconds } = await run(task);
   const seconds = (performance.now() - startedAt) / 1000;
   times.push({ name, seconds, cpuSeconds });
   const took = `${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`;
   appendFileSync(LOG_FILE, `# Subtest: ${name} (${took})\n${lines.join('\n')}\n\n`);
   const failedBefore = counts.failed;
-  const problems = isTest ? countTests(name, code, lines) : countCheck(code, lines);
+  const problems = task.file ? countTests(task, code, lines) : countCheck(code, lines);
   const isOk = counts.failed === failedBefore;
   if (!isOk) {
     failedTasks.push(name);
     appendFileSync(LOG_FILE, `# Failed: ${name}\n\n`);
   }
   progress.finish(name, isOk, problems);
+}
+
+function printShare() {
+  if (share.length === 0) return;
+  progress.print(
+    "This run includes the commit's share of the nightly tests. To repeat only those, run:",
+    `  .ci/nightly ${share.join(' ')}`,
+  );
 }
 
 function printSummary() {
@@ -193,6 +244,7 @@ function printSummary() {
   if (isCi && isWholeRun) {
     progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, SLOWEST_SHOWN));
   }
+  printShare();
   if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
   if (leftOut.length > 0 && !isNightly) {
     const more = isCi ? '.ci/nightly adds the longest tests' : 'CI=1 adds the long tests';
@@ -209,7 +261,7 @@ function countCheck(code, lines) {
 }
 
 /** Records the results in a file's report (TAP version 14), and returns the lines to print. */
-function countTests(name, code, lines) {
+function countTests({ name, file, isNightlyTask }, code, lines) {
   // The line looks like "# { total: 9, pass: 7, fail: 1, skip: 1 }".
   const totals = lines.findLast((line) => line.startsWith('# {')) ?? '';
   const of = (outcome) => Number(new RegExp(`\\b${outcome}: (\\d+)`).exec(totals)?.[1] ?? 0);
@@ -219,7 +271,7 @@ function countTests(name, code, lines) {
   const skips = lines.flatMap(skipIn);
   const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
   const forbidden = isCi
-    ? skips.filter(({ reason }) => !plan.maySkip(name, reason, isNightly))
+    ? skips.filter(({ reason }) => !plan.maySkip(file, reason, isNightlyTask))
     : [];
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
@@ -259,7 +311,7 @@ function failures(lines) {
  * priorities. If all test files shared a session, one busy file would starve the low-priority
  * threads of another file's servers.
  */
-function run(args, environment) {
+function run({ node = process.execPath, args, environment }) {
   const env = {
     ...inherited,
     ...noTelemetry,
@@ -268,7 +320,7 @@ function run(args, environment) {
     TEST_PROGRAM: program,
   };
   const stdio = ['ignore', 'pipe', 'pipe'];
-  const child = spawn(process.execPath, args, { cwd: root, stdio, env, detached: true });
+  const child = spawn(node, args, { cwd: root, stdio, env, detached: true });
   running.add(child);
   const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), FILE_TIMEOUT_MS);
   const lines = [];

@@ -52,6 +52,7 @@ const longFiles = [
   'gateway/same-answers',
   'live/cluster',
   'serializability/cluster',
+  'serializability/real-clock',
   'security/access/access-over-tls',
   'frontends/http/http-limits',
   'frontends/http/fast-path',
@@ -154,6 +155,8 @@ const nightlyFiles = [
   'interop/django-example',
   'mixed/migration',
   'mixed/tls',
+  // These repeat large parts of the test suite.
+  'releases/old-tests/',
 ];
 
 /**
@@ -162,6 +165,38 @@ const nightlyFiles = [
  * automatically.
  */
 const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
+
+/**
+ * The nightly files are divided into this many shares, one of which each `.ci/run` includes.
+ */
+export const NIGHTLY_SHARES = 16;
+
+/** The nightly files that take longest. No share gets more than one of them. */
+const longestNightlyFiles = ['packaging/container', 'sim/sim', 'judge/judge', 'run/planted-bugs'];
+
+/**
+ * Files that CI runs twice: on the oldest supported Node.js, and on the one that we ship. They test
+ * sockets, TLS, HTTP and `dqlited run`, where releases of Node.js differ most.
+ */
+const filesThatDependOnNode = [
+  'runtime/',
+  'frontends/',
+  'security/tls/',
+  'security/access/access-over-tls',
+  'security/credential-lifetime',
+  'client/certificate-rotation',
+  'cluster/peers/peer-links',
+  'multi-server/http',
+  'multi-server/node-releases',
+  'multi-server/tls',
+  'run/',
+];
+
+/** Files in those directories that test other tests, for which one release of Node.js is enough. */
+const filesThatTestTests = ['run/planted-bugs'];
+
+/** Files that run in real time instead of on the test clock. */
+const filesOnRealClock = ['serializability/real-clock'];
 
 /**
  * Directories whose short files run sequentially in a single process, so that modules are loaded
@@ -203,7 +238,6 @@ const filesThatDownload = [
  * the run.
  */
 const allowedSkips: readonly (readonly [file: string, reason: string])[] = [
-  ['packaging/container', 'takes minutes: runs with IMAGE_BUILDS=1'],
   ['interop/migrations', 'takes minutes: runs with PAYLOAD=1'],
   ['server/daemon', 'Node.js 22 and newer need no addon for these sockets'],
 ];
@@ -215,6 +249,10 @@ export const plannedPaths = [
   ...filesThatRunAlone,
   ...nightlyFiles,
   ...filesExtendedNightly,
+  ...longestNightlyFiles,
+  ...filesThatDependOnNode,
+  ...filesThatTestTests,
+  ...filesOnRealClock,
   ...sharedFolders,
   ...filesWithOwnProcess,
   ...filesThatDownload,
@@ -264,8 +302,27 @@ export function runsNightly(file: string): boolean {
  */
 export function sharedFolder(file: string): string | undefined {
   if (isLong(file) || runsAlone(file) || isIn(filesWithOwnProcess, file)) return undefined;
+  if (dependsOnNode(file)) return undefined;
   const folder = sharedFolders.find((entry) => names(entry, file));
   return folder && `test/${folder}`;
+}
+
+/** Returns the nightly `files` that the CI run of a commit includes, given its hash. */
+export function nightlyShare(files: readonly string[], commit: string): string[] {
+  const share = Number.parseInt(commit.slice(0, 8), 16) % NIGHTLY_SHARES;
+  const isLongest = (file: string): boolean => isIn(longestNightlyFiles, file);
+  const ordered = [...files.filter(isLongest), ...files.filter((file) => !isLongest(file))];
+  return ordered.filter((_, index) => index % NIGHTLY_SHARES === share);
+}
+
+/** Whether CI runs the file on both the oldest supported Node.js and the one that we ship. */
+export function dependsOnNode(file: string): boolean {
+  return isIn(filesThatDependOnNode, file) && !isIn(filesThatTestTests, file);
+}
+
+/** Whether the file runs in real time instead of on the test clock. */
+export function needsRealClock(file: string): boolean {
+  return isIn(filesOnRealClock, file);
 }
 
 /** Whether the file must run without any other file in parallel. */

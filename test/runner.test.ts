@@ -1,9 +1,11 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { names, plannedPaths } from './plan.ts';
+import { OLDEST_NODE, SHIPPED_NODE } from '../scripts/node-releases.mjs';
+import { headCommit, recordRun, releaseObstacle } from '../scripts/passed-runs.mjs';
+import { NIGHTLY_SHARES, names, nightlyShare, plannedPaths } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -93,6 +95,45 @@ t.test('a test that is left to the nightly run is skipped in CI, and only there'
   const body = "t.pass('runs'); t.pass('long', { skip: 'runs in .ci/nightly' });";
   t.match(await run(t, body, '1'), { status: 0, total: /^1 passed, 0 failed, 1 skipped$/ });
   t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
+});
+
+t.test('each nightly file is in exactly one share', async (t) => {
+  const files = ['test/sim/sim.test.ts', ...Array.from({ length: 50 }, (_, i) => `test/${i}`)];
+  const shares = Array.from({ length: NIGHTLY_SHARES }, (_, i) =>
+    nightlyShare(files, (0xabcdef00 + i).toString(16).padEnd(40, '0')),
+  );
+  t.strictSame(shares.flat().sort(), files.toSorted());
+  t.ok(shares.every((share) => share.length > 0));
+});
+
+t.test('a release needs a commit that has passed both complete runs', async (t) => {
+  const cwd = await temporaryDirectory(t);
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
+  const git = (...args) => execFileSync('git', [...author, ...args], { cwd, stdio: 'pipe' });
+  const commit = () => {
+    git('add', '.');
+    git('commit', '--no-gpg-sign', '--message', 'test');
+  };
+  const record = (run, isPass) => recordRun(cwd, headCommit(cwd), run, isPass);
+  git('init');
+  writeFileSync(join(cwd, '.gitignore'), 'node_modules\n');
+  commit();
+  record('run', true);
+  t.match(releaseObstacle(cwd), 'must first pass .ci/nightly in');
+  record('nightly', true);
+  t.equal(releaseObstacle(cwd), undefined);
+  record('run', false);
+  t.match(releaseObstacle(cwd), 'must first pass .ci/run in');
+  writeFileSync(join(cwd, 'change'), '');
+  t.match(releaseObstacle(cwd), 'commit the changes first');
+  commit();
+  t.match(releaseObstacle(cwd), 'must first pass .ci/run and .ci/nightly');
+});
+
+t.test('the tested releases of Node.js are those of package.json and the image', async (t) => {
+  const read = (name) => readFileSync(join(import.meta.dirname, '..', name), 'utf8');
+  t.equal(`${JSON.parse(read('package.json')).engines.node}.0`, `>=${OLDEST_NODE}`);
+  t.match(read('Dockerfile'), `/node:${Number.parseInt(SHIPPED_NODE, 10)}-`);
 });
 
 t.test('each entry of the plan names a file', async (t) => {

@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { ask } from '../support/web-client.ts';
 import { publicCluster } from './public-cluster.ts';
-import { nodePackages, nodeRelease } from './tools.ts';
+import { nodePackages, shippedNode } from './tools.ts';
 
 // The first run installs the packages.
 t.setTimeout(900_000);
@@ -18,7 +18,7 @@ const tools = {
   mastra: nodePackages(join(import.meta.dirname, 'mastra')),
   // Mastra needs Node.js 22 or later, so run it with this pinned release rather than the Node.js
   // that runs the tests.
-  node: nodeRelease('26.15.0'),
+  node: shippedNode(),
 };
 const skip = Object.values(tools).find(({ missing }) => missing)?.missing ?? false;
 

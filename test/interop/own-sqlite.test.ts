@@ -10,7 +10,7 @@ import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { TestCluster } from '../support/test-cluster.ts';
-import { nodePackages, nodeRelease, pythonProgram } from './tools.ts';
+import { nodePackages, pythonProgram, shippedNode } from './tools.ts';
 
 t.setTimeout(3600_000);
 
@@ -55,7 +55,7 @@ const applications = {
   ],
   pdo: ['php', join(folder, 'notes.php')],
   'better-sqlite3': [process.execPath, ...better],
-  'node-sqlite': [required(nodeRelease('26.15.0')), ...builtIn],
+  'node-sqlite': [required(shippedNode()), ...builtIn],
 };
 
 for (const [name, command] of Object.entries(applications)) {

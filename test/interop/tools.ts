@@ -28,6 +28,8 @@ const { lock } = (await import(join(import.meta.dirname, '../../scripts/lock.mjs
   lock: (path: string) => { release: () => void };
 };
 
+const { SHIPPED_NODE } = await import(join(import.meta.dirname, '../../scripts/node-releases.mjs'));
+
 /** Runs `install` under a lock, since several test processes may need the same program at once. */
 function installAlone(name: string, install: () => Tool): Tool {
   mkdirSync(cache, { recursive: true });
@@ -130,6 +132,11 @@ export function prometheusProgram(name: string): Tool {
 /** Installs a Node.js release from its npm package. */
 export function nodeRelease(version: string): Tool {
   return installAlone(`node-${version}`, () => installNode(version));
+}
+
+/** Installs the release of Node.js that the Debian package bundles. */
+export function shippedNode(): Tool {
+  return nodeRelease(SHIPPED_NODE);
 }
 
 function installNode(version: string): Tool {

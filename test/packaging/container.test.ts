@@ -3,20 +3,15 @@ import { once } from 'node:events';
 import { copyFile, cp, mkdir, realpath, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
-import { condaPrograms, nodeRelease } from '../interop/tools.ts';
+import { condaPrograms, shippedNode } from '../interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { ciOnly, numberSetting } from '../support/settings.ts';
+import { ciOnly, nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { debianTree } from './debian.ts';
 import { command } from './machine.ts';
 
 const root = join(import.meta.dirname, '../..');
 const composeFile = join(root, 'packaging/compose.yaml');
-/**
- * Set IMAGE_BUILDS=1 to build the container image and test it. This is off by default, because the
- * build takes minutes: it downloads Debian and npm packages and compiles the addon.
- */
-const builds = numberSetting('IMAGE_BUILDS', 0);
 t.setTimeout(1_200_000);
 
 const compose = ciOnly.skip ? { missing: ciOnly.skip } : condaPrograms('docker-compose');
@@ -36,10 +31,10 @@ t.test(
 
 t.test(
   'the Dockerfile builds, and packaging/compose.yaml starts a cluster of its image',
-  { skip: builds === 0 ? 'takes minutes: runs with IMAGE_BUILDS=1' : false },
+  nightlyOnly,
   async (t) => {
     const debian = present(await debianTree());
-    const node = present(nodeRelease('26.15.0'));
+    const node = present(shippedNode());
     const engine = present(condaPrograms('docker-compose'));
     const folder = await temporaryDirectory(t);
     t.teardown(() => command('umount', '--recursive', `${folder}/images/overlay`).catch(() => {}));

@@ -1,6 +1,6 @@
 import { copyFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nodeRelease } from '../interop/tools.ts';
+import { shippedNode } from '../interop/tools.ts';
 import { command } from './machine.ts';
 
 /** The oldest Debian release that still receives updates. */
@@ -39,7 +39,7 @@ export async function debianTree(): Promise<DebianTree> {
 /** Builds the Debian package in the directory `out`, and returns its path. */
 export function buildPackage(out: string, ...options: readonly string[]): Promise<string> {
   // Pass the cached Node.js release, or the script would download it again.
-  const node = nodeRelease('26.15.0');
+  const node = shippedNode();
   const release = node.missing === undefined ? ['--node', node.command] : [];
   return command(join(root, 'scripts/deb.mjs'), '--out', out, ...release, ...options);
 }

@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { openDisk } from '../../src/storage/disk/open-disk.ts';
-import { nodeRelease } from '../interop/tools.ts';
+import { shippedNode } from '../interop/tools.ts';
 import { daemonFor, directoryUntilExit, startDaemon } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, launchServer } from '../support/server-process.ts';
@@ -57,9 +57,9 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
   )) {
     cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
   }
-  const node = nodeRelease('26.15.0').command;
+  const node = shippedNode().command;
 
-  await run(source, ['npm', 'run', 'release', '--', '--out', release, '--node', node]);
+  await run(source, ['npm', 'run', 'package', '--', '--out', release, '--node', node]);
 
   const { stdout } = await run(release, ['sha256sum', '--check', 'SHA256SUMS']);
   t.match(stdout.trim().split('\n'), [

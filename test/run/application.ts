@@ -2,7 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
-import { nodeRelease, pythonProgram, type Tool } from '../interop/tools.ts';
+import { pythonProgram, shippedNode, type Tool } from '../interop/tools.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { until } from '../support/until.ts';
@@ -19,7 +19,7 @@ export function required(tool: Tool): string {
 export const drivers = {
   libsqlite3: () => ['python3', pythonShell, 'sqlite3'],
   APSW: () => [required(pythonProgram('apsw')), pythonShell, 'apsw'],
-  'node:sqlite': () => [required(nodeRelease('26.15.0')), join(import.meta.dirname, 'shell.mjs')],
+  'node:sqlite': () => [required(shippedNode()), join(import.meta.dirname, 'shell.mjs')],
 };
 
 export interface ApplicationOptions {
