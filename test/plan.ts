@@ -238,7 +238,6 @@ const filesThatDownload = [
  * the run.
  */
 const allowedSkips: readonly (readonly [file: string, reason: string])[] = [
-  ['interop/migrations', 'takes minutes: runs with PAYLOAD=1'],
   ['server/daemon', 'Node.js 22 and newer need no addon for these sockets'],
 ];
 

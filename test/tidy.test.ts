@@ -345,6 +345,17 @@ t.test('every source file exports something and every test tests', (t) => {
   t.end();
 });
 
+t.test('no test asserts that a literal phrase is absent from a log', (t) => {
+  // Such an assertion cannot fail once the message is reworded. Use a metric, the status or an
+  // exported constant.
+  const assertion = /notMatch\(\s*[\w.]*\blog(?:s|\(\))?,\s*['/][^'/]*[a-z] [a-z].*/g;
+  const found = code.flatMap((path) =>
+    (read(path).match(assertion) ?? []).map((line) => `${path}: ${line}`),
+  );
+  t.strictSame(found, []);
+  t.end();
+});
+
 t.test('another file uses each exported constant, function and class', (t) => {
   // Exports that may have no user in this repository. `postsTags` is used only by drizzle-kit.
   const exceptions = ['postsTags'];

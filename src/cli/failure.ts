@@ -4,6 +4,9 @@ import { NoServerError } from '../../packages/client/src/leader.ts';
 import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
 import type { Terminal } from './output/terminal.ts';
 
+/** Introduces an error that no command expects. */
+export const BUG_NOTICE = 'this is a bug in dqlited, please report it';
+
 /** The exit codes of all commands. */
 export const exitCode = { done: 0, failed: 1, misused: 2 } as const;
 
@@ -74,7 +77,7 @@ function expectedText({ code, message }: Error & { readonly code?: string }): st
 }
 
 function bugText(error: unknown, environment: Terminal['environment']): string {
-  const line = `this is a bug in dqlited, please report it: ${error}`;
+  const line = `${BUG_NOTICE}: ${error}`;
   if (!environment[stackVariable]) return `${line} (${stackVariable}=1 shows where it happened)`;
   return error instanceof Error ? `${line}\n${error.stack}` : line;
 }

@@ -2,6 +2,9 @@ import type { Effects, Event, Outbound, Persist, Settlement, Transition } from '
 import type { PeerMessage } from './messages.ts';
 import type { Configuration, Entry, SnapshotMeta, Vote } from './types.ts';
 
+/** Begins the trace line for entries that are read back from disk. */
+export const READ_ENTRIES = 'read entries';
+
 /** Formats an index and term as `3/1`. The pair identifies the same entry on every server. */
 export function describePlace({ index, term }: Pick<Entry, 'index' | 'term'>): string {
   return `${index}/${term}`;
@@ -143,7 +146,7 @@ export function describeEffects(effects: Effects): string[] {
     lines.push(`ship snapshot ${describeSnapshot(meta)} to ${to.id}`);
   }
   for (const { from, to } of effects.readEntries) {
-    lines.push(`read entries from ${from} on, for ${to}`);
+    lines.push(`${READ_ENTRIES} from ${from} on, for ${to}`);
   }
   if (effects.transition !== undefined) lines.push(describeTransition(effects.transition));
   if (effects.ignored !== undefined) {

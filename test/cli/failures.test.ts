@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import type { Command } from 'commander';
 import t, { type Test } from 'tap';
+import { BUG_NOTICE } from '../../src/cli/failure.ts';
 import { run } from '../../src/cli/main.ts';
 import { createProgram } from '../../src/cli/program.ts';
 import { responses } from '../../src/protocol/responses.ts';
@@ -170,7 +171,7 @@ async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void>
   const name = args.join(' ');
   t.equal(code, 1, `${name}: exit code`);
   t.match(err, /^dqlited: [^\n]+\n$/, name);
-  t.notMatch(err, /bug/, name);
+  t.notMatch(err, BUG_NOTICE, name);
   t.ok(waitedMs < LONGEST_MS, `${name} waited for ${waitedMs} ms`);
 }
 

@@ -27,7 +27,8 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
   await damage(join(directory, 'checkpoint'));
 
   server = await startDaemon({ directory, port, flags });
-  t.match(server.log(), /the databases come from the checkpoint/);
+  const fromCheckpoint = 'the databases come from the checkpoint';
+  t.match(server.log(), fromCheckpoint);
   // The server detects the corrupt page even though no query reads it.
   await until(
     () => !server.running,
@@ -36,7 +37,7 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
   t.match(server.log(), /the checkpoint is damaged and was removed/);
 
   server = await startDaemon({ directory, port, flags });
-  t.notMatch(server.log(), /the databases come from the checkpoint/);
+  t.notMatch(server.log(), fromCheckpoint);
   connection = await SqlConnection.open(server.port, 'large');
   t.same(await connection.query(fingerprint), expected);
   connection.close();

@@ -11,11 +11,10 @@ import { seededRandom } from '../../src/base/random.ts';
 import { Servers } from '../judge/servers.ts';
 import { program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { numberSetting, textSetting } from '../support/settings.ts';
+import { nightlyOnly, numberSetting, textSetting } from '../support/settings.ts';
 import { nodePackages, type Tool } from './tools.ts';
 
 const rounds = numberSetting('MIGRATION_ROUNDS', 2);
-const withPayload = numberSetting('PAYLOAD', 0) > 0;
 const random = seededRandom(numberSetting('MIGRATION_SEED', 1));
 
 /** Enough rows that a rebuild lasts long enough for a fault to interrupt it. */
@@ -194,9 +193,7 @@ for (const dialect of ['turso', 'sqlite']) {
   );
 }
 
-const payload = withPayload
-  ? installed('payload')
-  : { missing: 'takes minutes: runs with PAYLOAD=1' };
+const payload = nightlyOnly.skip ? { missing: nightlyOnly.skip } : installed('payload');
 
 t.test("Payload's push loses no row", { skip: payload.missing ?? false }, async (t) => {
   balancer.onRequest = () => {};

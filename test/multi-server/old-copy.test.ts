@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
+import { ALL_IS_WELL } from '../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
@@ -159,7 +160,7 @@ for (const [at, [name, fork]] of Object.entries(forks).entries()) {
       (await run(program, ['status', '--data-dir', servers.directory(server)])).stdout;
     const elsewhere = await statusOn(b);
     t.match(elsewhere, `next: ${servers.addresses[a]} had data that diverged from the cluster`);
-    t.notMatch(elsewhere, 'all is well');
+    t.notMatch(elsewhere, ALL_IS_WELL);
     const http = async (path: string) =>
       (await fetch(`http://${servers.addresses[a]}${path}`)).text();
     t.match(elsewhere, /^CRITICAL data_set_aside on /m);

@@ -1,7 +1,7 @@
 /**
  * Reads the settings that control how many rounds or seeds the long tests run. `npm test` should
  * take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at most
- * thirty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. test/plan.ts decides
+ * forty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. test/plan.ts decides
  * which whole files each of these runs includes.
  */
 import { LEFT_TO_NIGHTLY } from '../plan.ts';

@@ -13,6 +13,9 @@ import {
   type RoleTargets,
 } from './role-decision.ts';
 
+/** The log message for a promotion or demotion. */
+export const ROLE_CHANGED = 'role changed';
+
 /** What a member reports about itself. */
 export interface MemberDescription {
   readonly failureDomain: bigint;
@@ -148,7 +151,7 @@ export class RoleManager {
     this.#withheld = '';
     try {
       await consensus.change({ kind: 'assign', id, role });
-      logger.info(fields, 'role changed');
+      logger.info(fields, ROLE_CHANGED);
       return true;
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;

@@ -131,12 +131,12 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
   reload();
   await logged('is a client certificate');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
-  t.notMatch(daemon.log(), /"certificates changed"/);
 
   const renewed = await authority.issue('renewed', true);
   authority.write('own', renewed.texts.cert, renewed.texts.key);
   reload();
   await logged('"audit":"certificates changed","name":"renewed"');
+  t.equal(daemon.log().match(/"certificates changed"/g)?.length, 1, 'only this reload took effect');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
