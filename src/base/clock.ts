@@ -11,7 +11,10 @@ export interface Timer {
  * manually.
  */
 export interface Clock {
+  /** Monotonic time, which may stand still while the machine is suspended. */
   now(): Instant;
+  /** Wall-clock time, which reveals suspensions. A clock that is never suspended may omit it. */
+  wallMs?(): number;
   /** Calls `run` once, after at least `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
   /** Calls `run` in the next turn of the event loop, after any pending I/O events. */

@@ -18,6 +18,8 @@ export async function main(args: readonly string[]): Promise<void> {
   // Let the Raft thread load its code while this thread loads the rest of the server.
   if (isServer) (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
   process.exitCode = await run(args, terminal);
+  // A failed start may have left timers or threads behind, which must not keep the process alive.
+  if (isServer && process.exitCode !== exitCode.done) process.exit();
 }
 
 /** Runs a command line and returns its exit code. A failure is printed as one line on stderr. */

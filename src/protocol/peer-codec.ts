@@ -2,9 +2,15 @@ import { assert } from '../base/assert.ts';
 import { WireError } from '../base/errors.ts';
 import type { Index, ServerId, Term } from '../base/ids.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
-import { blob, count64, type Kind, listOf, optional, uint64 } from './kinds.ts';
+import { blob, count64, type Kind, listOf, optional, uint32, uint64 } from './kinds.ts';
 import type { Entry } from './log.ts';
-import type { AppendEntries, RequestVote, WirePeerMessage } from './peer-messages.ts';
+import type {
+  AppendEntries,
+  AppendEntriesResult,
+  RequestVote,
+  Standing,
+  WirePeerMessage,
+} from './peer-messages.ts';
 import { snapshotMessageOf, snapshotRowOf, snapshotRows } from './snapshot-messages.ts';
 import { type AnyMessageOf, codecOf } from './table.ts';
 import { Reader, Writer, wordBytes } from './words.ts';
@@ -89,6 +95,8 @@ const hasReadersMark = shortLeaseMark;
  * number, and echo them.
  */
 const timeoutStepUnit = 2 ** 44;
+/** Encodes `AppendEntries.wantsStanding`. Releases before 0.4.0 echo it as part of the round. */
+const wantsStandingMark = 2 ** 43;
 const maxRound = 2 ** 48 - 1;
 /**
  * A follower signals that its disk is full by adding this value to the round number in its
@@ -127,6 +135,21 @@ function numberWithMagic(largest: number): Kind<number> {
   };
 }
 
+const standingWord: Kind<Standing> = {
+  name: '{ uint32 promise; uint32 nonce }',
+  write(to, { promiseMs, admissionNonce }) {
+    uint32.write(to, promiseMs, 0);
+    uint32.write(to, admissionNonce, 0);
+  },
+  read: (from) => ({ promiseMs: uint32.read(from, 0), admissionNonce: uint32.read(from, 0) }),
+  sample: (random) => ({ promiseMs: random.int(0, 1000), admissionNonce: random.int(0, 1000) }),
+};
+
+/** Wraps a field that follows the optional round. Samples omit it, since they may lack the round. */
+function afterRound<T>(kind: Kind<T>): Kind<T | undefined> {
+  return { ...optional(kind), sample: () => undefined };
+}
+
 /** The header layouts of the peer messages. */
 export const peerTable = {
   requestVote: {
@@ -150,7 +173,7 @@ export const peerTable = {
   appendEntries: {
     type: 1,
     schemas: [0],
-    doc: 'The leader sends entries, whose data follows the header. A message without entries is a heartbeat. The last word holds the [round](#rounds); C servers leave arbitrary bytes in it.',
+    doc: 'The leader sends entries, whose data follows the header. A message without entries is a heartbeat. `tail` holds the [round](#rounds); C servers leave arbitrary bytes in it. `admits` is [negotiated](#promises-and-admission).',
     fields: {
       term: count64,
       prevIndex: count64,
@@ -158,17 +181,19 @@ export const peerTable = {
       leaderCommit: count64,
       entries: listOf(entryHead),
       tail: optional(roundWord),
+      admits: afterRound(count64),
     },
   },
   appendEntriesResult: {
     type: 2,
     schemas: [0],
-    doc: 'Answers AppendEntries and InstallSnapshot. `rejected` is 0 on success, and otherwise the index that was rejected. The last word holds the [round](#rounds); C servers call it `features` and do not use it.',
+    doc: 'Answers AppendEntries and InstallSnapshot. `rejected` is 0 on success, and otherwise the index that was rejected. `features` holds the [round](#rounds); C servers do not use it. `standing` is [negotiated](#promises-and-admission).',
     fields: {
       term: count64,
       rejected: count64,
       lastIndex: count64,
       features: optional(answerWord),
+      standing: afterRound(standingWord),
     },
   },
   installSnapshot: {
@@ -274,15 +299,7 @@ export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage 
     case 'appendEntries':
       return appendEntriesOf(header, payload);
     case 'appendEntriesResult':
-      return {
-        kind: 'appendEntriesResult',
-        term: header.term as Term,
-        rejected: header.rejected as Index,
-        lastIndex: header.lastIndex as Index,
-        round: (header.features ?? 0) % timeoutStepUnit,
-        lacksSpace: (header.features ?? 0) >= lacksSpaceMark,
-        hasReaders: (header.features ?? 0) % lacksSpaceMark >= hasReadersMark,
-      };
+      return appendEntriesResultOf(header);
     case 'installSnapshot':
       return {
         kind: 'installSnapshot',
@@ -305,6 +322,7 @@ export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage 
   }
 }
 
+type Writable<T> = { -readonly [K in keyof T]: T[K] };
 type HeaderOf<K extends PeerHeader['kind']> = Extract<PeerHeader, { kind: K }>;
 
 function requestVoteOf(header: HeaderOf<'requestVote'>): RequestVote {
@@ -330,17 +348,35 @@ function appendEntriesOf(header: HeaderOf<'appendEntries'>, payload: Buffer): Ap
     const index = (header.prevIndex + 1 + i) as Index;
     return { index, term: term as Term, type, data };
   });
-  return {
+  const message: Writable<AppendEntries> = {
     kind: 'appendEntries',
     term: header.term as Term,
     prevIndex: header.prevIndex as Index,
     prevTerm: header.prevTerm as Term,
     leaderCommit: header.leaderCommit as Index,
     entries,
-    round: tail % timeoutStepUnit,
+    round: tail % wantsStandingMark,
     hasShortLease: tail >= shortLeaseMark,
     timeoutStep: Math.floor((tail % shortLeaseMark) / timeoutStepUnit),
   };
+  if (tail % timeoutStepUnit >= wantsStandingMark) message.wantsStanding = true;
+  if (header.admits !== undefined) message.admits = header.admits;
+  return message;
+}
+
+function appendEntriesResultOf(header: HeaderOf<'appendEntriesResult'>): AppendEntriesResult {
+  const { features = 0, standing } = header;
+  const message: Writable<AppendEntriesResult> = {
+    kind: 'appendEntriesResult',
+    term: header.term as Term,
+    rejected: header.rejected as Index,
+    lastIndex: header.lastIndex as Index,
+    round: features % wantsStandingMark,
+    lacksSpace: features >= lacksSpaceMark,
+    hasReaders: features % lacksSpaceMark >= hasReadersMark,
+  };
+  if (standing !== undefined) message.standing = standing;
+  return message;
 }
 
 function headerOf(message: WirePeerMessage): PeerHeader {
@@ -366,6 +402,7 @@ function headerOf(message: WirePeerMessage): PeerHeader {
         rejected,
         lastIndex,
         features: round + (lacksSpace ? lacksSpaceMark : 0) + (hasReaders ? hasReadersMark : 0),
+        standing: message.standing,
       };
     }
     case 'installSnapshot':
@@ -398,7 +435,12 @@ function appendEntriesHeaderOf(message: AppendEntries): HeaderOf<'appendEntries'
     prevTerm,
     leaderCommit,
     entries,
-    tail: round + message.timeoutStep * timeoutStepUnit + (hasShortLease ? shortLeaseMark : 0),
+    tail:
+      round +
+      message.timeoutStep * timeoutStepUnit +
+      (hasShortLease ? shortLeaseMark : 0) +
+      (message.wantsStanding ? wantsStandingMark : 0),
+    admits: message.admits,
   };
 }
 

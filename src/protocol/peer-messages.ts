@@ -74,6 +74,10 @@ export interface AppendEntries {
    * time, on a scale from 1 (shortest) to `maxTimeoutStep` (longest).
    */
   readonly timeoutStep: number;
+  /** Set if the leader understands `AppendEntriesResult.standing`. Releases before 0.4.0 do not. */
+  readonly wantsStanding?: true | undefined;
+  /** Echoes `Standing.admissionNonce` to let the follower vote (src/raft/admission.ts). */
+  readonly admits?: number | undefined;
 }
 
 /** `AppendEntries.timeoutStep` is three bits wide. */
@@ -103,6 +107,16 @@ export interface AppendEntriesResult {
    * delay. C servers never set this.
    */
   readonly hasReaders: boolean;
+  /** Sent only to a leader that sets `AppendEntries.wantsStanding`. */
+  readonly standing?: Standing | undefined;
+}
+
+/** Tells the leader how far it can rely on a follower. */
+export interface Standing {
+  /** How long after receiving the request the follower withholds its vote, even if it restarts. */
+  readonly promiseMs: number;
+  /** A random number if the follower may have lost state and awaits admission, and otherwise 0. */
+  readonly admissionNonce: number;
 }
 
 /** Transfers leadership by asking a follower to start an election immediately. */

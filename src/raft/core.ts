@@ -20,6 +20,15 @@ export interface Core {
   readonly outbox: Outbox;
   /** The time of the current event. */
   now: Instant;
+  /** The total time that the machine has spent suspended, which `now` does not include. */
+  suspendedMs: number;
+  /**
+   * Until this time, a promise from before the restart may be in force, so this server neither
+   * votes nor campaigns. That promise may be longer than the current settings would make it.
+   */
+  formerPromiseUntil: Instant;
+  /** Set while this server must not vote, because it may have lost state. */
+  admission: Admission | undefined;
   /** The current term and this server's vote in it, which may not be durable yet. */
   vote: Vote;
   state: Follower | Candidate | Leader;
@@ -90,6 +99,14 @@ export interface Core {
     replaces: boolean;
     readonly gate: SnapshotGate;
   };
+}
+
+/** A server's request to be allowed to vote. See admission.ts. */
+export interface Admission {
+  /** Distinguishes this request from those made before an earlier loss of state. */
+  readonly nonce: number;
+  /** The latest leader. `catchUpTo` is set if that leader does not support admission. */
+  leader: { readonly term: Term; readonly catchUpTo: Index | undefined } | undefined;
 }
 
 /** Tracks when this server heard from the most recent leader, for `hasFreshContact`. */
@@ -361,6 +378,7 @@ export function isSoleVoter(core: Core): boolean {
  */
 export function mayCampaign(core: Core): boolean {
   const { commitIndex, log, options } = core;
+  if (core.admission !== undefined) return false;
   if (log.lastTerm < (options.leastLastTerm ?? 0)) return false;
   if (isVoter(core)) return true;
   if (log.configuration.index <= commitIndex) return false;

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Random } from '../base/random.ts';
+import { SuspensionMeter } from '../base/suspensions.ts';
 import type { CommittedRange } from './committed-log.ts';
 import type {
   Effects,
@@ -52,8 +53,9 @@ export interface DriverDependencies {
    * Called when the leader's lease is extended or revoked. `term` is the leader's term. The driver
    * makes this call before it sends any messages that result from the same event, so that on
    * revocation, local reads stop before those messages can get another server elected.
+   * `untilWallMs` is the same deadline on the wall clock.
    */
-  readonly onLease: (until: Instant, term: Term) => void;
+  readonly onLease: (until: Instant, term: Term, untilWallMs?: number) => void;
   /**
    * Called when this server's Raft state (role, term, leader, membership and so on) changes, just
    * before the state machine is told.
@@ -70,7 +72,7 @@ export interface DriverDependencies {
    * trusted.
    */
   readonly fatal: (error: unknown) => void;
-  /** Called with the latest committed entry after it has been passed to the state machine. */
+  /** Called with the latest committed entry once it is both applied and durable on this server. */
   readonly onApplied?: ((entry: EntryName) => void) | undefined;
   /** Called for each event before its effects are executed. Used for tracing. */
   readonly onStep?: ((event: Event, effects: Effects) => void) | undefined;
@@ -89,6 +91,9 @@ const IGNORED_INTERVAL_MS = 10_000;
  */
 export class Driver implements TransportEvents {
   readonly #deps: DriverDependencies;
+  readonly #suspensions: SuspensionMeter;
+  /** An applied entry that `onApplied` will report once it is durable. */
+  #unreported: EntryName | undefined;
   #raft: Raft | undefined;
   readonly #inbox: Event[] = [];
   #stepping = false;
@@ -111,6 +116,7 @@ export class Driver implements TransportEvents {
 
   constructor(deps: DriverDependencies) {
     this.#deps = deps;
+    this.#suspensions = new SuspensionMeter(deps.clock);
   }
 
   /** Loads the log and the latest snapshot from disk, then starts participating in the cluster. */
@@ -261,7 +267,8 @@ export class Driver implements TransportEvents {
     this.#stepping = true;
     let next = this.#inbox.shift();
     while (next !== undefined && !this.#stopped) {
-      const effects = raft.step(next, this.#deps.clock.now());
+      const now = this.#deps.clock.now();
+      const effects = raft.step(next, now, this.#suspensions.measure(now));
       this.#deps.onStep?.(next, effects);
       this.#executeEffects(effects, raft);
       next = this.#inbox.shift();
@@ -301,7 +308,7 @@ export class Driver implements TransportEvents {
     const { leaseUntil } = raft;
     if (leaseUntil !== this.#lease) {
       this.#lease = leaseUntil;
-      onLease(leaseUntil, raft.term);
+      onLease(leaseUntil, raft.term, this.#suspensions.toWallMs(leaseUntil));
     }
     // Send before writing to disk. These messages do not depend on the write, and sending them
     // first lets replication overlap with it.
@@ -326,7 +333,11 @@ export class Driver implements TransportEvents {
     if (newest !== undefined) {
       for (const { entry } of apply) this.#appliedBytes += entry.data.length;
       machine.apply(apply);
-      this.#deps.onApplied?.(newest.entry);
+      this.#unreported = newest.entry;
+    }
+    if (this.#unreported !== undefined && this.#unreported.index <= raft.durableIndex) {
+      this.#deps.onApplied?.(this.#unreported);
+      this.#unreported = undefined;
     }
     if (!hearsFirst) for (const settlement of effects.settle) onSettle(settlement);
     if (effects.takeSnapshot !== undefined) {

@@ -30,6 +30,10 @@ export function tickElection(core: Core): void {
   if (state.kind === 'leader') return;
   tickInquiry(core);
   if (core.now >= state.electionAt) {
+    if (state.kind === 'follower' && core.now < core.formerPromiseUntil) {
+      state.electionAt = core.formerPromiseUntil;
+      return;
+    }
     if (postponeAfterStall(core)) return;
     if (mayCampaign(core)) startPreVote(core);
     else becomeFollower(core, currentTerm(core), undefined);
@@ -172,6 +176,10 @@ function requestVotes(core: Core, candidate: Candidate): void {
  * from voters.
  */
 export function onRequestVote(core: Core, from: Sender, message: RequestVote): void {
+  if (core.admission !== undefined) {
+    answer(core, from, message, false);
+    return;
+  }
   if (!message.disruptLeader && followsLeader(core)) {
     // Do not adopt the candidate's term: a server that is cut off from the leader must not depose
     // it (Raft dissertation, section 4.2.3). The leader's lease also relies on this rejection.
@@ -254,7 +262,7 @@ function followsLeader(core: Core): boolean {
   const { state } = core;
   if (state.kind === 'leader') return true;
   if (state.kind !== 'follower') return false;
-  return core.now < after(state.heardAt, state.promiseMs);
+  return core.now < after(state.heardAt, state.promiseMs) || core.now < core.formerPromiseUntil;
 }
 
 /**
@@ -311,6 +319,7 @@ export function onRequestVoteResult(core: Core, from: Sender, message: RequestVo
  * - This server's log does not end at the same entry as the leader's. The last entries need not be
  *   durable yet, because the vote requests are only sent after they have been written.
  * - The message may have been delayed, in which case the leader may have aborted the transfer.
+ * - This server awaits admission (see admission.ts).
  * - This server is a witness, which serves no clients. Only C dqlite and older dqlited releases try
  *   to transfer leadership to one.
  */
@@ -323,6 +332,6 @@ export function onTimeoutNow(core: Core, from: Sender, message: TimeoutNow): voi
   if (message.term < currentTerm(core) || state.kind !== 'follower') return;
   if (state.leader?.id !== from.id || !isVoter(core) || core.options.isWitness) return;
   if (message.lastIndex !== log.lastIndex || message.lastTerm !== log.lastTerm) return;
-  if (!hasFreshContact(core)) return;
+  if (!hasFreshContact(core) || core.admission !== undefined) return;
   startElection(core, true);
 }

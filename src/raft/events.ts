@@ -250,6 +250,8 @@ export interface Persist {
    */
   readonly write: number;
   readonly vote: Vote | undefined;
+  /** Clears `Loaded.awaitsAdmission`. Such a write always has a `vote`. */
+  readonly isAdmitted?: boolean;
   /** A snapshot from the leader that replaces the local log and snapshot. */
   readonly snapshot: Snapshot | undefined;
   /** Truncates the log from this index onward, inclusive. */
@@ -329,6 +331,8 @@ export interface Transition {
    * leader's.
    */
   readonly contradiction?: Contradiction;
+  /** Set while this server does not vote, because it may have lost state (see admission.ts). */
+  readonly awaitsAdmission?: true;
   /**
    * The previous leader, if it was replaced because it went silent. Callers should stop waiting for
    * its responses.

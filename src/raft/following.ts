@@ -1,5 +1,7 @@
 import { WireError } from '../base/errors.ts';
 import { decodeConfiguration } from '../protocol/configuration.ts';
+import type { Standing } from '../protocol/peer-messages.ts';
+import { noteAdmission } from './admission.ts';
 import { noteContact } from './contact.ts';
 import { contradictionIn, isSecondLeader, withdraw } from './contradiction.ts';
 import { after, becomeFollower, type Core, currentTerm } from './core.ts';
@@ -16,11 +18,12 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     // Reject the message, and respond with round 0 (none) instead of echoing its round number.
     // Round numbers restart in each term, so if the sender has since been reelected, it could
     // mistake the old number for one from its new term.
-    answer(core, from, message.prevIndex, core.log.lastIndex, 0);
+    answer(core, from, message.prevIndex, core.log.lastIndex, 0, message);
     return;
   }
   if (!mayFollow(core, from, message)) return;
   follow(core, from, message.term, message);
+  noteAdmission(core, message);
   core.leaderCommit = message.leaderCommit;
   const { log } = core;
   const { prevIndex, prevTerm, round } = message;
@@ -28,7 +31,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   // check is skipped if that entry is committed, because every later leader must have it, and
   // `mayFollow` has already looked for a conflict among the committed entries.
   if (prevIndex > core.commitIndex && log.termAt(prevIndex) !== prevTerm) {
-    answer(core, from, prevIndex, log.conflictHintIndex(prevIndex, prevTerm), round);
+    answer(core, from, prevIndex, log.conflictHintIndex(prevIndex, prevTerm), round, message);
     return;
   }
   const entries = core.lacksSpace ? essentialEntries(core, message) : message.entries;
@@ -40,7 +43,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   // them. Set it only if the leader's message has the `hasShortLease` flag. A leader that omits
   // that flag runs an older version, which would misread `hasReaders`.
   const hasReaders = message.hasShortLease && core.now < core.hasReadersUntil;
-  answer(core, from, 0 as Index, durable, round, hasReaders);
+  answer(core, from, 0 as Index, durable, round, message, hasReaders);
 }
 
 /**
@@ -227,6 +230,7 @@ function answer(
   rejected: Index,
   lastIndex: Index,
   round: number,
+  request?: AppendEntries,
   hasReaders = false,
 ): void {
   const { lacksSpace } = core;
@@ -239,7 +243,28 @@ function answer(
     round,
     lacksSpace,
     hasReaders,
+    standing: standingFor(core, request),
   });
+}
+
+/**
+ * Returns how far the leader can rely on this server, or undefined if it would not understand.
+ * @param request undefined for a snapshot, whose response renews no lease
+ */
+function standingFor(
+  { admission, options, state }: Core,
+  request: AppendEntries | undefined,
+): Standing | undefined {
+  const isWanted =
+    request === undefined
+      ? admission !== undefined && admission.leader?.catchUpTo === undefined
+      : request.wantsStanding;
+  if (!isWanted) return undefined;
+  const promiseMs = state.kind === 'follower' ? state.leasePromiseMs : 0;
+  return {
+    promiseMs: Math.floor(Math.min(promiseMs, options.maxPromiseMs)),
+    admissionNonce: admission?.nonce ?? 0,
+  };
 }
 
 /**
@@ -250,6 +275,12 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
   const { log, outbox } = core;
   const { snapshot, term } = message;
   const { index } = snapshot.meta;
+  // A response must not conceal that this server awaits admission, and only an AppendEntries shows
+  // whether the leader can be told.
+  if (core.admission !== undefined && core.admission.leader?.term !== term) {
+    outbox.discard(snapshot);
+    return;
+  }
   if (term < currentTerm(core)) {
     outbox.discard(snapshot);
     answer(core, from, index, log.lastIndex, 0);

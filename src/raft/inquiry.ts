@@ -41,7 +41,7 @@ export function newInquiry(
 export function tickInquiry(core: Core): void {
   const { inquiry, log, options, outbox, state } = core;
   if (inquiry === undefined || state.kind !== 'follower' || core.now < inquiry.askAt) return;
-  if (core.now >= after(state.heardAt, state.promiseMs)) {
+  if (core.now >= after(state.heardAt, state.promiseMs) && core.now >= core.formerPromiseUntil) {
     core.inquiry = undefined;
     return;
   }
@@ -74,6 +74,7 @@ export function onDenial(core: Core, from: Sender, message: RequestVoteResult): 
   if (!possibleLeaders(core).every(({ id }) => inquiry.denied.has(id))) return;
   core.inquiry = undefined;
   state.heardAt = never;
+  core.formerPromiseUntil = never;
   // Add jitter, because all servers reach this point at about the same time. If two still request
   // votes simultaneously, one yields (see `yieldToCandidate` in election.ts).
   state.electionAt = after(core.now, (randomFraction(core) * core.options.heartbeatMs) / 8);

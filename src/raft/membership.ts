@@ -166,7 +166,9 @@ function start(core: Core, leader: Leader, pending: PendingChange): void {
  */
 function catchUp(core: Core, leader: Leader, pending: PendingChange): void {
   const { options } = core;
-  const match = leader.progress.get(pending.change.id)?.match ?? 0;
+  const progress = leader.progress.get(pending.change.id);
+  // A server that cannot vote yet has not caught up: promoting it could cost the quorum.
+  const match = progress === undefined || progress.awaitsAdmission ? 0 : progress.match;
   const tookMs = core.now - pending.roundAt;
   const slow = tookMs >= options.electionTimeoutMs;
   if (match >= core.log.lastIndex) {

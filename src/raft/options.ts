@@ -3,7 +3,7 @@ import type { EntryName, ServerId, Term } from './types.ts';
 /**
  * Shorter timeouts for fast failover. A leader that is configured with them uses them immediately
  * and announces this to its followers. A follower uses them only after such an announcement (see
- * timing.ts). All servers must use the same values.
+ * timing.ts).
  */
 export interface QuickTiming {
   /**
@@ -45,11 +45,16 @@ export interface RaftOptions {
   readonly electionTimeoutMs: number;
   /**
    * The minimum time for which a server refuses to vote for other candidates after hearing from the
-   * leader. The leader's lease relies on this guarantee, so this option also determines the length
-   * of the lease. While the leader stays connected, the server withholds its vote for a full
+   * leader. The leader's lease relies on this guarantee, so this option also limits the length of
+   * the lease. While the leader stays connected, the server withholds its vote for a full
    * election timeout.
    */
   readonly promiseMs: number;
+  /**
+   * The longest promise that this server reports to a leader, and the time for which it withholds
+   * its vote after a restart. It must not depend on settings, which a restart can change.
+   */
+  readonly maxPromiseMs: number;
   /** How often an idle leader sends a message to each follower. */
   readonly heartbeatMs: number;
   /**
@@ -68,8 +73,8 @@ export interface RaftOptions {
    */
   readonly inquiryMs: number;
   /**
-   * The maximum clock drift between two servers over `promiseMs`. Every lease is shortened by this
-   * margin.
+   * The maximum clock drift between two servers over `promiseMs`. Every lease is shortened in this
+   * proportion.
    */
   readonly leaseMarginMs: number;
   /** A snapshot is taken once this many entries have been applied since the last one. */
@@ -129,6 +134,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     isWitness: false,
     electionTimeoutMs,
     promiseMs,
+    maxPromiseMs: promiseMs,
     heartbeatMs: electionTimeoutMs / 10,
     batchIntervalMs: 0,
     inquiryMs: electionTimeoutMs / 20,

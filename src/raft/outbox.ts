@@ -19,6 +19,7 @@ export class Outbox {
   #lastWrite = 0;
   #lastVoteWrite = 0;
   #vote: Vote | undefined;
+  #isAdmitted = false;
   #snapshot: Snapshot | undefined;
   #truncateFrom: Index | undefined;
   #append: Entry[] = [];
@@ -39,6 +40,12 @@ export class Outbox {
 
   vote(vote: Vote): void {
     this.#vote = vote;
+  }
+
+  /** Persists this server's admission. Writing the vote with it makes later responses wait. */
+  admit(vote: Vote): void {
+    this.#vote = vote;
+    this.#isAdmitted = true;
   }
 
   truncate(from: Index): void {
@@ -137,6 +144,7 @@ export class Outbox {
       : {
           write: this.#lastWrite,
           vote: this.#vote,
+          isAdmitted: this.#isAdmitted,
           snapshot: this.#snapshot,
           truncateFrom: this.#truncateFrom,
           append: this.#append,
@@ -163,6 +171,7 @@ export class Outbox {
   /** Allocates new arrays, because the returned effects now own the old ones. */
   #clear(): void {
     this.#vote = undefined;
+    this.#isAdmitted = false;
     this.#snapshot = undefined;
     this.#truncateFrom = undefined;
     this.#append = [];

@@ -25,6 +25,8 @@ export interface Loaded {
    * are always loaded in full.
    */
   readonly older?: readonly (Entry | ReleasedEntry)[] | undefined;
+  /** Whether this server may have lost state, and has not been admitted since (admission.ts). */
+  readonly awaitsAdmission?: boolean;
 }
 
 /** Monitors the free space on a store's disk. */

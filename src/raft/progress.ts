@@ -29,12 +29,24 @@ export class Progress {
   /** When the follower was last caught up or making progress. Updated on every heartbeat. */
   followedAt: Instant;
   /**
-   * The latest round in which the follower is known to have accepted this leader, and that round's
-   * start time. A round is a sequence number that the leader puts in its messages (see rounds.ts).
-   * Leases and ReadIndex rely on both values.
+   * The latest round in which the follower is known to have accepted this leader. A round is a
+   * sequence number that the leader puts in its messages (see rounds.ts). ReadIndex relies on it.
    */
   contactRound = 0;
-  contactAt = never;
+  /**
+   * The follower votes for no other server before this time, which includes `Core.suspendedMs`.
+   */
+  promisedUntil = never;
+  /** Whether the follower's last response asked for admission (see admission.ts). */
+  awaitsAdmission = false;
+  /** The nonce of the follower's latest request for admission, and the index of its barrier. */
+  admissionNonce = 0;
+  admissionIndex = 0 as Index;
+  /**
+   * Whether the nonce has yet to be echoed. It is echoed once per response, because the follower
+   * may restart with a release that cannot decode it.
+   */
+  isEchoDue = false;
   /**
    * False from the time the connection to the follower breaks until the follower responds again.
    */
@@ -337,7 +349,6 @@ export class Progress {
     const startedAt = rounds.startedAt(round);
     if (startedAt === undefined || round <= this.contactRound) return;
     this.contactRound = round;
-    this.contactAt = startedAt;
   }
 }
 

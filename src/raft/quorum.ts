@@ -27,7 +27,7 @@ export function reachedByMajority(values: readonly number[]): number {
 /**
  * Returns the largest value that a quorum of voters has reached. `reachedBy` extracts a follower's
  * value. `own` is this server's value, which only counts if it is a voter. `missing` is used for
- * voters that have no `Progress`.
+ * voters that have no `Progress`, or whose admission is not committed yet (see admission.ts).
  */
 export function reachedByVoters(
   core: Core,
@@ -42,7 +42,9 @@ export function reachedByVoters(
     if (role !== 'voter') continue;
     const progress = leader.progress.get(id);
     if (id === core.options.id) values.push(own);
-    else values.push(progress === undefined ? missing : reachedBy(progress));
+    else if (progress === undefined || progress.admissionIndex > core.commitIndex)
+      values.push(missing);
+    else values.push(reachedBy(progress));
   }
   return reachedByMajority(values);
 }

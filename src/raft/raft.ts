@@ -1,5 +1,6 @@
 import { unreachable } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
+import { admitIfCaughtUp, newAdmission } from './admission.ts';
 import { type CommittedRangeInMemory, committedFrom } from './committed-log.ts';
 import { noContact } from './contact.ts';
 import {
@@ -32,12 +33,13 @@ import {
 } from './following.ts';
 import { mayHaveLeader, newInquiry } from './inquiry.ts';
 import { becomeLeader, checkQuorum, scheduleHeartbeats } from './leadership.ts';
+import { renewLease } from './lease.ts';
 import { Log } from './log.ts';
 import { advanceChange, advanceParting, depose, isDeposed, onChange } from './membership.ts';
 import type { PeerMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
-import { advanceReads, onRead, proveByEntry, renewLease } from './reads.ts';
+import { advanceReads, onRead, proveByEntry } from './reads.ts';
 import { onEntriesRead } from './released-entries.ts';
 import type { ReleasedEntry } from './released-entry.ts';
 import {
@@ -84,6 +86,8 @@ export interface RaftStart {
   readonly entries: readonly Entry[];
   /** The entries that precede `entries`, if the log does not fit in memory (see `Loaded.older`). */
   readonly older?: readonly (Entry | ReleasedEntry)[] | undefined;
+  /** See `Loaded.awaitsAdmission`. */
+  readonly awaitsAdmission?: boolean;
 }
 
 /**
@@ -104,7 +108,7 @@ export class Raft {
     // Act as if a leader had just been heard from, because this server may have heard from one just
     // before it crashed. That leader's lease relies on this server not voting for anyone else for
     // one election timeout.
-    const isNew = isBeforeFirstLeader(vote, log);
+    const isNew = isBeforeFirstLeader(vote, log) && !start.awaitsAdmission;
     const heardAt = isNew ? never : now;
     this.#core = {
       options,
@@ -112,6 +116,9 @@ export class Raft {
       log,
       outbox: new Outbox(),
       now,
+      suspendedMs: 0,
+      formerPromiseUntil: after(heardAt, options.maxPromiseMs),
+      admission: start.awaitsAdmission ? newAdmission(random) : undefined,
       vote,
       state: {
         kind: 'follower',
@@ -130,7 +137,7 @@ export class Raft {
       silentLeader: undefined,
       lastLeader: undefined,
       contradiction: undefined,
-      inquiry: isNew ? undefined : newInquiry(now, options, random),
+      inquiry: isNew || start.awaitsAdmission ? undefined : newInquiry(now, options, random),
       termRise: { from: vote.term, since: now },
       leaderCommit: 0 as Index,
       commitIndex: log.snapshotIndex,
@@ -151,14 +158,16 @@ export class Raft {
     };
     // A sole voter starts its election immediately, provided that there can be no other leader.
     const leadsAtOnce = isSoleVoter(this.#core) && !mayHaveLeader(this.#core);
-    if (!leadsAtOnce) startFirstTimer(this.#core, isNew);
+    if (leadsAtOnce) this.#core.formerPromiseUntil = never;
+    else startFirstTimer(this.#core, isNew);
     this.#transition = transitionOf(this.#core);
   }
 
-  /** Handles one event. `now` must never decrease between calls. */
-  step(event: Event, now: Instant): Effects {
+  /** Handles one event. `now` and `suspendedMs` (see `Core`) must never decrease. */
+  step(event: Event, now: Instant, suspendedMs = 0): Effects {
     const core = this.#core;
     core.now = now;
+    core.suspendedMs = suspendedMs;
     handle(core, event);
     settle(core);
     return core.outbox.take(this.#changed(), core.durableWrite);
@@ -170,6 +179,11 @@ export class Raft {
    */
   get leaseUntil(): Instant {
     return this.#core.state.kind === 'leader' ? this.#core.state.leaseUntil : never;
+  }
+
+  /** All entries up to this index are durable on this server. */
+  get durableIndex(): Index {
+    return this.#core.log.durableIndex;
   }
 
   get term(): Term {
@@ -228,6 +242,7 @@ export class Raft {
       before.lacksSpace === now.lacksSpace &&
       before.refusesWrites === now.refusesWrites &&
       before.shouldHandOver === now.shouldHandOver &&
+      before.awaitsAdmission === now.awaitsAdmission &&
       before.contradiction === now.contradiction &&
       before.configuration === now.configuration
     ) {
@@ -383,6 +398,7 @@ function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void
  * entries and sending messages.
  */
 function settle(core: Core): void {
+  admitIfCaughtUp(core);
   if (hasWon(core)) becomeLeader(core);
   if (core.state.kind === 'leader') lead(core, core.state);
   else if (core.heardCommitted !== undefined) useCommitted(core, core.heardCommitted);
@@ -421,15 +437,16 @@ function transitionOf(core: Core): Transition {
     configuration: core.log.configuration.configuration,
     silentLeader: core.silentLeader,
   };
-  const { contradiction, options } = core;
+  const { admission, contradiction, options } = core;
   const isFull = core.lacksSpace || (state.kind === 'leader' && state.heardOfFullDisk);
   // Fast path for the usual case, in which none of the optional fields apply. This code runs on
   // every event, and copying the object to add them is costly.
-  if (!isFull && !options.isWitness && contradiction === undefined) return transition;
+  if (!isFull && !options.isWitness && !contradiction && !admission) return transition;
   return {
     ...transition,
     ...(isFull && spaceIn(core)),
     ...(options.isWitness && { isWitness: true }),
+    ...(admission && { awaitsAdmission: true }),
     ...(contradiction && { contradiction }),
   };
 }

@@ -1,8 +1,8 @@
-import { after, type Core, forever, type Leader, never, voters } from './core.ts';
+import { after, type Core, type Leader, voters } from './core.ts';
 import type { Ticket } from './events.ts';
 import { reachedByVoters } from './quorum.ts';
 import { appendBarrier } from './replication.ts';
-import type { Instant, Server } from './types.ts';
+import type { Server } from './types.ts';
 
 /**
  * Handles a linearizable read (ReadIndex; Raft dissertation, section 6.4). The read completes with
@@ -42,7 +42,7 @@ export function advanceReads(core: Core, leader: Leader): boolean {
   reads.inRound = reads.waiting;
   reads.waiting = [];
   reads.index = core.commitIndex;
-  reads.round = leader.rounds.begin(core.now, core.log.lastIndex);
+  reads.round = leader.rounds.begin(core.now, core.log.lastIndex, core.suspendedMs);
   for (const progress of leader.progress.values()) progress.probeFrom(reads.round, core.now);
   return true;
 }
@@ -77,30 +77,4 @@ export function knowsCommitted(core: Core, leader: Leader): boolean {
 function majorityRound(core: Core, leader: Leader): number {
   const own = leader.rounds.current;
   return reachedByVoters(core, leader, ({ contactRound }) => contactRound, { own, missing: 0 });
-}
-
-/**
- * Updates the lease, which is the time until which no other server can be elected. After responding
- * to this leader, a quorum of voters rejects other candidates for `promiseMs` (see election.ts).
- * The lease is slightly shorter than that, to allow for clock drift.
- *
- * There is no lease before the term's first entry is applied. Nor is there one during a leadership
- * transfer or while a TimeoutNow message may still be in flight, because the target of a transfer
- * can be elected immediately.
- */
-export function renewLease(core: Core, leader: Leader): void {
-  leader.leaseUntil = mayLease(core, leader) ? leaseUntil(core, leader) : never;
-}
-
-function mayLease(core: Core, leader: Leader): boolean {
-  if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;
-  return leader.inFlightTimeoutNow === undefined;
-}
-
-function leaseUntil(core: Core, leader: Leader): Instant {
-  const ends = { own: forever, missing: never };
-  const reached = reachedByVoters(core, leader, ({ contactAt }) => contactAt, ends);
-  const { leaseMarginMs, quick } = core.options;
-  const { promiseMs } = quick ?? core.options;
-  return after(reached as Instant, promiseMs - leaseMarginMs);
 }

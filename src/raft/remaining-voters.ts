@@ -42,7 +42,8 @@ function takesVote(core: Core, change: Change): boolean {
 function isReady(core: Core, leader: Leader, pending: PendingChange, { id }: Server): boolean {
   if (id === core.options.id) return true;
   const progress = leader.progress.get(id);
-  if (progress === undefined || progress.refusesAcknowledged) return false;
+  if (progress === undefined || progress.refusesAcknowledged || progress.awaitsAdmission)
+    return false;
   return answered(leader, pending, id) && progress.match >= pending.askedIndex;
 }
 

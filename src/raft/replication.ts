@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { beginsAdmission, mayAdmit } from './admission.ts';
 import { isNotNeeded, waitsForBatch, watchCommits } from './batching.ts';
 import {
   after,
@@ -10,6 +11,7 @@ import {
   servers,
 } from './core.ts';
 import type { Sender } from './events.ts';
+import { notePromise } from './lease.ts';
 import type { AppendEntriesResult } from './messages.ts';
 import type { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';
@@ -79,6 +81,7 @@ export function replicate(core: Core, leader: Leader, heartbeat: boolean): void 
     let sent = false;
     while (sendEntries(core, leader, server, progress)) sent = true;
     if (heartbeat) beatOne(core, leader, server, progress, sent);
+    else if (mayAdmit(core, progress)) sendHeartbeat(core, leader, server, progress);
   }
 }
 
@@ -222,6 +225,8 @@ function send(
   const leaderCommit = Math.min(core.commitIndex, prevIndex + entries.length) as Index;
   const round = currentRound(core, leader);
   const term = currentTerm(core);
+  const admits = mayAdmit(core, progress) ? progress.admissionNonce : undefined;
+  if (admits !== undefined) progress.isEchoDue = false;
   core.outbox.send(server, {
     kind: 'appendEntries',
     term,
@@ -232,6 +237,8 @@ function send(
     round,
     hasShortLease: true,
     timeoutStep: timeoutStep(core.options, progress.roundTripMs),
+    wantsStanding: true,
+    admits,
   });
   progress.sent(core.now, round);
 }
@@ -246,7 +253,7 @@ function currentRound(core: Core, leader: Leader): number {
   const startedAt = rounds.startedAt(rounds.current);
   const apartMs = core.options.electionTimeoutMs / 1000;
   if (startedAt !== undefined && core.now < after(startedAt, apartMs)) return rounds.current;
-  return rounds.begin(core.now, core.log.lastIndex);
+  return rounds.begin(core.now, core.log.lastIndex, core.suspendedMs);
 }
 
 /**
@@ -265,6 +272,7 @@ export function onAppendEntriesResult(
   const leader = core.state;
   const progress = leader.progress.get(from.id);
   if (progress === undefined) return;
+  if (beginsAdmission(core, progress, message.standing?.admissionNonce ?? 0)) appendBarrier(core);
   progress.lacksSpace = message.lacksSpace;
   if (message.lacksSpace) leader.heardOfFullDisk = true;
   progress.isWitness = from.isWitness === true;
@@ -278,6 +286,7 @@ export function onAppendEntriesResult(
   if (message.rejected === 0) accepted(core, leader, progress, message);
   else rejected(core, progress, message);
   progress.answered(core.now, message.round, progress.match, leader.rounds);
+  notePromise(core, leader, progress, message);
 }
 
 /**

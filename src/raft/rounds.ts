@@ -11,6 +11,7 @@ const capacity = 4096;
 export class Rounds {
   #current = 0;
   readonly #startedAt = new Float64Array(capacity);
+  readonly #suspendedMs = new Float64Array(capacity);
   readonly #lastIndex = new Float64Array(capacity);
 
   /** The current round, or 0 before the first. */
@@ -19,9 +20,10 @@ export class Rounds {
   }
 
   /** Starts a round and returns its number. `lastIndex` is the last index of the leader's log. */
-  begin(now: Instant, lastIndex: Index): number {
+  begin(now: Instant, lastIndex: Index, suspendedMs = 0): number {
     this.#current++;
     this.#startedAt[this.#current % capacity] = now;
+    this.#suspendedMs[this.#current % capacity] = suspendedMs;
     this.#lastIndex[this.#current % capacity] = lastIndex;
     return this.#current;
   }
@@ -32,6 +34,12 @@ export class Rounds {
   startedAt(round: number): Instant | undefined {
     if (round < 1 || round > this.#current || round <= this.#current - capacity) return undefined;
     return this.#startedAt[round % capacity] as Instant;
+  }
+
+  /** Like `startedAt`, but includes the time that the machine had spent suspended by then. */
+  startedWithSuspensions(round: number): Instant | undefined {
+    const at = this.startedAt(round);
+    return at === undefined ? at : ((at + (this.#suspendedMs[round % capacity] ?? 0)) as Instant);
   }
 
   /**

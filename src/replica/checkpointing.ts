@@ -230,7 +230,8 @@ export class Checkpointing {
       await new Promise<void>((resolve) => {
         clock.after(readAheadAfterMs, resolve);
       });
-    } while (!store.repeatedLog.isOver && memory.checkpoint === checkpoint);
+      if (checkpoint.isClosed) return;
+    } while (!store.repeatedLog.isOver);
     const hasCapacity = (): boolean => memory.residentPages < memory.mostFrames * readAheadShare;
     await checkpoint.readAhead(hasCapacity, () => nextTurn(clock));
     for (const database of databases) {

@@ -93,7 +93,7 @@ export class ClusterEntry {
     );
     const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
     const lag = log && log.clusterCommit - log.commitIndex;
-    const hasSetAside = (await asideFolders(directory.path)).length > 0;
+    const hasSetAside = (await asideFolders(directory.path)).some(({ isDamaged }) => !isDamaged);
     const member = { state, lag, unreachable: members.map((one) => one.address), hasSetAside };
     const cluster = founding?.cluster;
     const isWitness = config.witness;

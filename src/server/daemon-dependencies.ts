@@ -24,6 +24,8 @@ export interface DaemonDependencies {
    * fetches a fresh copy of the data on its next start.
    */
   readonly onContradiction?: () => void;
+  /** Whether this start follows one that failed on damaged files, which it sets aside. */
+  readonly wasDamaged?: boolean;
   /** Whether the server is embedded in an application, in which case it never exits the process. */
   readonly isEmbedded?: boolean;
 }

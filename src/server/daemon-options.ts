@@ -62,6 +62,7 @@ interface RaftSurroundings {
    * candidates whose last entry is from this term or later (see `RaftOptions.leastLastTerm`).
    */
   readonly leastLastTerm?: Term | undefined;
+  readonly hasOtherVoters?: boolean;
 }
 
 /**
@@ -90,17 +91,19 @@ function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
 /**
  * The Raft timing that is used unless --network-latency is set. `promiseMs` is how long a follower
  * promises not to vote for another candidate. Treat these values as part of the peer protocol: a
- * leader computes its lease on the assumption that its followers use the same values, even if they
- * run a different release.
+ * leader that runs 0.3.0 computes its lease on the assumption that its followers use them too.
  */
 const QUICK_TIMING: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
+
+/** See `RaftOptions.maxPromiseMs`. Lowering it would break the promises made before an upgrade. */
+const MAX_PROMISE_MS = 1000;
 
 /** Derives the options of Raft and its thread from the configuration. */
 export function raftThreadOptions(
   config: Config,
   identity: Identity,
   directory: string,
-  { isEmbedded = false, leastLastTerm, log, tls }: RaftSurroundings = {},
+  { hasOtherVoters, isEmbedded = false, leastLastTerm, log, tls }: RaftSurroundings = {},
 ): RaftThreadOptions {
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
@@ -112,6 +115,7 @@ export function raftThreadOptions(
     leastLastTerm,
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
+    maxPromiseMs: MAX_PROMISE_MS,
     heartbeatMs: 1.5 * config.networkLatency,
     quick: hasQuickFailover(config) ? QUICK_TIMING : undefined,
     batchIntervalMs: config.followerBatchInterval,
@@ -141,6 +145,7 @@ export function raftThreadOptions(
       earlyCheckpoints: earlyCheckpoints(config),
       nonResidentFromBytes: memory / 2,
       autoRecovery: config.autoRecovery,
+      hasOtherVoters,
       expectsEntries: true,
       logMemoryBytes: Math.max(raft.logMemoryBytes, Math.min(startLogBytes, memory / 4)),
       pagesStay: true,

@@ -4,6 +4,7 @@ import { clusterView } from '../cluster/members/cluster-view.ts';
 import { handOver } from '../cluster/members/handover.ts';
 import { LeaderDuties } from '../cluster/members/leader-duties.ts';
 import { PromptFollowing } from '../cluster/members/prompt-following.ts';
+import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
 import { Subscriptions } from '../live/subscriptions.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { LiveSettings } from '../operations/observe/live-settings.ts';
@@ -16,6 +17,7 @@ import { setHeapOptions } from '../runtime/process/heap-options.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { Invitations } from '../security/certificates/invitations.ts';
+import { isStorageError } from '../storage/errors.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
 import { ClusterEntry } from './cluster-entry.ts';
 import { createGateway } from './create-gateway.ts';
@@ -57,6 +59,7 @@ export class Daemon {
   /**
    * Starts a server. Resolves once it has read its log, restored its databases and started serving
    * clients. By then a joining server is a member of its cluster, and a sole voter is the leader.
+   * A member whose files are damaged starts a second time, without them.
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
@@ -78,8 +81,13 @@ export class Daemon {
     } catch (error) {
       await closePorts(resources);
       if (replication !== undefined) await stopReplication(replication);
-      await resources.directory.close();
-      throw error;
+      try {
+        if (!isStorageError(error) || given.wasDamaged) throw error;
+        await prepareSelfRepair({ ...deps, ...resources, disk: resources.disk.disk }, error);
+      } finally {
+        await resources.directory.close();
+      }
+      return Daemon.start({ ...given, wasDamaged: true });
     }
   }
 

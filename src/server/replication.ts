@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Trace } from '../base/trace.ts';
+import { hasOtherVoters } from '../cluster/members/lost-state.ts';
 import { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
 import { contradictionText, leastLastTerm, markContradiction } from '../cluster/members/renew.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
@@ -59,6 +60,7 @@ export async function createReplication(
     log: log?.port1,
     tls: peerTlsOptions(tls, access),
     leastLastTerm: await leastLastTerm(directory),
+    hasOtherVoters: await hasOtherVoters(directory, identity),
   });
   const trace = openTrace(raftOptions.trace);
   const store = createPageStore(config, directory.path, fatal);

@@ -116,10 +116,12 @@ export class ServerOperations implements Operations {
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
       space: freeSpaceOf(directory.path),
-      damagedPlaces: this.#modules.replication.scrub.status.damaged,
+      damagedPlaces:
+        (this.#deps.wasDamaged ? 1 : 0) + this.#modules.replication.scrub.status.damaged,
       archive: this.#modules.archive(),
       certificateEnds: this.#certificateEnds(),
       hasSetAside,
+      awaitsAdmission: this.#modules.replication.place.isUnadmittedVoter,
     });
   }
 
@@ -134,7 +136,7 @@ export class ServerOperations implements Operations {
 
   /** Returns the names of the active conditions, both this server's and the cluster-wide ones. */
   async #conditionNames(status: Status, health: Health): Promise<ReadonlySet<string>> {
-    const own = this.#ownConditions((status.setAside ?? []).length > 0);
+    const own = this.#ownConditions((status.setAside ?? []).some(({ isDamaged }) => !isDamaged));
     const { conditions = [] } = (await this.#recent.get()) ?? {};
     // The cluster overview may be stale, so ignore its `no_leader` condition. Whether there is a
     // leader is determined below, from this server's current state.
@@ -385,7 +387,13 @@ export class ServerOperations implements Operations {
       ready: transition.ready,
       noLeaderBecause: this.#noLeaderBecause(node),
       stoppedBecause: machine.stopped,
-      setAside: setAside.map(({ at, path, server, why }) => ({ path, server, at, why })),
+      setAside: setAside.map(({ at, isDamaged, path, server, why }) => ({
+        path,
+        server,
+        at,
+        why,
+        ...(isDamaged && { isDamaged }),
+      })),
       lastIndex: node.raft?.lastIndex ?? 0,
       commitIndex: node.raft?.commitIndex ?? 0,
       appliedIndex: machine.appliedIndex,

@@ -23,6 +23,11 @@ export class StorageError extends Error {
   }
 }
 
+/** Recognizes a `StorageError`, even one that has lost its class on the way from another thread. */
+export function isStorageError(error: unknown): error is Error {
+  return error instanceof Error && error.name === 'StorageError';
+}
+
 /** The device is full, or the user's quota is exhausted. */
 export class DiskFullError extends Error {
   override readonly name = 'DiskFullError';

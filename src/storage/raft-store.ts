@@ -7,6 +7,7 @@ import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
+import { clearUnadmitted } from './directory/unadmitted.ts';
 import { Space } from './disk/space.ts';
 import { StallWatch } from './disk/stall-watch.ts';
 import { DiskFullError } from './errors.ts';
@@ -95,7 +96,8 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     });
     if (this.#options.expectsEntries === true && found.log.next > 1) this.#segments.prepare();
     await this.#snapshots.start(found);
-    return { vote: this.#metadata.vote, snapshot: found.snapshot, entries, older };
+    const loaded = { vote: this.#metadata.vote, snapshot: found.snapshot, entries, older };
+    return found.awaitsAdmission ? { ...loaded, awaitsAdmission: true } : loaded;
   }
 
   persist(write: Persist): Promise<void> {
@@ -181,6 +183,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   async #write(write: Persist, entries: readonly Entry[]): Promise<void> {
     const { vote, snapshot, truncateFrom } = write;
     if (vote) await this.#storeVote(vote);
+    if (write.isAdmitted) await clearUnadmitted(this.#options.disk, this.#options.directory);
     if (snapshot) await this.#snapshots.install(snapshot);
     if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
     this.#snapshots.recordAppend(entries);

@@ -29,6 +29,10 @@ export interface DiskRaftStoreOptions {
    * aside. This may lose acknowledged writes.
    */
   readonly autoRecovery: boolean;
+  /** Whether the cluster has other voters. If so, a log that has lost entries needs admission. */
+  readonly hasOtherVoters?: boolean | undefined;
+  /** An entry that was committed and durable here. A log that ends before it has lost entries. */
+  readonly committedIndex?: number | undefined;
   /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes?: number;
   /** The number of zeroed segments to keep ready. */

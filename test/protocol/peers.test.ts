@@ -208,7 +208,8 @@ t.test('a word without the mark of a round is read as round 0', (t) => {
   const roundOf = (item: PeerItem | undefined): unknown => item && 'round' in item && item.round;
   t.equal(roundOf(decodeOne(append('0500000000007164'))), 5);
   t.match(decodeOne(append('ffffffffff7f7164')), {
-    round: 2 ** 44 - 1,
+    round: 2 ** 43 - 1,
+    wantsStanding: true,
     hasShortLease: false,
     timeoutStep: 7,
   });

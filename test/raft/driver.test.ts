@@ -269,7 +269,8 @@ async function elected(bench: Bench): Promise<Term> {
 async function answer(bench: Bench, inTerm: Term, last: number, from: number): Promise<void> {
   const fields = { term: `${inTerm}`, last: `${last}`, round: '1' };
   const message = messageOf('appendEntriesResult', fields);
-  bench.driver.received({ id: id(from), address: `s${from}` }, message);
+  const promising = { ...message, standing: { promiseMs: 1000, admissionNonce: 0 } };
+  bench.driver.received({ id: id(from), address: `s${from}` }, promising);
   await bench.finish();
 }
 

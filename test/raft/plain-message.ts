@@ -9,10 +9,11 @@ import { index, type TestServer } from './cluster.ts';
  */
 export function plainly(message: PeerMessage, from: TestServer, plain: Set<ServerId>): PeerMessage {
   if (!plain.has(from.id)) return message;
-  if (message.kind === 'appendEntries') return { ...message, round: 0, timeoutStep: 0 };
+  if (message.kind === 'appendEntries')
+    return { ...message, round: 0, timeoutStep: 0, wantsStanding: undefined };
   if (message.kind !== 'appendEntriesResult') return message;
   const last = from.disk.entries.at(-1)?.index ?? from.disk.snapshot?.meta.index ?? index(0);
   const lastIndex =
     message.rejected === 0 ? index(Math.max(last, message.lastIndex)) : message.lastIndex;
-  return { ...message, round: 0, lastIndex };
+  return { ...message, round: 0, lastIndex, standing: undefined };
 }

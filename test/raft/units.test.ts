@@ -223,10 +223,10 @@ t.test('an answer with a round proves contact at the start of that round', (t) =
   rounds.begin(instant(10), index(5));
   rounds.begin(instant(20), index(5));
   progress.answered(instant(30), 1, index(0), rounds);
-  t.same([progress.contactRound, progress.contactAt], [1, 10]);
+  t.equal(progress.contactRound, 1);
   progress.answered(instant(31), 2, index(0), rounds);
   progress.answered(instant(32), 1, index(0), rounds);
-  t.same([progress.contactRound, progress.contactAt], [2, 20], 'an older answer changes nothing');
+  t.equal(progress.contactRound, 2, 'an older answer changes nothing');
   progress.answered(instant(33), 3, index(0), rounds);
   t.equal(progress.contactRound, 2, 'a round that never began proves nothing');
   t.end();
@@ -238,9 +238,9 @@ t.test(
     const { progress, rounds } = follower();
     const send = (at: number) => progress.sent(instant(at), rounds.begin(instant(at), index(5)));
     send(10);
-    t.equal(progress.contactAt, Number.NEGATIVE_INFINITY);
+    t.equal(progress.contactRound, 0);
     progress.answered(instant(11), 0, index(0), rounds);
-    t.equal(progress.contactAt, 10);
+    t.equal(progress.contactRound, 1);
     send(20);
     send(30);
     const read = rounds.begin(instant(40), index(5));

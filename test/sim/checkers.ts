@@ -2,7 +2,7 @@ import type { Applied, Persist, Transition } from '../../src/raft/events.ts';
 import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { Loaded } from '../../src/raft/ports.ts';
 import { majority } from '../../src/raft/quorum.ts';
-import type { Entry, ServerId, SnapshotMeta, Vote } from '../../src/raft/types.ts';
+import type { Configuration, Entry, ServerId, SnapshotMeta, Vote } from '../../src/raft/types.ts';
 import { type Chain, emptyChain, sameChain } from './chain.ts';
 import { LogMirror, type MirrorEntry, membersOf } from './log-mirror.ts';
 import { checkDeposed, checkHandover, checkKept, type ServerRecord } from './server-record.ts';
@@ -41,6 +41,12 @@ export class Checkers {
     { entry: { index: 0, term: 0, chain: emptyChain }, inTerm: 0 },
   ];
   #acknowledgedIndex = 0;
+  /** The servers that have lost files since they last loaded them. */
+  readonly #forgetful = new Set<ServerId>();
+  /** The logs that were lost. Acknowledgements of their entries may still count. */
+  readonly #lostLogs = new Map<ServerId, LogMirror[]>();
+  /** Every configuration that a server has used, by the index of its entry. */
+  readonly #configurations: { index: number; configuration: Configuration }[] = [];
   /** The state machine's state after each index. */
   readonly #states = new Map<number, string>();
 
@@ -59,6 +65,22 @@ export class Checkers {
     return this.#leaders.size;
   }
 
+  /** The last committed configuration, and all others that may still take effect. */
+  get possibleConfigurations(): Configuration[] {
+    const from = this.#committed.findLast(({ entry }) => entry.members)?.entry.index ?? 1;
+    return this.#configurations.flatMap(({ index, configuration }) =>
+      index >= from ? configuration : [],
+    );
+  }
+
+  /** Called when a server's files are lost or damaged, so that it may forget votes and entries. */
+  lostFiles(id: ServerId): void {
+    this.#forgetful.add(id);
+    const log = this.#servers.get(id)?.durable;
+    if (log !== undefined) this.#lostLogs.set(id, [...(this.#lostLogs.get(id) ?? []), log]);
+    for (const key of this.#votes.keys()) if (key.startsWith(`${id} `)) this.#votes.delete(key);
+  }
+
   /**
    * Called when a server has loaded its state from disk. Every durable entry must be present, and
    * every loaded entry must have been written.
@@ -72,7 +94,8 @@ export class Checkers {
     else if (first === undefined && snapshot !== undefined)
       log.restart(this.#base(snapshot), covered);
     for (const entry of entries) this.#push(log, entry, entry.index === 1);
-    if (before !== undefined) checkKept(id, before, { vote, snapshot, log });
+    if (!this.#forgetful.delete(id) && before !== undefined)
+      checkKept(id, before, { vote, snapshot, log });
     this.#stored(id, vote);
     const base = snapshot === undefined ? undefined : this.#base(snapshot);
     this.#servers.set(id, {
@@ -204,8 +227,12 @@ export class Checkers {
   /** Called when a server's Raft state, term or configuration changes. */
   transition(id: ServerId, transition: Transition): void {
     const host = this.#host(id);
+    if (host.transition?.configuration !== transition.configuration) {
+      const index = host.log.changeAt(host.log.lastIndex)?.index ?? 0;
+      this.#configurations.push({ index, configuration: transition.configuration });
+    }
     host.transition = transition;
-    // Simulated disks never lose acknowledged writes, so no server should ever find that its log
+    // Simulated disks never lose writes unnoticed, so no server should ever find that its log
     // contradicts the cluster's.
     if (transition.contradiction)
       throw new Violation(`${id} withdraws: ${transition.contradiction.why}`);
@@ -306,14 +333,16 @@ export class Checkers {
     const { transition } = host;
     if (transition?.state !== 'leader') return;
     const voters = transition.configuration.servers.filter(({ role }) => role === 'voter');
-    const holders = voters.filter((server) => {
-      const durable = this.#servers.get(server.id)?.durable;
+    const holds = (durable: LogMirror | undefined): boolean => {
       if (durable === undefined) return false;
       const own = durable.at(entry.index);
       return own === undefined
         ? durable.baseIndex > entry.index
         : sameChain(own.chain, entry.chain);
-    });
+    };
+    const holders = voters.filter((server) =>
+      [this.#servers.get(server.id)?.durable, ...(this.#lostLogs.get(server.id) ?? [])].some(holds),
+    );
     if (holders.length >= majority(voters.length)) return;
     throw new Violation(
       `${id} commits ${entry.index}/${entry.term}, but only ${holders.length} of ${voters.length} voters hold it`,

@@ -93,6 +93,18 @@ export class FaultyDisk implements Disk {
     this.#underWay.clear();
   }
 
+  /** Loses all files. The process must be down. */
+  wipe(): void {
+    this.#changes = [];
+    this.#live.clear();
+    this.#durable.clear();
+  }
+
+  /** Returns whether a file exists, or a power cut could bring it back. */
+  maySurvive(path: string): boolean {
+    return this.#live.has(path) || this.#durable.has(path);
+  }
+
   /** The paths of all files. */
   get paths(): readonly string[] {
     return [...this.#live.keys()];

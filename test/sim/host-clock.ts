@@ -20,6 +20,9 @@ export class HostClock implements Clock {
   #life = 0;
   #paused = false;
   #held: Due[] = [];
+  /** The world time spent in earlier suspensions, and the start of the current one. */
+  #suspendedMs = 0;
+  #suspendedAt: number | undefined;
 
   /** @param rate the milliseconds that this clock advances per millisecond of the world's clock */
   constructor(world: Clock, rate: number, zeroMs: number) {
@@ -33,7 +36,22 @@ export class HostClock implements Clock {
   }
 
   now(): Instant {
-    return (this.#zeroMs + this.#rate * this.#world.now()) as Instant;
+    const awakeMs = (this.#suspendedAt ?? this.#world.now()) - this.#suspendedMs;
+    return (this.#zeroMs + this.#rate * awakeMs) as Instant;
+  }
+
+  wallMs(): number {
+    return this.#rate * this.#world.now();
+  }
+
+  /** Stops the monotonic clock of a paused thread, as when its machine is suspended. */
+  suspend(): void {
+    this.#suspendedAt ??= this.#world.now();
+  }
+
+  wake(): void {
+    this.#suspendedMs += this.#world.now() - (this.#suspendedAt ?? this.#world.now());
+    this.#suspendedAt = undefined;
   }
 
   after(delayMs: number, run: () => void): Timer {
@@ -78,6 +96,7 @@ export class HostClock implements Clock {
   /** Simulates process exit by discarding all pending callbacks. */
   die(): void {
     this.#life++;
+    this.wake();
     this.#paused = false;
     this.#held = [];
   }

@@ -2,13 +2,15 @@ import { assert } from '../../src/base/assert.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import type { Random } from '../../src/base/random.ts';
 import { RaftConsensus, type RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
+import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import { sqlStateFormat } from '../../src/pages/sql-state-format.ts';
 import type { Settlement, Ticket, Transition } from '../../src/raft/events.ts';
 import type { RaftOptions } from '../../src/raft/options.ts';
 import type { RaftStore, StateMachine } from '../../src/raft/ports.ts';
 import type { Configuration, ServerId } from '../../src/raft/types.ts';
-import { bootstrap, isFresh } from '../../src/storage/directory/bootstrap.ts';
+import { bootstrap, hasLog, isFresh } from '../../src/storage/directory/bootstrap.ts';
+import { markUnadmitted } from '../../src/storage/directory/unadmitted.ts';
 import { DiskRaftStore } from '../../src/storage/raft-store.ts';
 import type { FaultyDisk } from './faulty-disk.ts';
 import type { HostClock } from './host-clock.ts';
@@ -41,6 +43,8 @@ export interface HostDependencies<S extends Service> {
    * starts empty and waits to be added.
    */
   readonly members: Configuration | undefined;
+  /** Whether the id was given with --id, so that the server cannot tell whether it is new. */
+  readonly hasFixedId: boolean;
   readonly segmentBytes: number;
   /**
    * Returns how long the next snapshot takes to read, to model the slow restore of a large
@@ -97,6 +101,14 @@ export class Host<S extends Service = Service> {
    * while the server is down.
    */
   isPlain = false;
+  /** Overrides Raft's timing from the next start on. */
+  timing: Partial<RaftOptions> = {};
+  /** Whether the server has ever lost files. It then starts as it would with --join and --id. */
+  hasLostFiles = false;
+  autoRecovery = false;
+  /** Set once the server has been replaced by one with a new id. It never starts again. */
+  isRetired = false;
+  #lease: SharedLease | undefined;
   readonly #deps: HostDependencies<S>;
   readonly #watch: Watch;
   #life: Life<S> | undefined;
@@ -129,12 +141,19 @@ export class Host<S extends Service = Service> {
     return this.#life;
   }
 
+  /** Whether Raft holds a lease, even if the main thread does not know its term yet. */
+  get holdsLease(): boolean {
+    const term = this.#life?.transition?.term;
+    return term !== undefined && this.#lease?.held(term) === true;
+  }
+
   get run(): number {
     return this.#run;
   }
 
   /** Starts the process, which takes part in Raft as soon as it has loaded its state from disk. */
   start(): void {
+    if (this.isRetired) return;
     this.#run++;
     const run = this.#run;
     this.#deps.around.log(this.id, () => 'starts');
@@ -175,8 +194,15 @@ export class Host<S extends Service = Service> {
 
   set paused(paused: boolean) {
     this.#paused = paused;
+    if (!paused) for (const clock of [this.clock, this.mainClock]) clock.wake();
     setPaused(this.clock, paused);
     if (this.hasThreads) setPaused(this.mainClock, paused || this.#stalled);
+  }
+
+  /** Pauses the process and stops its monotonic clock, until `paused` is cleared. */
+  suspend(): void {
+    this.paused = true;
+    for (const clock of [this.clock, this.mainClock]) clock.suspend();
   }
 
   /** @param stalled may be true only on a host with two threads */
@@ -189,14 +215,25 @@ export class Host<S extends Service = Service> {
     const { disk, members, network, around, createService, threads } = this.#deps;
     const store = this.#store();
     const service = createService(this.mainClock);
+    const lease = new SharedLease(this.clock);
+    this.#lease = lease;
     const createRaft: CreateRaft = (deps) =>
-      network.createRaft(this, { ...this.#raftParts(), ...deps });
+      network.createRaft(this, {
+        ...this.#raftParts(),
+        ...deps,
+        onLease: (...granted) => {
+          lease.set(...granted);
+          deps.onLease(...granted);
+        },
+      });
     const connected =
       threads === undefined
-        ? this.#connectInline(service, store, createRaft)
+        ? this.#connectInline(service, store, createRaft, lease)
         : this.#connectThreads(service, store, createRaft, threads.port);
     this.#life = { ...connected, store, service, transition: undefined };
-    if (members !== undefined && (await isFresh(disk, directory))) {
+    if (this.hasLostFiles || (members === undefined && this.#deps.hasFixedId)) {
+      if (!hasLog(await disk.list(directory))) await markUnadmitted(disk, directory);
+    } else if (members !== undefined && (await isFresh(disk, directory))) {
       await bootstrap(disk, directory, members);
     }
     await connected.raft.start();
@@ -204,10 +241,15 @@ export class Host<S extends Service = Service> {
   }
 
   /** Runs Raft and the state machine on the same thread. */
-  #connectInline(service: S, store: RaftStore, createRaft: CreateRaft): Connected {
+  #connectInline(
+    service: S,
+    store: RaftStore,
+    createRaft: CreateRaft,
+    lease: SharedLease,
+  ): Connected {
     const requests = new InlineRequests(
       () => raft,
-      () => this.clock.now(),
+      lease,
       (run) => this.#check(run),
     );
     const consensus = this.#createConsensus(service, requests);
@@ -270,7 +312,7 @@ export class Host<S extends Service = Service> {
   #raftParts(): Omit<RaftDependencies, keyof MachineDependencies> {
     const { clock, options, random, around } = this.#deps;
     return {
-      options,
+      options: { ...options, ...this.timing },
       format: sqlStateFormat,
       clock,
       random,
@@ -342,7 +384,8 @@ export class Host<S extends Service = Service> {
       clock,
       logger: nullLogger,
       trailingEntries: options.snapshotTrailing,
-      autoRecovery: false,
+      autoRecovery: this.autoRecovery,
+      hasOtherVoters: true,
       segmentBytes,
       spareSegments: 1,
     });

@@ -1,5 +1,6 @@
 import type { Term } from '../../src/base/ids.ts';
 import type { RaftQuestion, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
+import type { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import { encoded, type UnencodedPart } from '../../src/pages/unencoded-part.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
 import type { RaftProcess } from './network.ts';
@@ -7,19 +8,19 @@ import type { RaftProcess } from './network.ts';
 /** Submits requests to a Raft instance on the same thread. */
 export class InlineRequests implements RaftRequests {
   readonly #raft: () => RaftProcess;
-  readonly #now: () => number;
+  readonly #lease: SharedLease;
   readonly #check: (run: () => void) => void;
   #lastTicket: Ticket = 0;
 
   /** @param check runs a request, and fails the simulation if it throws */
-  constructor(raft: () => RaftProcess, now: () => number, check: (run: () => void) => void) {
+  constructor(raft: () => RaftProcess, lease: SharedLease, check: (run: () => void) => void) {
     this.#raft = raft;
-    this.#now = now;
+    this.#lease = lease;
     this.#check = check;
   }
 
-  leaseHeld(): boolean {
-    return this.#now() < this.#raft().driver.leaseUntil;
+  leaseHeld(term: Term): boolean {
+    return this.#lease.held(term);
   }
 
   propose(term: Term, command: Buffer | UnencodedPart): Ticket {

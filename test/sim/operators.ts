@@ -17,6 +17,8 @@ export interface OperatorDependencies {
  * that servers respond.
  */
 export class Operators {
+  /** Suspends random membership changes, which could make a lost disk part of every quorum. */
+  holdsChanges = false;
   readonly #deps: OperatorDependencies;
   /**
    * The outstanding requests. `run` is the host's `run` counter when the request was sent, which
@@ -80,7 +82,7 @@ export class Operators {
   #changeAtRandom(): void {
     const { hosts, random } = this.#deps;
     const target = hosts[random.int(0, hosts.length - 1)];
-    if (target === undefined) return;
+    if (target === undefined || this.holdsChanges) return;
     for (const leader of this.leaders) {
       const consensus = leader.life?.consensus;
       if (consensus === undefined) continue;

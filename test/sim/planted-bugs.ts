@@ -3,6 +3,7 @@ import { clientBugs } from './planted-client-bugs.ts';
 import { concurrentBugs } from './planted-concurrent-bugs.ts';
 import { formingBugs } from './planted-forming-bugs.ts';
 import { livenessBugs } from './planted-liveness-bugs.ts';
+import { machineBugs } from './planted-machine-bugs.ts';
 import { raftBugs } from './planted-raft-bugs.ts';
 import { sqlBugs } from './planted-sql-bugs.ts';
 import { storageBugs } from './planted-storage-bugs.ts';
@@ -12,6 +13,7 @@ import { threadBugs } from './planted-thread-bugs.ts';
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...storageBugs,
   ...raftBugs,
+  ...machineBugs,
   ...livenessBugs,
   ...sqlBugs,
   ...threadBugs,

@@ -64,7 +64,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/raft/election.ts',
     patches: [
       {
-        find: 'core.now < after(state.heardAt, state.promiseMs)',
+        find: 'core.now < after(state.heardAt, state.promiseMs) || core.now < core.formerPromiseUntil',
         replace: 'core.now < state.heardAt',
       },
     ],
@@ -197,18 +197,18 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['reads are not stale', 'linearizability'],
   },
   "the lease starts when the follower's answer arrives": {
-    file: 'src/raft/progress.ts',
-    patches: [{ find: 'this.contactAt = startedAt;', replace: 'this.contactAt = this.heardAt;' }],
+    file: 'src/raft/lease.ts',
+    patches: [{ find: 'after(sentAt,', replace: 'after(progress.heardAt,' }],
     why: 'the lease ends too late: it must start when the heartbeat is sent',
     world: 'the last follower of a leader answers late, and is then cut off',
     violates: ['no election during a lease'],
   },
   'the lease is longer than the promise of the followers': {
-    file: 'src/raft/reads.ts',
+    file: 'src/raft/lease.ts',
     patches: [
       {
-        find: 'promiseMs - leaseMarginMs',
-        replace: 'promiseMs * 2 + leaseMarginMs',
+        find: 'promiseMs - (options',
+        replace: 'promiseMs * 2 + (options',
       },
     ],
     why: 'another leader is elected while this one still answers reads',
@@ -216,7 +216,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['no election during a lease'],
   },
   'a leader keeps its lease while it transfers the leadership': {
-    file: 'src/raft/reads.ts',
+    file: 'src/raft/lease.ts',
     patches: [
       {
         find: '  if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;\n  return leader.inFlightTimeoutNow === undefined;',

@@ -1,5 +1,6 @@
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
+import { machineScenarios } from './machine-scenarios.ts';
 import type { Scenario } from './scenario.ts';
 import { isClosedSegment, type Stage } from './stage.ts';
 import { electionTimeoutMs } from './world-settings.ts';
@@ -361,7 +362,13 @@ const sqlScenarios = {
   'concurrent transactions risk lost updates': contention('lost updates'),
 } satisfies Record<string, Scenario>;
 
-const all = { ...storageScenarios, ...raftScenarios, ...leaseScenarios, ...sqlScenarios };
+const all = {
+  ...storageScenarios,
+  ...machineScenarios,
+  ...raftScenarios,
+  ...leaseScenarios,
+  ...sqlScenarios,
+};
 
 export type ScenarioName = keyof typeof all;
 

@@ -130,7 +130,7 @@ export class SocketNetwork implements Network {
     driver.received = (from, message) => {
       const isPlain = this.#hosts.get(from.id)?.isPlain === true;
       const losesRound = isPlain && message.kind === 'appendEntriesResult';
-      received(from, losesRound ? { ...message, round: 0 } : message);
+      received(from, losesRound ? { ...message, round: 0, standing: undefined } : message);
     };
   }
 

@@ -1,5 +1,6 @@
 import type { Random } from '../../src/base/random.ts';
 import type { Host } from './host.ts';
+import type { MachineFaults } from './machine-faults.ts';
 import type { Nemesis } from './nemesis.ts';
 import type { Network } from './network.ts';
 import type { Clients } from './service.ts';
@@ -16,6 +17,7 @@ export interface StageDependencies {
   readonly network: Network;
   readonly hosts: readonly Host[];
   readonly clients: Clients;
+  readonly machines: MachineFaults;
   readonly nemesis: Nemesis;
   readonly log: (line: () => string) => void;
 }
@@ -39,6 +41,7 @@ export class Stage {
   readonly nemesis: Nemesis;
   readonly network: Network;
   readonly clients: Clients;
+  readonly machines: MachineFaults;
   readonly #deps: StageDependencies;
   #awaited: { readonly host: Host; readonly cue: Cue; hasCome: boolean } | undefined;
 
@@ -47,6 +50,7 @@ export class Stage {
     this.hosts = deps.hosts;
     this.random = deps.random;
     this.nemesis = deps.nemesis;
+    this.machines = deps.machines;
     this.network = deps.network;
     this.clients = deps.clients;
   }

@@ -118,6 +118,17 @@ export function withQuickTiming(settings: WorldSettings, seed: number): WorldSet
   return { ...settings, hosts };
 }
 
+/** Returns timing like that of a server with its own --network-latency. */
+export function fixedTiming(timeoutMs: number, promiseMs = timeoutMs): Partial<RaftOptions> {
+  return { electionTimeoutMs: timeoutMs, promiseMs, leaseMarginMs: promiseMs / 10 };
+}
+
+/** Draws one server's timing. Some promises exceed `maxPromiseMs`, and some timeouts are shorter. */
+export function drawTiming(random: Random): Partial<RaftOptions> {
+  const timeoutMs = random.int(0.7 * electionTimeoutMs, 1.4 * electionTimeoutMs);
+  return fixedTiming(timeoutMs, random.int(quickTiming.promiseMs, timeoutMs));
+}
+
 /** Generates random settings for a cluster. */
 export function drawSettings(random: Random, kind: WorldSettings['kind']): WorldSettings {
   const sql = kind !== 'registers';

@@ -2,6 +2,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { describeEntry } from '../../src/raft/describe.ts';
 import type { Applied, Persist } from '../../src/raft/events.ts';
 import type { ServerId, SnapshotMeta } from '../../src/raft/types.ts';
+import { isStorageError } from '../../src/storage/errors.ts';
 import { ruleOfSeed, rules } from '../serializability/rules.ts';
 import { emptyChain, sameChain } from './chain.ts';
 import { Checkers } from './checkers.ts';
@@ -10,6 +11,7 @@ import { FaultyDisk } from './faulty-disk.ts';
 import { askOverWire, questionToLeader } from './follower-readers.ts';
 import { directory, Host } from './host.ts';
 import { HostClock } from './host-clock.ts';
+import { MachineFaults } from './machine-faults.ts';
 import { MessageNetwork } from './message-network.ts';
 import { Nemesis } from './nemesis.ts';
 import type { Network } from './network.ts';
@@ -63,8 +65,14 @@ const imageEvery = 4;
 /** What to simulate: either a kind of workload under random faults, or a scripted scenario. */
 export type Plan = WorldSettings['kind'] | Scenario;
 
+interface Workload {
+  readonly hosts: Host[];
+  readonly clients: Clients;
+  readonly create: (settings: HostSettings) => Host;
+}
+
 /** The statistics of a run. */
-export interface Summary {
+export interface Summary extends Readonly<MachineFaults['counts']> {
   readonly events: number;
   readonly committed: number;
   readonly acknowledged: number;
@@ -103,6 +111,7 @@ export class World implements Surroundings {
   readonly #clients: Clients;
   readonly #operators: Operators;
   readonly #nemesis: Nemesis;
+  readonly #machines: MachineFaults;
   readonly #scenario: Scenario | undefined;
   #stage: Stage | undefined;
   #outage: Outage | undefined;
@@ -127,15 +136,9 @@ export class World implements Surroundings {
     const { kind } = this.#settings;
     const clock = this.#clock;
     this.#network = this.#createNetwork();
-    const { hosts, clients } = kind === 'registers' ? this.#registers() : this.#sql(kind, seed);
+    const { hosts, clients, create } =
+      kind === 'registers' ? this.#registers() : this.#sql(kind, seed);
     this.#hosts = hosts;
-    for (const host of hosts) {
-      host.disk.onChange = (change) => {
-        this.#nemesis.changingNames(host, change.kind);
-        const isSegment = change.kind === 'remove' && isClosedSegment(change.path);
-        if (isSegment) this.#stage?.notify(host, 'removes a segment');
-      };
-    }
     this.#clients = clients;
     const log = (line: () => string) => this.trace.add(clock.now(), '-', line);
     this.#operators = new Operators({ clock, random: this.#fork(), hosts, log });
@@ -149,6 +152,23 @@ export class World implements Surroundings {
       electionTimeoutMs,
       log,
     });
+    let lastId = BigInt(hosts.length);
+    this.#machines = new MachineFaults({
+      clock,
+      random: seededRandom(seed + 2 ** 30),
+      hosts,
+      nemesis: this.#nemesis,
+      checkers: this.checkers,
+      log,
+      replace: (host) => {
+        const at = hosts.indexOf(host);
+        const former = this.#settings.hosts[at] as HostSettings;
+        const id = ++lastId as ServerId;
+        hosts[at] = create({ ...former, id, members: undefined, raft: { ...former.raft, id } });
+        return hosts[at];
+      },
+    });
+    if (this.#scenario === undefined) this.#machines.varyTiming();
   }
 
   /**
@@ -181,7 +201,10 @@ export class World implements Surroundings {
   }
 
   #startFaults(): void {
-    if (this.#scenario === undefined) this.#nemesis.start();
+    if (this.#scenario === undefined) {
+      this.#nemesis.start();
+      this.#machines.start();
+    }
     if (this.#scenario?.play === undefined) return;
     this.#stage = new Stage({
       clock: this.#clock,
@@ -189,6 +212,7 @@ export class World implements Surroundings {
       network: this.#network,
       hosts: this.#hosts,
       clients: this.#clients,
+      machines: this.#machines,
       nemesis: this.#nemesis,
       log: (line) => this.trace.add(this.#clock.now(), '-', line),
     });
@@ -230,6 +254,7 @@ export class World implements Surroundings {
       changes: this.#operators.changes,
       transfers: this.#operators.transfers,
       restored: this.#restored,
+      ...this.#machines.counts,
       hash: this.trace.hash,
     };
   }
@@ -244,6 +269,7 @@ export class World implements Surroundings {
 
   fatal(id: ServerId, error: unknown): void {
     const host = this.#host(id);
+    if (host !== undefined && isStorageError(error) && this.#machines.repairs(host)) return;
     if (host === undefined || !isDeviceFault(error)) {
       this.fail(error);
       return;
@@ -263,9 +289,9 @@ export class World implements Surroundings {
     const host = this.#host(id);
     if (host !== undefined) this.#nemesis.elected(host);
     const term = host?.life?.transition?.term ?? 0;
-    const holder = this.#hosts.find(({ clock, life }) => {
+    const holder = this.#hosts.find(({ holdsLease, life }) => {
       const older = life !== host?.life && (life?.transition?.term ?? term) < term;
-      return older && life !== undefined && clock.now() < life.raft.driver.leaseUntil;
+      return older && holdsLease;
     });
     if (holder !== undefined)
       throw new Violation(`${id} is elected while ${holder.id} has a lease`);
@@ -388,7 +414,7 @@ export class World implements Surroundings {
         throw new Violation(`the state of ${id} differs from the leader's`);
       }
     }
-    return this.#operators.unanswered;
+    return this.#operators.unanswered ?? this.#machines.unrepaired;
   }
 
   /** Describes a server that is leaking temporary files, if there is one. */
@@ -408,24 +434,26 @@ export class World implements Surroundings {
     return new MessageNetwork(this.#clock, random, network, log);
   }
 
-  #registers(): { hosts: Host[]; clients: Clients } {
+  #registers(): Workload {
     const random = this.#followerReads;
     const paddingBytes = () => this.#outage?.snapshotPaddingBytes ?? 0;
-    const hosts: Host<RegisterMachine>[] = this.#settings.hosts.map((one) => {
+    const create = (one: HostSettings): Host<RegisterMachine> => {
       const askLeader = questionToLeader(this.#clock, random ?? this.#random, one.id, () => hosts);
       return this.#createHost(one, (clock) => new RegisterMachine(clock, askLeader, paddingBytes));
-    });
+    };
+    const hosts = this.#settings.hosts.map(create);
     const { clients } = this.#settings;
     const acknowledged = () => this.checkers.acknowledgedIndex;
     return {
       hosts,
+      create,
       clients: new RegisterClients(this.#clock, this.#fork(), clients, hosts, acknowledged, random),
     };
   }
 
-  #sql(kind: WorldSettings['kind'], seed: number): { hosts: Host[]; clients: Clients } {
+  #sql(kind: WorldSettings['kind'], seed: number): Workload {
     const followerReads = this.#followerReads;
-    const hosts: Host<SqlService>[] = this.#settings.hosts.map((one) => {
+    const create = (one: HostSettings): Host<SqlService> => {
       const random = this.#fork();
       const askLeader = () =>
         askOverWire(this.#clock, followerReads ?? this.#random, one.id, hosts);
@@ -434,15 +462,17 @@ export class World implements Surroundings {
         one,
         (clock) => new SqlService(one.id, clock, random, stopped, askLeader, this.#scenario?.sql),
       );
-    });
+    };
+    const hosts = this.#settings.hosts.map(create);
     const { clients } = this.#settings;
     if (kind === 'once') {
       this.#restoreGlobals = simulateGlobals(this.#clock, this.#fork());
-      return { hosts, clients: new OnceClients(this.#clock, this.#fork(), clients, hosts) };
+      return { hosts, create, clients: new OnceClients(this.#clock, this.#fork(), clients, hosts) };
     }
     const options = { ...clients, rule: kind === 'concurrent' ? this.#rule(seed) : undefined };
     return {
       hosts,
+      create,
       clients: new SqlClients(this.#clock, this.#fork(), options, hosts, followerReads),
     };
   }
@@ -461,7 +491,7 @@ export class World implements Surroundings {
     const options = { directories: [directory], minLatencyMs: 0, maxLatencyMs: maxDiskLatencyMs };
     const mainClock = new HostClock(this.#clock, rate, zeroMs);
     const random = this.#fork();
-    return new Host({
+    const host = new Host({
       world: this.#clock,
       threads: port && { mainClock, port },
       options: raft,
@@ -475,7 +505,14 @@ export class World implements Surroundings {
       segmentBytes: this.#settings.segmentBytes,
       restoreMs: () => (random.int(0, 1) === 0 ? 0 : random.int(0, maxRestoreMs)),
       createService,
+      hasFixedId: this.#settings.hosts.some(({ id }) => id === raft.id),
     });
+    host.disk.onChange = (change) => {
+      this.#nemesis.changingNames(host, change.kind);
+      const isSegment = change.kind === 'remove' && isClosedSegment(change.path);
+      if (isSegment) this.#stage?.notify(host, 'removes a segment');
+    };
+    return host;
   }
 
   #host(id: ServerId): Host | undefined {

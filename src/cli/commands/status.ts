@@ -83,8 +83,14 @@ function statusText(status: AnyStatus): string {
  * from the cluster's. The suggested commands turn that directory into a single-server cluster with
  * a new name, so that the real cluster won't talk to it.
  */
-function asideText({ at, path, server, why }: AsideStatus): string {
+function asideText({ at, isDamaged, path, server, why }: AsideStatus): string {
   const folder = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
+  if (isDamaged) {
+    return `
+DAMAGED FILES set aside at ${at}: ${escaped(why)}
+Once this server has caught up with the leader, you can delete ${folder}
+`;
+  }
   return `
 SET ASIDE at ${at}, because ${escaped(why)}
 These files may be the only copy of acknowledged writes. To read them as SQLite files, with a free port:

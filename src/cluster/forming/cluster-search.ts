@@ -10,6 +10,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { bootstrap, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
+import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { Formation } from './formation.ts';
 import type { FoundingRules } from './next-step.ts';
@@ -95,6 +96,7 @@ export class ClusterSearch {
     // crashes before then, it restarts as an empty server that belongs to no cluster.
     await directory.writeFounding(founding);
     await directory.writeCluster(founders);
+    await clearUnadmitted(disk, directory.path);
     await bootstrap(disk, directory.path, { servers: founders });
     await directory.markJoining(false);
     logger.info({ cluster, id: identity.id, founders }, 'founded a cluster');

@@ -1,11 +1,12 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Index, Instant, ServerId } from '../../base/ids.ts';
+import { nowWithSuspensions } from '../../base/suspensions.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
 
 export interface DataAgeDependencies {
   readonly clock: Clock;
-  readonly consensus: Pick<Consensus, 'latest' | 'leaseHeld'>;
+  readonly consensus: Pick<Consensus, 'confirmLeadership' | 'latest' | 'leaseHeld'>;
   readonly machine: {
     readonly appliedIndex: Index;
     readonly follows: boolean;
@@ -42,7 +43,7 @@ export class DataAge {
     this.#deps = deps;
   }
 
-  /** Every write acknowledged before this time has been applied locally. */
+  /** Every write acknowledged before this time (see `nowWithSuspensions`) has been applied. */
   get currentAt(): Instant {
     this.#catchUp();
     return this.#currentAt;
@@ -60,13 +61,23 @@ export class DataAge {
   /** Refreshes the estimate immediately. Must be called when the leader changes. */
   refresh(): void {
     const { clock, consensus, machine } = this.#deps;
-    const now = clock.now();
+    const now = nowWithSuspensions(clock);
     const { leader } = consensus.latest;
     this.#catchUp();
-    if (machine.leadingTerm !== undefined && consensus.leaseHeld()) this.#currentAt = now;
+    if (machine.leadingTerm !== undefined) this.#confirm(now);
     else if (machine.follows && leader !== undefined && this.#unapplied === undefined) {
       this.#ask(leader.id, now);
     }
+  }
+
+  /** A leader has no lease while its quorum depends on C servers or older releases. */
+  #confirm(at: Instant): void {
+    const { consensus } = this.#deps;
+    const confirmed = (): void => {
+      if (at > this.#currentAt) this.#currentAt = at;
+    };
+    if (consensus.leaseHeld()) confirmed();
+    else consensus.confirmLeadership().then(confirmed, () => {});
   }
 
   #ask(leader: ServerId, at: Instant): void {

@@ -11,9 +11,11 @@ import {
   newClusterName,
 } from '../../storage/directory/bootstrap.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
+import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
+import { discardDamagedVote, requireAdmissionIfEmpty } from './lost-state.ts';
 import { setWrongDataAside } from './renew.ts';
 
 /**
@@ -45,6 +47,18 @@ export async function establishIdentity(
 ): Promise<Identity> {
   await setWrongDataAside(directory, disk);
   await leaveOwnCluster(config, directory, disk);
+  await discardDamagedVote(directory, disk);
+  const identity = await identityOf(config, directory, disk, claim);
+  await requireAdmissionIfEmpty(config, directory, disk, identity);
+  return identity;
+}
+
+async function identityOf(
+  config: Config,
+  directory: DataDirectory,
+  disk: Disk,
+  claim: (address: string) => Promise<void>,
+): Promise<Identity> {
   const fresh = await isFresh(disk, directory.path);
   const remembered = await directory.identity();
   const joining = await directory.joining();
@@ -86,6 +100,7 @@ export async function establishIdentity(
   if (foundsAlone) {
     const first = { id: id ?? FIRST_ID, address: config.address };
     await directory.writeFounding({ cluster: newClusterName(), founders: [] });
+    await clearUnadmitted(disk, directory.path);
     // Write the log before the identity. After a crash, a directory with an identity but no log
     // would be mistaken for that of a joining server.
     await bootstrap(disk, directory.path, { servers: [{ ...first, role: 'voter' }] });

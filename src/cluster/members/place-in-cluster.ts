@@ -39,6 +39,13 @@ export class PlaceInCluster {
     this.changes.notify();
   }
 
+  /** Whether this server is listed as a voter, but does not vote until a leader admits it. */
+  get isUnadmittedVoter(): boolean {
+    const { awaitsAdmission, configuration } = this.#transition ?? {};
+    const own = configuration?.servers.find(({ id }) => id === this.#identity.id);
+    return awaitsAdmission === true && own?.role === 'voter';
+  }
+
   /** Resolves as soon as `condition` holds. */
   until(condition: (transition: Transition) => boolean): Promise<void> {
     if (this.#transition !== undefined && condition(this.#transition)) return Promise.resolve();
@@ -51,10 +58,10 @@ export class PlaceInCluster {
    */
   untilSettled(): Promise<void> {
     const { id } = this.#identity;
-    return this.until(({ configuration: { servers }, ready }) => {
+    return this.until(({ awaitsAdmission, configuration: { servers }, ready }) => {
       const voters = servers.filter(({ role }) => role === 'voter');
       const isOnlyVoter = voters.length === 1 && voters[0]?.id === id;
-      return ready || !isOnlyVoter;
+      return ready || !isOnlyVoter || awaitsAdmission === true;
     });
   }
 
@@ -71,6 +78,12 @@ export class PlaceInCluster {
     else if (state !== 'leader' && leader !== undefined && leader.id !== before?.leader?.id) {
       this.#logger.info(fields, 'another server leads');
     } else if (state !== before?.state) this.#logger.debug(fields, 'state changed');
+    if (transition.awaitsAdmission !== before?.awaitsAdmission) {
+      const message = transition.awaitsAdmission
+        ? 'this server does not vote until a leader admits it'
+        : 'the leader has admitted this server';
+      this.#logger.info(fields, message);
+    }
     if (!sameMembers && configuration.servers.length > 0) {
       this.#logger.info({ servers: configuration.servers }, 'members changed');
     }

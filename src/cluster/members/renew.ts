@@ -22,6 +22,12 @@ export function markContradiction(
   return mark(directory, contradictionText(contradiction), contradiction.term);
 }
 
+/** Marks this server's log to be set aside at the next startup, because it is damaged. */
+export async function markDamaged(directory: DataDirectory, why: string): Promise<void> {
+  const at = new Date().toISOString();
+  await markAside(directory.path, { ...(await ownerOf(directory)), at, why, isDamaged: true });
+}
+
 /** Describes the divergence for operators. */
 export function contradictionText({ leader, why }: Contradiction): string {
   return `the leader ${leader} has another history: ${why}`;

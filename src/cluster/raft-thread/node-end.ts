@@ -53,7 +53,7 @@ export class NodeEnd<Node extends RemoteNode> implements NodeService {
     this.node = createNode({
       machine: this.#machine,
       onSettle: (settlement) => main.tell('settle', settlement),
-      onLease: (until, term) => lease.set(until, term),
+      onLease: (until, term, untilWallMs) => lease.set(until, term, untilWallMs),
     });
   }
 

@@ -83,12 +83,14 @@ class RaftWorker implements RaftThreadService {
         logger.warn({ audit: 'refused', client: address, reason }, 'refused a server'),
     });
     this.#tls = tls;
-    const store = openRaftStore(data.storage, nodeClock, logger, () => this.wantSnapshot());
+    const { directory } = data.storage;
+    const committedBefore = readCommitNote(directory);
+    const storage = { ...data.storage, committedIndex: committedBefore?.index };
+    const store = openRaftStore(storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;
     this.#self = data.node.self.id;
-    const { directory } = data.storage;
     this.#note = new CommitNote(directory, nodeClock);
-    const raft = { ...data.node.raft, committedBefore: readCommitNote(directory) };
+    const raft = { ...data.node.raft, committedBefore };
     const { addon } = loadNativeAddon();
     const sharedMemory = new SharedMemoryAccount((bytes) => addon?.adjustExternalMemory(bytes));
     const end = new NodeEnd({

@@ -2,11 +2,14 @@ import type { Clock } from '../../base/clock.ts';
 import type { Instant, Term } from '../../base/ids.ts';
 
 /** The size of a lease in shared memory. */
-const LEASE_BYTES = 24;
+const LEASE_BYTES = 32;
 
 /**
  * The leader's lease, stored in shared memory. The Raft thread sets it, and the main thread checks
  * it before every read without exchanging a message. Both threads use the same clock.
+ *
+ * The lease also expires by the wall clock. After the machine has been suspended, the main thread
+ * may serve a read before the Raft thread has noticed the suspension.
  *
  * A lease is tagged with its term, because the main thread may lag behind the Raft thread. This
  * server may have lost leadership and regained it in a later term without the main thread knowing
@@ -15,6 +18,7 @@ const LEASE_BYTES = 24;
 export class SharedLease {
   readonly memory: SharedArrayBuffer;
   readonly #until: Float64Array;
+  readonly #untilWallMs: Float64Array;
   readonly #term: Float64Array;
   /**
    * A memory fence: atomic operations on this field order the accesses to `#until` and `#term`.
@@ -31,12 +35,14 @@ export class SharedLease {
     this.#until = new Float64Array(this.memory, 0, 1);
     this.#term = new Float64Array(this.memory, 8, 1);
     this.#fence = new Int32Array(this.memory, 16, 1);
+    this.#untilWallMs = new Float64Array(this.memory, 24, 1);
     if (memory === undefined) this.#until[0] = Number.NEGATIVE_INFINITY;
   }
 
   /** Grants the lease for `term` until the given time. A time in the past revokes it. */
-  set(until: Instant, term: Term): void {
+  set(until: Instant, term: Term, untilWallMs = Number.POSITIVE_INFINITY): void {
     this.#term[0] = term;
+    this.#untilWallMs[0] = untilWallMs;
     Atomics.add(this.#fence, 0, 1);
     this.#until[0] = until;
     Atomics.add(this.#fence, 0, 1);
@@ -47,6 +53,7 @@ export class SharedLease {
     Atomics.load(this.#fence, 0);
     const until = this.#until[0] ?? 0;
     Atomics.load(this.#fence, 0);
+    if ((this.#clock.wallMs?.() ?? 0) >= (this.#untilWallMs[0] ?? 0)) return false;
     return this.#term[0] === term && this.#clock.now() < until;
   }
 }

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Index, Instant } from '../../base/ids.ts';
+import { nowWithSuspensions } from '../../base/suspensions.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
@@ -61,7 +62,9 @@ export class FollowerReads {
    */
   isNewerThan(ageMs: number): boolean {
     const { clock, cluster } = this.#deps;
-    const age = clock.now() - Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
+    const age =
+      nowWithSuspensions(clock) -
+      Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
     const isNewer = age <= ageMs;
     if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.inFlight) {
       this.#question.wait(nobody);
@@ -71,7 +74,7 @@ export class FollowerReads {
 
   async #ask(): Promise<void> {
     const { clock, cluster, consensus, limitMs } = this.#deps;
-    const askedAt = clock.now();
+    const askedAt = nowWithSuspensions(clock);
     await new Promise<void>((resolve, reject) => {
       const timer = clock.after(limitMs, () => reject(DqliteError.of('notLeader')));
       cluster

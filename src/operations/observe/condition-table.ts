@@ -14,6 +14,7 @@ export const conditionTable = {
   data_set_aside: { severity: 'critical', title: 'Data set aside' },
   memory_exhausted: { severity: 'critical', title: 'Memory exhausted' },
   no_spare_voter: { severity: 'warning', title: 'One failure from a stop' },
+  awaiting_admission: { severity: 'warning', title: 'Awaiting admission' },
   disk_damaged: { severity: 'warning', title: 'Disk damaged' },
   disk_nearly_full: { severity: 'warning', title: 'Disk nearly full' },
   archive_failing: { severity: 'warning', title: 'Archive failing' },

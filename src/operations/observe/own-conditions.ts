@@ -24,6 +24,8 @@ export interface OwnFacts {
   readonly archive: ArchiveStatus | undefined;
   readonly certificateEnds: CertificateEnds;
   readonly hasSetAside: boolean;
+  /** Whether the server withholds its vote because it may have lost state. */
+  readonly awaitsAdmission?: boolean;
 }
 
 const MIB = 1024 ** 2;
@@ -68,6 +70,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
     ...diskConditions(facts),
     ...memoryConditions(facts),
     ...damageConditions(facts),
+    ...admissionConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
     ...archiveConditions(facts),
   ];
@@ -135,6 +138,13 @@ function memoryConditions({ address, lacksMemory }: OwnFacts): Condition[] {
   const cause = 'it is close to its --memory-limit, so it delays or rejects SQL requests';
   const next = `reduce the load on ${address}, or restart it with a higher --memory-limit`;
   return [condition('memory_exhausted', { address, cause, next })];
+}
+
+function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[] {
+  if (!awaitsAdmission) return [];
+  const cause = 'it may have lost data, so it does not vote yet';
+  const next = `keep the other voters running until ${address} has caught up`;
+  return [condition('awaiting_admission', { address, cause, next })];
 }
 
 function damageConditions({ address, damagedPlaces }: OwnFacts): Condition[] {

@@ -79,6 +79,8 @@ export type Status = {
  * data. It is itself a valid data directory.
  */
 export type AsideStatus = {
+  /** Set if the files were damaged instead. */
+  readonly isDamaged?: true;
   readonly path: string;
   /** The id that this server had when it set the files aside. */
   readonly server: string;

@@ -1,4 +1,4 @@
-import { stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
@@ -10,7 +10,9 @@ import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
+import { commitNoteName } from '../../storage/directory/commit-note.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
+import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 
@@ -169,6 +171,9 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   const self = after.find(({ id }) => id === identity?.id);
   if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });
   await directory.markJoining(false);
+  // This log is the new cluster's history, whatever it may have lost.
+  await rm(resolve(directory.path, commitNoteName), { force: true });
+  await clearUnadmitted(new NodeDisk(), directory.path);
 }
 
 async function mustExist(path: string): Promise<void> {

@@ -13,6 +13,7 @@ const sinceHostStartMs = clockOffsetMs(hostMs, () => performance.now());
 /** The host's monotonic clock, which is consistent across all threads of the process. */
 export const nodeClock: Clock = {
   now: () => (sinceHostStartMs + performance.now()) as Instant,
+  wallMs: () => Date.now(),
   after(delayMs, run) {
     const timer = setTimeout(run, delayMs);
     return { cancel: () => clearTimeout(timer) };

@@ -12,7 +12,7 @@ import { loadMetadata, storeMetadata } from './metadata.ts';
 /** Returns whether a directory has no log, snapshot or vote. */
 export async function isFresh(disk: Disk, directory: string): Promise<boolean> {
   const names = await disk.list(directory);
-  if (names.some((name) => holdsLog(name))) return false;
+  if (hasLog(names)) return false;
   const { vote } = await loadMetadata(disk, directory, names);
   // A directory with term 1 but no log still counts as fresh. It means that `bootstrap` was
   // interrupted after it stored the term.
@@ -73,6 +73,11 @@ export function generatedServerId(address: string, nanoseconds: bigint): ServerI
 /** Generates a unique name for a new cluster. */
 export function newClusterName(): string {
   return randomBytes(8).toString('hex');
+}
+
+/** Returns whether these file names include a log segment or a snapshot. */
+export function hasLog(names: readonly string[]): boolean {
+  return names.some(holdsLog);
 }
 
 function holdsLog(name: string): boolean {

@@ -11,7 +11,8 @@ import { touch } from '../disk/node-disk.ts';
  * digits each. The log does not record which entries are committed, so without this file, a
  * restarted server would let a leader with a diverged history overwrite committed entries.
  *
- * Nothing else depends on the file, so it is never synced, and may be stale, corrupt or missing.
+ * The entry is durable in the local log, so the file also reveals a log that has lost its end. It is
+ * never synced, and may be stale, corrupt or missing.
  */
 export const commitNoteName = 'committed';
 

@@ -8,8 +8,8 @@ import { commitNoteName } from './commit-note.ts';
 import { changesFolderName, parseFileName } from './file-names.ts';
 
 /**
- * A server whose data has diverged from its cluster's moves its log and snapshots into a
- * subdirectory of the data directory:
+ * A server whose data is damaged or has diverged from its cluster's moves its log and snapshots
+ * into a subdirectory of the data directory:
  *
  *   aside.json              an `AsideRecord`, telling the next startup to begin or resume the move
  *   aside-<time>/           the former data directory, with copies of the identity and the vote
@@ -27,10 +27,12 @@ export interface AsideRecord {
   readonly at: string;
   readonly why: string;
   /**
-   * The term of the leader whose log will replace the one that was moved aside. If absent, the
-   * server restarts under a new id instead of keeping its old one.
+   * The term of the leader whose log will replace the one that diverged. Absent if the files are
+   * damaged, or if the server restarts under a new id.
    */
   readonly term?: number | undefined;
+  /** Set if the files are damaged rather than diverged, so that the cluster has lost nothing. */
+  readonly isDamaged?: true;
 }
 
 /**
@@ -110,9 +112,17 @@ export async function asideFolders(directory: string): Promise<AsideFolder[]> {
 
 function parseRecord(text: string): AsideRecord | undefined {
   try {
-    const { at, cluster, server, term, why } = JSON.parse(text);
+    const { at, cluster, isDamaged, server, term, why } = JSON.parse(text);
     const isValid = [at, server, why].every((field) => typeof field === 'string');
-    return isValid ? { server, cluster, at, why, term: Number(term) || undefined } : undefined;
+    if (!isValid) return undefined;
+    return {
+      server,
+      cluster,
+      at,
+      why,
+      term: Number(term) || undefined,
+      ...(isDamaged === true && { isDamaged }),
+    };
   } catch {
     return undefined;
   }

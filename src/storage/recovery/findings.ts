@@ -55,17 +55,21 @@ export type Repair =
     };
 
 /**
- * The advice shown to the operator for corruption that this server cannot repair, because the data
- * only survives in a backup of the file or on the other members.
+ * The advice for corruption that cannot be repaired from this directory alone. An older copy of a
+ * file would look intact, and silently lack acknowledged writes.
  */
 export const rejoin =
-  'Restore the file from a copy; or remove this server from the cluster, empty the directory and let it join again';
+  'Leave the files as they are: if the other servers have a leader, this server sets them aside at startup to join again';
+
+/** Replaces `rejoin` when no other server can repair this one. */
+export const onlyCopyAdvice =
+  'This directory may hold the only copy of the data, so keep it as it is. Rebuild the server in a new directory, from the backup archive (`dqlited restore`) or from the files of another member (`dqlited recover`)';
 
 /**
  * The advice shown to the operator for corruption that `--auto-recovery` could get past by
  * truncating the log.
  */
-export const rejoinOrCut = `${rejoin}. With --auto-recovery the log is cut here, which may lose acknowledged writes`;
+export const rejoinOrCut = `${rejoin}. To read the data that precedes the damage, copy the whole directory and use --auto-recovery on the copy only: it cuts the log here, which may lose acknowledged writes`;
 
 /** Logs what recovery found and repaired at startup. */
 export function logFinding(

@@ -1,6 +1,7 @@
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import { syncMetadata } from '../directory/metadata.ts';
+import { markUnadmitted, unadmittedName } from '../directory/unadmitted.ts';
 import { StorageError } from '../errors.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
@@ -12,6 +13,8 @@ import { type Scan, type ScanOptions, scan } from './scan.ts';
 export interface Recovered extends Scan {
   /** The files that existed before the repairs. */
   readonly names: readonly string[];
+  /** See `Loaded.awaitsAdmission`. */
+  readonly awaitsAdmission: boolean;
 }
 
 /**
@@ -38,11 +41,22 @@ export async function recover(
   const data = onSnapshot && meta && checkpoint.read(meta);
   if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
   const behindCheckpoint = await (quick ?? scanQuickly(store, meta));
-  const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store));
+  let awaitsAdmission = names.includes(unadmittedName);
+  const losesEntries = async (): Promise<void> => {
+    if (store.hasOtherVoters !== true) return;
+    await markUnadmitted(disk, directory);
+    awaitsAdmission = true;
+  };
+  const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store, losesEntries));
+  const { committedIndex = 0 } = store;
+  if (found.log.next <= committedIndex) {
+    logger.warn({ committedIndex, lastIndex: found.log.next - 1 }, 'the end of the log is missing');
+    await losesEntries();
+  }
   for (const finding of found.findings) logFinding(logger, finding);
   await applyRepairs(disk, directory, found.repairs, nanosecondsOf(clock));
   if (!found.fromCheckpoint) await checkpoint.drop();
-  return { ...found, names };
+  return { ...found, names, awaitsAdmission };
 }
 
 /**
@@ -79,7 +93,10 @@ async function scanQuickly(
  * are applied and the scan is repeated once.
  * @throws StorageError if the directory is corrupt
  */
-async function scanFromSnapshot(store: DiskRaftStoreOptions): Promise<Scan> {
+async function scanFromSnapshot(
+  store: DiskRaftStoreOptions,
+  beforeCut: () => Promise<void>,
+): Promise<Scan> {
   const { disk, directory, autoRecovery, clock, logger } = store;
   const { trailingBytes: retainedBytes = Number.POSITIVE_INFINITY } = store;
   const trailingBytes = store.isArchived ? retainedBytes : Math.min(retainedBytes, mostBytesBefore);
@@ -88,6 +105,7 @@ async function scanFromSnapshot(store: DiskRaftStoreOptions): Promise<Scan> {
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
   if (autoRecovery && remedy !== undefined) {
     for (const finding of found.findings) logFinding(logger, finding);
+    await beforeCut();
     await applyRepairs(disk, directory, remedy, nanosecondsOf(clock));
     found = await scan(options);
   }

@@ -3,6 +3,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import { snapshotFormat } from '../../protocol/snapshot-content.ts';
 import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
+import { rejoin } from '../recovery/findings.ts';
 import {
   blockLength,
   decodeFrameHeader,
@@ -10,13 +11,6 @@ import {
   type FrameHeader,
   frameMagic,
 } from './lz4-frame.ts';
-
-/**
- * The advice for a corrupt snapshot. Recovery falls back to an older one automatically where it
- * can.
- */
-const nextStep =
-  'Restore the file from a copy; or remove this server from the cluster, empty the directory and let it join again';
 
 /**
  * Reads a snapshot's data file. This is an LZ4 frame, or the raw contents if it was written by a C
@@ -53,11 +47,11 @@ export class SnapshotReader {
       const bytes = start.subarray(0, await file.read(start, 0));
       if (bytes.length < 4 || bytes.readUInt32LE(0) !== frameMagic) {
         const isContent = bytes.length < 8 || bytes.readBigUInt64LE(0) === BigInt(snapshotFormat);
-        if (!isContent) throw new StorageError(path, 0, 'these bytes begin no snapshot', nextStep);
+        if (!isContent) throw new StorageError(path, 0, 'these bytes begin no snapshot', rejoin);
         return new SnapshotReader(path, file, hash, undefined);
       }
       const header = decodeFrameHeader(hash, bytes);
-      if (typeof header === 'string') throw new StorageError(path, 0, header, nextStep);
+      if (typeof header === 'string') throw new StorageError(path, 0, header, rejoin);
       return new SnapshotReader(path, file, hash, header);
     } catch (error) {
       await file.close();
@@ -161,7 +155,7 @@ export class SnapshotReader {
   }
 
   #damaged(offset: number, what: string): StorageError {
-    return new StorageError(this.path, offset, what, nextStep);
+    return new StorageError(this.path, offset, what, rejoin);
   }
 }
 

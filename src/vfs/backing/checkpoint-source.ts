@@ -260,6 +260,10 @@ export class CheckpointSource implements PageSource {
     for (const slot of this.#slotAt) if (slot !== 0) this.#pool.sources.forget(slot);
   }
 
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
   /**
    * Like `close`, but for shutdown. It does not clear the on-disk location of each page, because
    * doing that for millions of pages would take more than a second.

@@ -1,0 +1,87 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import type { Dial } from '../../../packages/client/src/socket.ts';
+import { Cluster } from '../../admin/cluster.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Config } from '../../operations/settings/config.ts';
+import { majority } from '../../raft/quorum.ts';
+import type { Identity } from '../../storage/directory/app-files.ts';
+import type { DataDirectory } from '../../storage/directory/directory.ts';
+import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted.ts';
+import type { Disk } from '../../storage/disk/disk.ts';
+import { onlyCopyAdvice, rejoin } from '../../storage/recovery/findings.ts';
+import { markDamaged } from './renew.ts';
+
+const ASK_TIMEOUT_MS = 3000;
+const RETRY_MS = 250;
+
+export interface SelfRepairDependencies {
+  readonly config: Pick<Config, 'cluster' | 'join'>;
+  readonly identity: Identity;
+  readonly directory: DataDirectory;
+  readonly disk: Disk;
+  readonly dial: Dial;
+  readonly logger: Logger;
+  readonly onWaiting?: ((because: string) => void) | undefined;
+}
+
+/**
+ * Prepares a member whose files are damaged to start without them. The files stay in place until
+ * the other members have a leader, which shows that they have every committed entry.
+ * @throws `damage`, with advice for the operator, if no such leader can admit this server
+ */
+export async function prepareSelfRepair(
+  deps: SelfRepairDependencies,
+  damage: Error,
+): Promise<void> {
+  const { config, directory, disk, identity, logger } = deps;
+  const [why = ''] = damage.message.split(`. ${rejoin}`);
+  const members = (await directory.cluster()) ?? [];
+  const voters = members.filter(({ role }) => role === 'voter');
+  const otherVoters = voters.filter(({ id }) => id !== identity.id);
+  const known = [
+    ...members.map(({ address }) => address),
+    ...(config.join ?? config.cluster ?? []),
+  ];
+  const others = [...new Set(known)].filter((address) => address !== identity.address);
+  // A server that is still catching up may know only an early member list.
+  const isDispensable =
+    otherVoters.length >= majority(voters.length) ||
+    (others.length > 0 && (await isUnadmitted(disk, directory.path)));
+  if (!isDispensable || !(await isListedByLeader(deps, others, why))) {
+    damage.message = damage.message.replace(rejoin, onlyCopyAdvice);
+    throw damage;
+  }
+  await markUnadmitted(disk, directory.path);
+  await markDamaged(directory, why);
+  logger.warn(
+    { damage: why },
+    'setting the damaged files aside, and fetching the data from the leader',
+  );
+}
+
+/** Waits until `servers` have a leader, and returns whether it lists this server as a member. */
+async function isListedByLeader(
+  { dial, identity, logger, onWaiting }: SelfRepairDependencies,
+  servers: readonly string[],
+  damage: string,
+): Promise<boolean> {
+  const cluster = new Cluster(servers, dial);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const { members } = await cluster.members(AbortSignal.timeout(ASK_TIMEOUT_MS));
+      return members.some(({ id }) => id === identity.id);
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      if (attempt === 1) {
+        const because = `its files are damaged, and it can repair them only when the other servers have a leader: start ${servers.join(', ')}, and keep this data directory as it is`;
+        logger.warn(
+          { because, damage, reason: error.message },
+          'this server waits for its cluster',
+        );
+        onWaiting?.(because);
+      }
+    }
+    await pause(RETRY_MS);
+  }
+}

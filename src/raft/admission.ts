@@ -1,0 +1,66 @@
+import type { Random } from '../base/random.ts';
+import { type Admission, type Core, currentTerm } from './core.ts';
+import type { AppendEntries } from './messages.ts';
+import type { Progress } from './progress.ts';
+import type { Index } from './types.ts';
+
+/*
+ * A server that has lost state may have forgotten votes, entries and its term. It could elect a
+ * leader that lacks committed entries, or give a deposed leader a quorum. It therefore replicates,
+ * but neither votes nor counts toward a quorum, until a leader admits it:
+ *
+ * 1. The server puts a nonce in its responses.
+ * 2. The leader appends a barrier and commits it without the server. This proves that the leader
+ *    is current. It also defeats any candidate that holds a forgotten vote, since that candidate
+ *    lacks the barrier.
+ * 3. Once the server has the barrier, and so every committed entry, the leader echoes the nonce.
+ */
+
+export function newAdmission(random: Random): Admission {
+  return { nonce: random.int(1, 2 ** 31 - 1), leader: undefined };
+}
+
+/** Must be called on a follower for each AppendEntries from the current leader. */
+export function noteAdmission(core: Core, message: AppendEntries): void {
+  const { admission } = core;
+  if (admission === undefined) return;
+  const { admits, leaderCommit, prevIndex, term, wantsStanding } = message;
+  if (admits === admission.nonce) admit(core);
+  else if (admission.leader?.term !== term) {
+    const catchUpTo = wantsStanding ? undefined : (Math.max(prevIndex, leaderCommit, 1) as Index);
+    admission.leader = { term, catchUpTo };
+  }
+}
+
+/**
+ * C servers and releases before 0.4.0 admit nobody. Under such a leader, a follower votes again
+ * once it has all the entries that the leader expected it to have.
+ */
+export function admitIfCaughtUp(core: Core): void {
+  const leader = core.admission?.leader;
+  if (leader?.catchUpTo === undefined || leader.term !== currentTerm(core)) return;
+  if (core.log.durableIndex >= leader.catchUpTo) admit(core);
+}
+
+function admit(core: Core): void {
+  core.admission = undefined;
+  core.outbox.admit(core.vote);
+}
+
+/**
+ * Records the nonce in a follower's response, or 0 if it has none. Returns true if this begins an
+ * admission, in which case the leader must append a barrier.
+ */
+export function beginsAdmission({ log }: Core, progress: Progress, nonce: number): boolean {
+  progress.awaitsAdmission = nonce !== 0;
+  progress.isEchoDue = nonce !== 0;
+  if (nonce === 0 || nonce === progress.admissionNonce) return false;
+  progress.admissionNonce = nonce;
+  progress.admissionIndex = (log.lastIndex + 1) as Index;
+  return true;
+}
+
+/** Returns whether the leader's next message should admit this follower. */
+export function mayAdmit({ commitIndex }: Core, progress: Progress): boolean {
+  return progress.isEchoDue && Math.min(commitIndex, progress.match) >= progress.admissionIndex;
+}
