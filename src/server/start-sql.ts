@@ -45,7 +45,7 @@ export function startSql(
   // The main thread's SQLite engine lives as long as the server, and its memory never shrinks, so
   // cap it at a fixed share of the memory budget.
   const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
-  const newEngine = loadEngine(compiled, { ...limits, mayGrow });
+  const newEngine = loadEngine(compiled, { ...limits, mayGrow, now: nodeClock.now });
   let engine = newEngine();
   return {
     engine,

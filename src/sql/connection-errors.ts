@@ -21,15 +21,19 @@ export function expandsTooMuch(error: unknown): boolean {
  * limit. Otherwise returns undefined.
  */
 export function limitError(
-  { core, file }: CoreConnection,
+  { confinement, core, file }: CoreConnection,
   code: number,
   doing: FailurePhase,
 ): DqliteError | undefined {
+  // The budget ends a compilation through the allocator, the authorizer or the progress handler.
+  const overBudget = core.compileBudget.takeRefusal();
+  if (doing === 'compile' || code === resultCode.noMemory) {
+    if (overBudget === 'stopped') return DqliteError.of('interrupted');
+    if (overBudget === 'exhausted') return DqliteError.of('tooDeep', whatExpands);
+  }
   switch (code) {
     case resultCode.noMemory: {
-      const refusal = core.compileBudget.takeRefusal();
-      if (refusal === 'stopped') return DqliteError.of('interrupted');
-      if (refusal === 'exhausted') return DqliteError.of('tooDeep', whatExpands);
+      if (confinement.hasStopped) return DqliteError.of('interrupted');
       return core.build.stackGuard.takeRefusal()
         ? DqliteError.of('tooDeep', whatNests)
         : outOfMemory(core);

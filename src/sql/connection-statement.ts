@@ -40,7 +40,6 @@ export class SqliteStatement implements Statement {
   readonly parameterCount: number;
   connectionBound: boolean;
   readonly controls: boolean;
-  readonly hasLongSteps: boolean;
   readonly volatile: boolean;
   readonly analyzes: boolean;
   readonly confirms: boolean;
@@ -67,18 +66,20 @@ export class SqliteStatement implements Statement {
    * the count changes, the cache is stale.
    */
   #shapeOf = 0;
+  /** See `StopChecks.programBytes`. */
+  #programBytes: number;
 
   /** @param sql the client's original SQL, if SQLite compiled something else in its place */
   constructor(connection: CoreConnection, pointer: number, isPragma: boolean, sql?: Uint8Array) {
     this.#sql = sql;
     this.#connection = connection;
     this.#pointer = pointer;
+    this.#programBytes = connection.core.checks.programBytes;
     const { api } = connection.core.build;
     this.readOnly = api.sqlite3_stmt_readonly(pointer) !== 0;
     this.parameterCount = api.sqlite3_bind_parameter_count(pointer);
     this.connectionBound = connection.uses.bound;
     this.controls = connection.uses.controls;
-    this.hasLongSteps = connection.uses.hasLongSteps;
     this.volatile = connection.uses.volatile;
     this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
@@ -137,6 +138,7 @@ export class SqliteStatement implements Statement {
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
     const { length } = value;
+    this.#connection.confinement.noteValue(length);
     this.#bound(this.#api().sqlite3_bind_text(this.#live(), index, pointer, length, transient));
   }
 
@@ -145,6 +147,7 @@ export class SqliteStatement implements Statement {
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
     const { length } = value;
+    this.#connection.confinement.noteValue(length);
     this.#bound(this.#api().sqlite3_bind_blob(this.#live(), index, pointer, length, transient));
   }
 
@@ -181,7 +184,7 @@ export class SqliteStatement implements Statement {
     const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;
-    const code = core.step(this.#live());
+    const code = core.step(this.#live(), this.#connection);
     // If SQLite has recompiled the statement, it may fire a new trigger.
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
@@ -232,7 +235,7 @@ export class SqliteStatement implements Statement {
     const { packer } = core;
     if (packer?.fits(shape) !== true) return valueByValue(this, onRow);
     this.#willStep();
-    const code = core.packRows(packer, this.#live(), shape, onRow, limitBytes);
+    const code = core.packRows(this.#connection, this.#live(), shape, onRow, limitBytes);
     const end = code === limitReached ? 'limit' : this.#onRow(code) ? 'row' : 'done';
     return { rowCount: packer.appendTo(to), end };
   }
@@ -289,6 +292,7 @@ export class SqliteStatement implements Statement {
     const { file } = connection;
     file.hasInterrupted = false;
     connection.refreshSchema();
+    connection.confinement.admitProgram(this.#programBytes);
     if (!file.idle) return;
     connection.uses.begin('run');
     file.hasCommitted = false;
@@ -296,14 +300,21 @@ export class SqliteStatement implements Statement {
   }
 
   #onRow(code: number): boolean {
-    const { hasCommitted, hasInterrupted } = this.#connection.file;
+    const { confinement, core, file } = this.#connection;
+    const { hasCommitted } = file;
+    const hasInterrupted =
+      file.hasInterrupted || (confinement.hasStopped && this.readOnly && !this.controls);
+    // SQLite may have recompiled the statement.
+    this.#programBytes = Math.max(this.#programBytes, core.checks.programBytes);
     const wasPartial = this.#connection.discardPartialSchema();
     const hasEnded = code === resultCode.row || code === resultCode.done;
-    // Report the interrupt explicitly. PRAGMA integrity_check carries on after an interrupted page
-    // read, and would otherwise report that page as corrupt.
+    // Report the interrupt explicitly. PRAGMA integrity_check carries on after an interrupt,
+    // and would otherwise report a page or a virtual table as corrupt.
     if (hasEnded && hasInterrupted && !hasCommitted) throw DqliteError.of('interrupted');
     if (code === resultCode.row) return true;
     if (code === resultCode.done) return false;
+    // Do not let a check that this statement made due interrupt the statements that clean up.
+    core.meter.reset();
     const failure = wasPartial ? DqliteError.of('interrupted') : this.#connection.failure();
     releaseLeftoverSnapshot(this.#connection);
     throw failure;

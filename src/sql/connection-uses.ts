@@ -33,16 +33,6 @@ const ownFunctions: ReadonlySet<string> = new Set([
   'last_insert_rowid',
 ]);
 
-/**
- * Built-in functions that can run for a long time within a single VM step, during which the
- * progress handler is not called. Their cost grows with the length of their arguments or result.
- * The functions that this server adds check the time themselves (see functions/meter.ts).
- */
-const longFunctions: ReadonlySet<string> = new Set(
-  `char concat concat_ws format glob group_concat hex highlight instr like lower ltrim printf quote randomblob
-  replace rtrim snippet string_agg trim unhex upper zeroblob`.split(/\s+/),
-);
-
 /** Non-deterministic SQL functions. */
 const volatileFunctions: ReadonlySet<string> = new Set(
   `random randomblob date time datetime julianday strftime unixepoch timediff current_date current_time
@@ -82,8 +72,6 @@ export class ConnectionUses {
   bound = false;
   /** True if the current statement begins or ends a transaction or savepoint. */
   controls = false;
-  /** True if a single VM step of the current statement can take a long time. */
-  hasLongSteps = false;
   /**
    * True if the current statement may return a different result when rerun on the same data,
    * because it uses the clock or random numbers.
@@ -149,7 +137,6 @@ export class ConnectionUses {
     this.#isRunning = what === 'run';
     this.bound = false;
     this.controls = false;
-    this.hasLongSteps = false;
     this.volatile = false;
     this.analyzes = false;
     this.confirms = false;
@@ -250,7 +237,6 @@ export class ConnectionUses {
 
   #noteFunction(name: string): void {
     this.bound ||= ownFunctions.has(name);
-    this.hasLongSteps ||= longFunctions.has(name) || name.startsWith('json');
     this.volatile ||= volatileFunctions.has(name);
     this.namesVectorIndex ||= name === 'libsql_vector_idx';
   }

@@ -10,6 +10,7 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
+import { Confinement } from './confinement.ts';
 import {
   corruptionError,
   endlessSchema,
@@ -45,13 +46,6 @@ import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';
 
-/**
- * The number of VM steps between calls to the progress handler while `Connection.confined` is set,
- * that is, while the statement uses potentially slow SQL functions on the main thread. It is low
- * because each step may then take several microseconds.
- */
-const stepsWhileConfined = 32;
-
 interface CompiledText {
   /** The `sqlite3_stmt *`, 0 if the text held no statement, or -1 if compilation failed. */
   readonly pointer: number;
@@ -66,6 +60,7 @@ export class SqliteConnection implements CoreConnection {
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
   readonly rebuiltTables: string[] = [];
+  readonly confinement: Confinement = new Confinement(this);
   readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
@@ -80,7 +75,6 @@ export class SqliteConnection implements CoreConnection {
   #schemaCookie: number;
   #hasPartialSchema = false;
   #allocations = maxAllocations;
-  #confined = false;
   #readOnlyFor: string | undefined;
   #closed = false;
 
@@ -448,19 +442,15 @@ export class SqliteConnection implements CoreConnection {
   }
 
   get confined(): boolean {
-    return this.#confined;
+    return this.confinement.isActive;
   }
 
   set confined(confined: boolean) {
-    if (confined === this.#confined || this.core.broken) return;
-    this.#confined = confined;
-    this.core.limitSteps(this, confined);
-    if (this.shouldStop !== undefined) {
-      this.core.watchProgress(
-        this,
-        confined ? Math.min(stepsWhileConfined, this.core.stepsPerCheck) : this.core.stepsPerCheck,
-      );
-    }
+    this.confinement.set(confined);
+  }
+
+  takeLostSnapshot(): Version | undefined {
+    return this.confinement.takeLostSnapshot();
   }
 
   get interruptsOnPageFault(): boolean {
@@ -486,8 +476,7 @@ export class SqliteConnection implements CoreConnection {
     this.shouldStop = shouldStop;
     this.file.shouldStop = shouldStop;
     const hasHandler = shouldStop !== undefined;
-    if (hadHandler !== hasHandler)
-      this.core.watchProgress(this, hasHandler ? this.core.stepsPerCheck : 0);
+    if (hadHandler !== hasHandler) this.core.watchProgress(this, hasHandler);
   }
 
   close(): void {

@@ -234,11 +234,16 @@ export interface Connection {
    */
   takeDependency(): number;
   /**
-   * While true, SQL functions accept only short arguments and patterns, which keeps every VM step
-   * short. A longer argument fails with SQLITE_TOOBIG ("string or blob too big"), and a longer
-   * pattern with "LIKE or GLOB pattern too complex".
+   * Set this before each statement that can move to an SQL thread. While it is true, a large value
+   * fails with SQLITE_TOOBIG, and the progress handler can stop SQLite in the middle of a VM step.
    */
   confined: boolean;
+  /**
+   * A stop in the middle of a VM step makes SQLite roll back the transaction, even for a read.
+   * Returns the snapshot that it had then, if any, which the caller must unpin. Call this before
+   * `confined` is next set.
+   */
+  takeLostSnapshot(): Version | undefined;
   /**
    * While true, a statement that needs a page from disk fails with SQLITE_INTERRUPT, and
    * `takeFaultedSlot` identifies the page. While false, the thread blocks on the disk read.
@@ -250,7 +255,7 @@ export interface Connection {
    */
   takeFaultedSlot(): number;
   /**
-   * Installs `shouldStop` as the progress handler, which is called every thousand VM steps. If it
+   * Installs `shouldStop` as the progress handler, which is called as `WorkMeter` decides. If it
    * returns true, the statement fails with SQLITE_INTERRUPT (9, "interrupted"), and if the
    * statement is a write, SQLite rolls back the whole transaction. `shouldStop` must not throw.
    */
@@ -284,8 +289,7 @@ export type WriteWatcher = (table: string, column: string | undefined) => void;
 
 /**
  * Returns true if the running statement must stop.
- * @param beforeLongStep true if one of the server's SQL functions is about to run for milliseconds
- * without checking again
+ * @param beforeLongStep true if SQLite may be about to run for milliseconds without checking again
  */
 export type StopCheck = (beforeLongStep?: boolean) => boolean;
 
@@ -371,8 +375,6 @@ export interface Statement extends ParameterSink {
   readonly connectionBound: boolean;
   /** True for transaction control statements, such as BEGIN, COMMIT, ROLLBACK and SAVEPOINT. */
   readonly controls: boolean;
-  /** True if a single VM step, which cannot be interrupted, may take a long time. */
-  readonly hasLongSteps: boolean;
   /**
    * True if the statement may return a different result when rerun on the same data, because it
    * uses the clock or random numbers.

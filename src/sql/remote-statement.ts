@@ -27,7 +27,6 @@ export class RemoteStatement implements Statement {
   readonly sql: Uint8Array;
   readonly details: StatementDetails;
   readonly controls = false;
-  readonly hasLongSteps = false;
   readonly volatile = false;
   readonly analyzes = false;
   readonly confirms = false;

@@ -16,7 +16,6 @@ export class ServerStatement implements Statement {
   readonly readOnly: boolean;
   readonly connectionBound = true;
   readonly controls = false;
-  readonly hasLongSteps = false;
   readonly volatile = false;
   readonly analyzes = false;
   readonly explains = false;

@@ -69,12 +69,12 @@ export function isSqliteRollback(error: DqliteError): boolean {
 }
 
 /**
- * Returns true if the error may be due only to the lower limits on argument and pattern length that
- * apply on the main thread (see `Connection.confined`).
+ * Returns true if the error may be due only to the lower limit on the size of values that
+ * applies on the main thread (see `Connection.confined`).
  */
 export function exceedsConfinement(error: unknown): boolean {
   if (!(error instanceof DqliteError)) return false;
-  return (error.wire & 0xff) === baseCode.tooBig || error.message.endsWith('pattern too complex');
+  return (error.wire & 0xff) === baseCode.tooBig;
 }
 
 function baseCodeOf(error: unknown): number | undefined {

@@ -67,13 +67,13 @@ t.test('a large schema does not count against a statement', async (t) => {
   t.equal(await (await harness.open()).query('SELECT count(*) FROM t150'), '0');
 });
 
-t.test('snippet() of a long document runs on an SQL thread', async (t) => {
+t.test('snippet() of a document with many matches runs on an SQL thread', async (t) => {
   const { a, query } = await open({ moving: 'long' });
   await a.exec(`CREATE VIRTUAL TABLE f USING fts5(a);
     INSERT INTO f VALUES ('short text'), ('long ' || replace(printf('%.*c', 3000, 'x'), 'x', 'a '))`);
   const snippet = (word) => `SELECT snippet(f, 0, '[', ']', '', 2) FROM f('${word}')`;
   t.same(await query(snippet('short')), ['[short] text', false]);
-  t.same(await query(snippet('long')), ['[long] a', true]);
+  t.same(await query(snippet('a')), ['long [a]', true]);
 });
 
 t.test('so does a change of the schema that makes SQLite expand generated columns', async (t) => {

@@ -1,8 +1,5 @@
 import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import type { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
-import { PageStore } from '../../src/vfs/page-store.ts';
-import { Database } from '../../src/vfs/versions/database.ts';
 import { engineConformance } from '../conformance/engine.ts';
 
 for (const name of engineNames) {
@@ -21,17 +18,6 @@ t.test('both builds report the order in which they store a key', (t) => {
   for (const name of engineNames) {
     const key = loadEngine(name)().storedKeyOf('t', sql);
     t.strictSame(key, [{ column: 1, collation: 'nocase', isDescending: false }], name);
-  }
-  t.end();
-});
-
-t.test('both builds have the expected layout of values and functions in memory', (t) => {
-  for (const name of engineNames) {
-    const store = new PageStore();
-    const engine = loadEngine(name)() as WasmEngine;
-    engine.connect(new Database(store, 'probed'));
-    t.equal(engine.readsRowsFromMemory, true, name);
-    t.equal(engine.guardsFunctions, true, name);
   }
   t.end();
 });

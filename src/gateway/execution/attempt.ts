@@ -91,8 +91,8 @@ export interface TooLongAttempt {
   readonly kind: 'tooLong';
   readonly stopped: Stopped;
   /**
-   * If some rows have already been sent, the database version that they were read from. The caller
-   * must unpin it.
+   * The database version that the statement must continue on, if some rows have already been sent or
+   * SQLite has released the transaction's snapshot. The caller must unpin it.
    */
   readonly pinned?: Version | undefined;
 }

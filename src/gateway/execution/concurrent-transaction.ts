@@ -72,6 +72,7 @@ export class ConcurrentTransaction {
    */
   get readsAlone(): boolean {
     const { connection, transaction } = this.#context;
+    if (connection.autocommit) return false;
     return !transaction.replay.hasWritten && connection.transactionState('any') !== 'write';
   }
 
@@ -85,7 +86,10 @@ export class ConcurrentTransaction {
    * if the lock is free and none of the pages that it read has changed.
    */
   get prefersSnapshot(): boolean {
+    const { connection, transaction } = this.#context;
     if (this.#file().changedPages !== undefined) return false;
+    // Stopping the read may have rolled back the writes (see `Connection.takeLostSnapshot`).
+    if (connection.autocommit && transaction.replay.hasWritten) return false;
     return !(this.#isUnchanged() && this.#context.writeAccess.isFree);
   }
 
@@ -250,7 +254,7 @@ export class ConcurrentTransaction {
       for (const text of texts) {
         if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
         present = text;
-        connection.confined = canMove && text.hasLongSteps;
+        connection.confined = canMove;
         drift = repeatStatement(connection, text, format, drift, repeated);
       }
     } catch (error) {

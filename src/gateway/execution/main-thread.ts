@@ -97,7 +97,7 @@ export class MainThread {
     const { record, running, transaction } = this.#context;
     const canMove = this.canMove(statement);
     running.start(canMove);
-    runsOn.confined = canMove && statement.hasLongSteps;
+    runsOn.confined = canMove;
     // Do not stop a write at a page fault inside an explicit transaction, because SQLite would roll
     // back the whole transaction.
     runsOn.interruptsOnPageFault =
@@ -135,11 +135,14 @@ export class MainThread {
     statement: Statement,
     parameters: Parameters,
   ): PageFaultAttempt | TooLongAttempt | undefined {
-    const { record, running } = this.#context;
+    const { record, running, transaction } = this.#context;
     const slot = runsOn.takeFaultedSlot();
     const isTooLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
     if (slot === 0 && !isTooLong) return undefined;
     const stopped = record.stopped({ sql: statement.sql, ...parameters });
+    const pinned = transaction.state.kind === 'local' ? runsOn.takeLostSnapshot() : undefined;
+    if (pinned !== undefined)
+      return { kind: 'tooLong', stopped: { ...stopped, version: pinned }, pinned };
     return slot === 0 ? { kind: 'tooLong', stopped } : { kind: 'pageFault', stopped, slot };
   }
 

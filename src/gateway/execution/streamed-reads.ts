@@ -150,6 +150,10 @@ export class StreamedReads {
       if (reader === undefined) record.ran(statement, parameters, true);
     } catch (error) {
       const failed = this.#afterError(read, error);
+      if (failed.kind === 'tooLong' && failed.pinned !== undefined) {
+        if (pinned !== undefined) database.unpin(pinned);
+        pinned = failed.pinned;
+      }
       result = 'stopped' in failed ? { kind: 'tooLong', stopped: failed.stopped, pinned } : failed;
     } finally {
       if (pinned !== undefined && result.kind !== 'tooLong') database.unpin(pinned);

@@ -125,7 +125,6 @@ export class TransactionRecord {
       },
       outcome: { rows: undefined, counts: undefined, failure: error.message },
       table: undefined,
-      hasLongSteps: false,
       isCheck: true,
     };
     this.#transaction.replay.add(text, false);
@@ -150,7 +149,6 @@ export class TransactionRecord {
       },
       outcome: { rows: undefined, counts: undefined, hasRow: false, failure: undefined },
       table,
-      hasLongSteps: false,
       isCheck: true,
     };
     buffer.add(text, false);
@@ -202,7 +200,7 @@ export class TransactionRecord {
     const connection = this.#connection;
     const buffer = this.#transaction.replay;
     if (preconditions === undefined || connection.autocommit) return;
-    const { controls, hasLongSteps, repeats, table } = statement;
+    const { controls, repeats, table } = statement;
     const readOnly = !isWrite(statement);
     const hasColumns = statement.columnCount > 0;
     const rows = wantsRows && hasColumns ? this.#rows.seen : undefined;
@@ -228,7 +226,6 @@ export class TransactionRecord {
       preconditions,
       outcome: { rows, counts, hasRow, failure },
       table,
-      hasLongSteps,
       isCheck,
     };
     buffer.add(text, !readOnly && !controls);

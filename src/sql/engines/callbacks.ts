@@ -28,15 +28,13 @@ type Callback = (...parameters: number[]) => number;
 
 /**
  * Creates the callbacks that SQLite invokes: the methods of `sqlite3_vfs`, `sqlite3_io_methods` and
- * `sqlite3_module`, the authorizer, and the progress handler. Their signatures are declared in
- * callbacks.wat.
+ * `sqlite3_module`, and the authorizer. Their signatures are declared in callbacks.wat.
  */
 export function callbacksFor(
   vfs: Vfs,
   memory: WasmMemory,
   host: EngineHost,
   ioMethods: number,
-  shouldStop: (connection: number) => boolean,
   compiles: CompileWatcher,
   placeholder: PlaceholderModule,
 ) {
@@ -56,7 +54,6 @@ export function callbacksFor(
       if (answer !== resultCode.ok) return answer;
       return compiles(connection, code, first, second, database) ? answer : deny;
     },
-    progress: (connection) => (shouldStop(connection) ? 1 : 0),
   } satisfies Record<string, Callback>;
   return instantiate('callbacks', callbacks) as Record<
     keyof typeof callbacks,

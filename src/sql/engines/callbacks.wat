@@ -30,9 +30,8 @@
   (func (export "xBestIndex") (import "js" "xBestIndex") (param i32 i32) (result i32))
   (func (export "xDisconnect") (import "js" "xDisconnect") (param i32) (result i32))
 
-  ;; sqlite3_set_authorizer and sqlite3_progress_handler
+  ;; sqlite3_set_authorizer
   (func (export "authorize") (import "js" "authorize") (param i32 i32 i32 i32 i32 i32) (result i32))
-  (func (export "progress") (import "js" "progress") (param i32) (result i32))
 
   ;; The file methods that take a 64-bit offset or size.
   (import "js" "xRead" (func $read (param i32 i32 i32 f64) (result i32)))

@@ -1,5 +1,20 @@
 import type { StopCheck } from '../engine.ts';
-import { allocationsPerCheck } from './stack-guard.ts';
+
+/** How many allocations, and how many calls to the authorizer, lead to a check of the budget. */
+export const allocationsPerCheck = 128;
+const actionsPerCheck = 32;
+
+/**
+ * How long the main thread may compile a statement. The time between two checks only counts up to
+ * `longestGapMs`, so that a wait for a CPU does not make a small statement look large.
+ */
+const briefMs = 20;
+const longestGapMs = 5;
+/**
+ * The same for a few definitions in the schema. It is generous, because every statement has to run
+ * on an SQL thread if the main thread cannot load the schema.
+ */
+const definitionsMs = 100;
 
 /**
  * The maximum number of allocations for compiling a statement on the main thread. It applies only
@@ -20,7 +35,8 @@ export type CompileRefusal = 'stopped' | 'exhausted';
  * Bounds the work of compiling a statement. Views and common table expressions can double a
  * statement's size at each level of nesting, and SQLite does not call the progress handler while it
  * expands them. It does allocate memory, however, so the budget counts allocations and aborts the
- * compilation by making one fail.
+ * compilation by making one fail. On the main thread it also limits the time, because name
+ * resolution and query planning can take long with few allocations.
  */
 export class CompileBudget {
   /**
@@ -32,6 +48,18 @@ export class CompileBudget {
   #limit = 0;
   #outlastsProgress = false;
   #refusal: CompileRefusal | undefined;
+  #isBrief = false;
+  #actions = 0;
+  #usedMs = 0;
+  #checkedAt: number | undefined;
+  readonly #now: (() => number) | undefined;
+  readonly #isLoadingSchema: () => boolean;
+
+  /** @param now see `EngineLimits.now` */
+  constructor(now: (() => number) | undefined, isLoadingSchema: () => boolean) {
+    this.#now = now;
+    this.#isLoadingSchema = isLoadingSchema;
+  }
 
   /**
    * Starts a budget for compiling one statement.
@@ -40,7 +68,8 @@ export class CompileBudget {
    */
   begin(shouldStop: StopCheck | undefined, allocations: number, textBytes: number): void {
     this.#shouldStop = shouldStop;
-    this.#allocations = 0;
+    this.restart();
+    this.#isBrief = allocations === briefAllocations;
     this.#limit = allocations + allocationsPerByte * textBytes;
     this.#outlastsProgress = false;
     this.#refusal = undefined;
@@ -67,11 +96,14 @@ export class CompileBudget {
   }
 
   /**
-   * Resets the allocation count while SQLite loads the schema, so that a large schema is not
+   * Resets the budget while SQLite loads the schema, so that a large schema is not
    * charged to the statement.
    */
   restart(): void {
     this.#allocations = 0;
+    this.#actions = 0;
+    this.#usedMs = 0;
+    this.#checkedAt = undefined;
   }
 
   /**
@@ -86,12 +118,22 @@ export class CompileBudget {
     this.#shouldStop = undefined;
   }
 
-  /** Called periodically by the allocator. Returns true if the allocation must fail. */
-  refuses(): boolean {
+  /** Called by the authorizer. Returns true if the compilation must fail. */
+  refusesAction(): boolean {
+    return ++this.#actions % actionsPerCheck === 0 && this.refuses(0);
+  }
+
+  /** Counts more allocations, checks the time, and returns true if the compilation must fail. */
+  refuses(allocations: number): boolean {
     if (this.#shouldStop === undefined) return false;
-    this.#allocations += allocationsPerCheck;
-    if (this.#allocations <= briefAllocations) return false;
-    if (this.#allocations > this.#limit) this.#refusal = 'exhausted';
+    const now = this.#now?.() ?? 0;
+    this.#usedMs += Math.min(now - (this.#checkedAt ?? now), longestGapMs);
+    this.#checkedAt = now;
+    this.#allocations += allocations;
+    const isLate =
+      this.#usedMs > briefMs && (this.#usedMs > definitionsMs || !this.#isLoadingSchema());
+    if (this.#allocations <= briefAllocations && !isLate) return false;
+    if (this.#allocations > this.#limit || (isLate && this.#isBrief)) this.#refusal = 'exhausted';
     else if (this.#shouldStop(true)) this.#refusal = 'stopped';
     return this.#refusal !== undefined;
   }

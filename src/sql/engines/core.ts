@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
-import { cStringLength } from '../../vfs/files/linear-memory.ts';
+import { cStringLength, latin1At } from '../../vfs/files/linear-memory.ts';
 import type { MainFile } from '../../vfs/files/main-file.ts';
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.ts';
@@ -10,6 +10,7 @@ import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
 import { isPragma } from '../authorizer.ts';
+import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
@@ -18,21 +19,18 @@ import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { CompileBudget } from './compile-budget.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
+import { findFunctions, unsupportedBuild } from './function-places.ts';
 import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
 import type { EngineLimits } from './limits.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
+import { StopChecks } from './stop-checks.ts';
 import { TextArea } from './text-area.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
 import { ioMethodsBytes, registerVfs } from './vfs-structs.ts';
+import { WorkMeter } from './work-meter.ts';
 
-// Limit ids for `sqlite3_limit`: https://www.sqlite.org/c3ref/c_limit_attached.html
-const limitId = { length: 0, likePatternLength: 8 } as const;
-/** SQLite's default limit on the length of LIKE and GLOB patterns. */
-const patternBytes = 50_000;
-const confinedBytes = 4096;
-const confinedPatternBytes = 100;
 /** SQLITE_DBSTATUS_DEFERRED_FKS */
 const deferredForeignKeys = 10;
 
@@ -58,6 +56,7 @@ export interface CoreConnection extends Connection {
   /** The `sqlite3 *`. */
   readonly pointer: number;
   readonly uses: ConnectionUses;
+  readonly confinement: Confinement;
   /** The statements that have not been finalized. */
   readonly statements: Set<Statement>;
   readonly shouldStop: StopCheck | undefined;
@@ -114,36 +113,22 @@ export class SqliteCore {
   /** The address just past the last statement that `prepare` compiled. */
   tail = 0;
   broken = false;
-  /**
-   * Encodes result rows inside the WebAssembly instance. Undefined if SQLite's memory layout for
-   * values is not recognized (see value-layout.ts).
-   */
+  /** Encodes result rows inside the WebAssembly instance. Set by `patch`. */
   packer: RowPacker | undefined;
-  /**
-   * True if the guards against deep recursion in SQL functions are installed. See
-   * `WasmEngine.guardsFunctions`.
-   */
-  guardsFunctions = false;
   /**
    * The memory held by the SQL functions that the server adds. Undefined if this build of SQLite
    * does not support adding them.
    */
   functionMemory: FunctionMemory | undefined;
-  readonly compileBudget = new CompileBudget();
-  #probed = false;
-  #compiling = false;
-  /** The VM steps that the last `prepare` has spent on loading the schema. */
-  #schemaSteps = 0;
-  /** The number of VM steps between calls to each connection's progress handler. */
-  readonly #progressSteps = new WeakMap<CoreConnection, number>();
+  readonly compileBudget: CompileBudget;
+  readonly checks: StopChecks;
+  readonly meter: WorkMeter;
+  readonly limits: EngineLimits;
   /** The open connections, keyed by their `sqlite3 *`. */
   readonly #connections = new Map<number, CoreConnection>();
   readonly #byFile = new Map<MainFile, CoreConnection>();
   readonly #callbacks: Readonly<Record<'authorize' | 'progress', number>>;
-  /** The number of VM steps between calls to the progress handler. */
-  readonly stepsPerCheck: number;
   readonly #makeConnection: MakeConnection;
-  readonly #valueBytes: number;
   /** A pointer to the string "main", which serves as both the file name and the schema name. */
   readonly #fileName: number;
   /** The address of two pointer-sized slots for the output parameters of C functions. */
@@ -157,8 +142,10 @@ export class SqliteCore {
   ) {
     this.#makeConnection = makeConnection;
     this.build = build;
-    this.#valueBytes = limits.valueBytes;
-    this.stepsPerCheck = limits.stepsPerCheck;
+    this.limits = limits;
+    this.compileBudget = new CompileBudget(limits.now, () => this.checks.isLoadingSchema);
+    this.checks = new StopChecks(this, this.#connections);
+    this.meter = new WorkMeter(build, limits, this.checks.callbacks);
     this.counts = new ConnectionCounts(build);
     const { memory } = build;
     this.replayableHost = new RepeatableHost(host);
@@ -181,17 +168,6 @@ export class SqliteCore {
     this.vfs.onPragma = (file, name, argument) =>
       this.#byFile.get(file)?.answerPragma(name, argument);
     const ioMethods = memory.allocate(ioMethodsBytes);
-    const stops = (pointer: number): boolean => {
-      const connection = this.#connections.get(pointer);
-      if (!this.#compiling) this.compileBudget.progressed();
-      else if (connection !== undefined && this.isRunning(pointer)) {
-        this.compileBudget.restart();
-        this.#schemaSteps += this.#progressSteps.get(connection) ?? 0;
-        if (this.isSchemaEndless(connection)) return true;
-      }
-      return connection !== undefined && this.mustStop(connection, false);
-    };
-    build.stackGuard.isOverBudget = () => this.compileBudget.refuses();
     const compiles: CompileWatcher = (pointer, code, first, second, database) => {
       const connection = this.#connections.get(pointer);
       if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
@@ -199,26 +175,16 @@ export class SqliteCore {
         // affect all connections rather than just this one. See like-pragma.ts.
         return false;
       }
-      if (!this.#compiling && connection?.file.hasCommitted === false) {
-        this.compileBudget.beginAgain(connection.shouldStop);
-      }
+      if (this.checks.refusesAction(connection)) return false;
       connection?.uses.note(memory, code, first, second, database);
       return connection?.mayHavePartialSchema !== true;
     };
     this.placeholder = new PlaceholderModule(build);
-    const pointers = build.install(
-      callbacksFor(
-        this.vfs,
-        memory,
-        this.replayableHost,
-        ioMethods,
-        stops,
-        compiles,
-        this.placeholder,
-      ),
-    );
+    const pointers = build.install({
+      ...callbacksFor(this.vfs, memory, this.replayableHost, ioMethods, compiles, this.placeholder),
+      progress: this.meter.tick,
+    });
     registerVfs(build, pointers, ioMethods);
-    beforeRandomFunctions(build, () => this.#beforeDraw());
     this.placeholder.setMethods(pointers);
     this.#callbacks = pointers;
     this.text = new TextArea(memory);
@@ -253,23 +219,32 @@ export class SqliteCore {
   }
 
   /**
-   * Uses the first connection to find out whether row values can be read directly from memory.
-   * Later calls do nothing.
+   * Verifies the layout of SQLite's private structures, and wraps its SQL functions. Call this once,
+   * with the instance's first connection.
+   * @throws Failure if this build of SQLite differs, since it cannot be run safely
    */
-  probeValues({ pointer }: CoreConnection): void {
-    if (this.#probed) return;
-    this.#probed = true;
-    const sql = Buffer.from(layoutProbe);
-    const statement = this.prepare(pointer, this.text.place(sql, 0), sql.length + 1);
-    if (statement <= 0) return;
-    if (this.step(statement) === resultCode.row) {
-      const stride = strideOfValues(this.build, statement);
-      if (stride > 0) {
-        this.packer = packerFor(this.build, stride);
-        this.guardsFunctions = guardFunctions(this.build);
-      }
-    }
+  patch(connection: CoreConnection): void {
+    const { build } = this;
+    const [stride = 0] = this.#probe(connection, layoutProbe, (row) => strideOfValues(build, row));
+    if (stride === 0) throw unsupportedBuild('its values have an unknown layout');
+    this.packer = packerFor(build, stride);
+    const names = this.#probe(connection, 'PRAGMA function_list', (row) =>
+      latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
+    );
+    const places = findFunctions(build, connection.pointer, new Set(names));
+    beforeRandomFunctions(build, places, () => this.#beforeDraw());
+    guardFunctions(build, places);
+    this.meter.wrap(places);
+  }
+
+  #probe<Row>(connection: CoreConnection, text: string, read: (statement: number) => Row): Row[] {
+    const sql = Buffer.from(text);
+    const statement = this.prepare(connection.pointer, this.text.place(sql, 0), sql.length + 1);
+    if (statement <= 0) throw connection.failure('compile');
+    const rows: Row[] = [];
+    while (this.step(statement) === resultCode.row) rows.push(read(statement));
     this.finalize(statement);
+    return rows;
   }
 
   /**
@@ -301,7 +276,7 @@ export class SqliteCore {
    * not notice b-tree pages with several parents, so a few corrupt pages can yield billions of rows.
    */
   isSchemaEndless({ database, file }: CoreConnection): boolean {
-    const steps = this.#schemaSteps - spareSchemaSteps;
+    const steps = this.checks.schemaSteps - spareSchemaSteps;
     return steps > 0 && steps > Math.max(file.sizeBytes, database.head.pageCount * pageBytes);
   }
 
@@ -313,16 +288,14 @@ export class SqliteCore {
     const stops =
       connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
     if (stops && connection.ignoresSchemaErrors) connection.file.hasInterrupted = true;
+    if (stops && connection.confined) connection.confinement.hasStopped = true;
     return stops;
   }
 
-  /**
-   * Makes SQLite call the connection's `shouldStop` every `steps` VM steps. 0 disables the calls.
-   */
-  watchProgress(connection: CoreConnection, steps: number): void {
-    const { pointer } = connection;
-    this.#progressSteps.set(connection, steps);
+  /** Enables or disables the calls to the connection's `shouldStop` between VM steps. */
+  watchProgress({ pointer }: CoreConnection, isOn: boolean): void {
     const { api } = this.build;
+    const steps = isOn ? this.meter.stepsPerTick : 0;
     api.sqlite3_progress_handler(pointer, steps, this.#callbacks.progress, pointer);
   }
 
@@ -360,20 +333,6 @@ export class SqliteCore {
   }
 
   /**
-   * If `confined` is true, lowers SQLite's limits on the length of values and LIKE patterns, which
-   * keeps every VM step short. Otherwise restores the normal limits.
-   */
-  limitSteps({ pointer }: CoreConnection, confined: boolean): void {
-    const { api } = this.build;
-    api.sqlite3_limit(pointer, limitId.length, confined ? confinedBytes : this.#valueBytes);
-    api.sqlite3_limit(
-      pointer,
-      limitId.likePatternLength,
-      confined ? confinedPatternBytes : patternBytes,
-    );
-  }
-
-  /**
    * Compiles a statement and sets `tail`. Returns the `sqlite3_stmt *`, 0 if there was no
    * statement, or -1 on error.
    */
@@ -382,15 +341,16 @@ export class SqliteCore {
     const { api, memory } = this.build;
     const results = this.#results;
     let code: number;
-    this.#compiling = true;
+    this.checks.compiling = connection;
+    this.checks.programBytes = 0;
     // SQLite also calls the progress handler while it compiles a long statement, so allow for that.
-    this.#schemaSteps = -lengthWithNul;
+    this.checks.schemaSteps = -lengthWithNul;
     try {
       code = api.sqlite3_prepare_v3(connection, start, lengthWithNul, 0, results, results + 4);
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
-      this.#compiling = false;
+      this.checks.compiling = 0;
       this.compileBudget.end();
     }
     if (code !== resultCode.ok) return -1;
@@ -398,13 +358,19 @@ export class SqliteCore {
     return memory.readUint32(results);
   }
 
-  step(statement: number): number {
+  /** @param on the statement's connection. If omitted, its `Confinement` never fails an allocation */
+  step(statement: number, on?: CoreConnection): number {
     this.#check();
+    const { checks } = this;
+    const { connection, statement: outer } = checks;
+    checks.programBytes = 0;
+    checks.track(on, statement);
     try {
       return this.build.api.sqlite3_step(statement);
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
+      checks.track(connection, outer);
       this.compileBudget.end();
     }
   }
@@ -413,18 +379,23 @@ export class SqliteCore {
    * Steps a statement and encodes its rows inside the WebAssembly instance. See `RowPacker.run`.
    */
   packRows(
-    packer: RowPacker,
+    on: CoreConnection,
     statement: number,
     shape: RowShape,
     onRow: boolean,
     limitBytes: number,
   ): number {
     this.#check();
+    const { checks, packer } = this;
+    assert(packer !== undefined, 'the engine is patched');
+    checks.programBytes = 0;
+    checks.track(on, statement);
     try {
       return packer.run(statement, shape, onRow, limitBytes);
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
+      checks.track(undefined, 0);
       this.compileBudget.end();
     }
   }
@@ -568,7 +539,7 @@ export class SqliteCore {
    * its work, and stopping then would fail the statement but leave its changes in the transaction.
    */
   #canStop(connection: number): boolean {
-    return this.#compiling || this.isRunning(connection);
+    return this.checks.isCompiling || this.isRunning(connection);
   }
 
   /** Returns true if any statement on this `sqlite3 *` has started and not yet finished. */

@@ -1,12 +1,13 @@
 import type { SqliteBuild } from './build.ts';
-import { type BuiltInFunction, placeOf } from './function-places.ts';
+import { type FunctionPlace, indexOfFunction } from './function-places.ts';
 import { instantiate } from './small-modules.ts';
 import { valueFlag, valueLayout } from './value-layout.ts';
 
 /**
  * An SQL function that recurses once for each occurrence of certain characters in its arguments.
  */
-interface DeepFunction extends BuiltInFunction {
+interface DeepFunction {
+  readonly name: string;
   /**
    * The index of the first argument to check. Every second argument from there on is checked too.
    */
@@ -22,7 +23,6 @@ const deepFunctions: readonly DeepFunction[] = [
     // The guard for LIKE also covers GLOB, which shares the same C function. The limit of 4000
     // wildcards leaves a margin below the 5600 that overflow the JavaScript stack.
     name: 'like',
-    argumentCount: 2,
     firstArgument: 0,
     levels: '%*',
     maxLevels: 4000,
@@ -33,7 +33,6 @@ const deepFunctions: readonly DeepFunction[] = [
     // of 1000 path levels rejects nothing useful, because SQLite cannot parse more deeply nested
     // JSON anyway.
     name: 'json_set',
-    argumentCount: -1,
     firstArgument: 1,
     levels: '.[',
     maxLevels: 1000,
@@ -44,15 +43,13 @@ const deepFunctions: readonly DeepFunction[] = [
 /**
  * Guards the SQL functions that can recurse deeply without allocating, which the stack guard cannot
  * catch. Each function's entry in the function table is replaced by a wrapper that rejects such
- * calls. Returns false if any of the functions was not found.
+ * calls.
+ * @throws Failure if a function was not found
  */
-export function guardFunctions(build: SqliteBuild): boolean {
+export function guardFunctions(build: SqliteBuild, places: readonly FunctionPlace[]): void {
   const { memory, table } = build;
-  let found = true;
   for (const deep of deepFunctions) {
-    const place = placeOf(memory, deep);
-    found &&= place !== undefined;
-    if (place === undefined) continue;
+    const place = indexOfFunction(places, deep.name);
     const { guarded } = instantiate('functionGuard', {
       memory: memory.shared,
       run: table.get(place),
@@ -64,7 +61,6 @@ export function guardFunctions(build: SqliteBuild): boolean {
     });
     table.set(place, guarded);
   }
-  return found;
 }
 
 /**

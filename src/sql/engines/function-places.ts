@@ -1,49 +1,81 @@
-import type { WasmMemory } from './wasm-memory.ts';
+import { Failure } from '../../base/errors.ts';
+import { latin1At } from '../../vfs/files/linear-memory.ts';
+import type { SqliteBuild } from './build.ts';
 
 /**
- * The field offsets of `FuncDef`, SQLite's descriptor for a built-in function (sqlite.org/src,
- * sqliteInt.h). Like the layout of values, this is not part of any public API.
+ * The fields of `FuncDef`, SQLite's descriptor of an SQL function, and of `Fts5Auxiliary`, as
+ * offsets in 32-bit words. Like the layout of values, they are not part of any public API.
  */
-const functionLayout = { argumentCountAt: 0, flagsAt: 4, functionAt: 16, nameAt: 32 } as const;
+const functionLayout = { flagsAt: 1, functionAt: 4, nameAt: 8, words: 10 } as const;
+const auxiliaryLayout = { nameAt: 1, functionAt: 3, words: 6 } as const;
 const builtInFlag = 0x80_0000;
 
-/** An upper bound on the addresses of SQLite's static data. */
+/** Upper bounds on the addresses of SQLite's static data, and of its first connection. */
 const constantsEnd = 256 * 1024;
+const firstConnectionBytes = 256 * 1024;
 
-export interface BuiltInFunction {
+/** Where the C implementation of an SQL function is in the WebAssembly function table. */
+export interface FunctionPlace {
   readonly name: string;
-  /** The argument count as declared by SQLite, or -1 for a variadic function. */
-  readonly argumentCount: number;
+  /** Several functions may share an implementation, as LIKE and GLOB do. */
+  readonly index: number;
+  /** True for an auxiliary function of FTS5, which has a different C signature. */
+  readonly isAuxiliary: boolean;
+}
+
+/** Returns the error for a build of SQLite whose functions cannot be wrapped. */
+export function unsupportedBuild(reason: string): Failure {
+  return new Failure(`this build of SQLite is not supported (${reason}): install dqlited again`);
 }
 
 /**
- * Returns the index of a built-in SQL function in the function table, or undefined if it is not
- * found.
+ * Finds the descriptors of all SQL functions in SQLite's memory.
+ * @param connection the instance's first `sqlite3 *`, before the server has added its functions
+ * @param listed the names that `PRAGMA function_list` reports, which omits internal functions
+ * @throws Failure if one of them is not found
  */
-export function placeOf(
-  memory: WasmMemory,
-  { name, argumentCount }: BuiltInFunction,
-): number | undefined {
-  const constants = Buffer.from(memory.bytes.buffer, 0, constantsEnd);
-  const { argumentCountAt, flagsAt, functionAt, nameAt } = functionLayout;
-  for (const nameStart of placesOf(constants, Buffer.from(`${name}\0`))) {
-    const pointer = Buffer.alloc(4);
-    pointer.writeUInt32LE(nameStart);
-    for (const at of placesOf(constants, pointer)) {
-      const start = at - nameAt;
-      const isFunction =
-        constants.readInt16LE(start + argumentCountAt) === argumentCount &&
-        (constants.readUInt32LE(start + flagsAt) & builtInFlag) !== 0;
-      if (isFunction) return constants.readUInt32LE(start + functionAt);
+export function findFunctions(
+  { memory, table }: SqliteBuild,
+  connection: number,
+  listed: ReadonlySet<string>,
+): FunctionPlace[] {
+  const words = new Uint32Array(memory.bytes.buffer);
+  const places: FunctionPlace[] = [];
+  const add = (start: number, layout: typeof functionLayout | typeof auxiliaryLayout): void => {
+    const index = words[start + layout.functionAt] ?? 0;
+    const pointer = words[start + layout.nameAt] ?? 0;
+    if (index === 0 || index >= table.length || pointer >= memory.bytes.length) return;
+    const name = latin1At(memory.bytes, pointer);
+    const isAuxiliary = layout === auxiliaryLayout;
+    const isFunction = listed.has(name) || /^sqlite_\w+$/.test(name);
+    if (isFunction && table.get(index)?.length === (isAuxiliary ? 5 : 3)) {
+      places.push({ name, index, isAuxiliary });
+    }
+  };
+  for (let start = 0; start < constantsEnd / 4; start++) {
+    const flags = words[start + functionLayout.flagsAt] ?? 0;
+    if ((flags & builtInFlag) !== 0) add(start, functionLayout);
+  }
+  // Extensions register their functions on each connection. Such a descriptor is on the heap, which
+  // is aligned to two words, and is directly followed by its name.
+  for (const layout of [functionLayout, auxiliaryLayout]) {
+    for (let start = connection / 4; start < (connection + firstConnectionBytes) / 4; start += 2) {
+      if (words[start + layout.nameAt] === 4 * (start + layout.words)) add(start, layout);
     }
   }
-  return undefined;
+  for (const name of listed) indexOfFunction(places, name);
+  if (listed.has('fts5') && !places.some(({ isAuxiliary }) => isAuxiliary)) {
+    throw unsupportedBuild('the auxiliary functions of FTS5 were not found');
+  }
+  return places;
 }
 
-function* placesOf(bytes: Buffer, wanted: Buffer): Generator<number> {
-  let at = bytes.indexOf(wanted, functionLayout.nameAt);
-  while (at >= 0) {
-    yield at;
-    at = bytes.indexOf(wanted, at + 1);
-  }
+/**
+ * Returns the index of an SQL function in the function table.
+ * @throws Failure if the function was not found
+ */
+export function indexOfFunction(places: readonly FunctionPlace[], name: string): number {
+  const place = places.find((one) => one.name === name);
+  if (place === undefined) throw unsupportedBuild(`its function ${name}() was not found`);
+  return place.index;
 }

@@ -10,10 +10,12 @@ export interface EngineLimits {
   /** The maximum size of a value or row (SQLITE_LIMIT_LENGTH). */
   readonly valueBytes: number;
   /**
-   * The number of VM steps between calls to the progress handler. The default corresponds to about
-   * 20 µs.
+   * The most VM steps between two checks of a statement's time (see `WorkMeter`). The default
+   * corresponds to about 20 µs.
    */
   readonly stepsPerCheck: number;
+  /** A monotonic clock in milliseconds. Without it, `CompileBudget` only counts allocations. */
+  readonly now?: (() => number) | undefined;
   /**
    * The total size of all temporary data, including temporary tables, large sorts and journals. See
    * `TemporarySpace`.

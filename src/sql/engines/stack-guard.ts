@@ -29,9 +29,6 @@ const stackInMemory = {
  */
 const reserveBytes = 448 * 1024;
 
-/** The number of allocations between calls to `StackGuard.isOverBudget`. */
-export const allocationsPerCheck = 8192;
-
 // SQLITE_CONFIG_GETMALLOC (https://www.sqlite.org/c3ref/c_config_covering_index_scan.html), and the
 // layout of the `sqlite3_mem_methods` structure that it fills in
 // (https://www.sqlite.org/c3ref/mem_methods.html).
@@ -58,11 +55,8 @@ export interface StackGuardDependencies {
  * fails.
  */
 export class StackGuard {
-  /**
-   * A hook through which another limit, the compile budget, can fail allocations in the same
-   * allocator wrapper. Returning true fails the allocation.
-   */
-  isOverBudget = (): boolean => false;
+  /** The indexes of SQLite's allocator in the function table. */
+  readonly allocator: Readonly<Record<'malloc' | 'realloc', number>>;
   /** The stack pointer when the instance is idle. */
   readonly #top: number;
   /**
@@ -87,9 +81,8 @@ export class StackGuard {
       stackPointer,
       checkedBelow: this.#top - stackInMemory.uncheckedBytes,
       refuses: (pointer: number) => (this.#refuses(pointer) ? 1 : 0),
-      allocationsPerCheck,
-      isOverBudget: () => (this.isOverBudget() ? 1 : 0),
     });
+    this.allocator = { malloc, realloc };
     table.set(malloc, guarded.guardedMalloc);
     table.set(realloc, guarded.guardedRealloc);
   }

@@ -6,7 +6,7 @@ import type { SqliteBuild } from './build.ts';
  * several calls per column.
  *
  * The layout is not part of SQLite's public API, so `strideOfValues` verifies it in each instance.
- * If it does not match, values are read through the API instead.
+ * If it does not match, the engine does not start.
  */
 export const valueLayout = {
   /** The offset of the numeric value, which is either an integer or a float. */

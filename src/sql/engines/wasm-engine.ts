@@ -26,7 +26,7 @@ export class WasmEngine implements Engine {
   readonly #added: AddedFunctions | undefined;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
-  #scratch: PagedDatabase | undefined;
+  readonly #scratch: PagedDatabase = scratchDatabase();
 
   constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
     this.build = build.name;
@@ -37,6 +37,9 @@ export class WasmEngine implements Engine {
       this.#limits,
       (...made) => new SqliteConnection(...made),
     );
+    const first = this.#core.open(this.#scratch);
+    this.#core.patch(first);
+    first.close();
     this.#added = build.extensions && new AddedFunctions(this.#core, build.extensions);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
@@ -56,22 +59,6 @@ export class WasmEngine implements Engine {
     return this.#core.build.memory.sizeBytes;
   }
 
-  /**
-   * True if rows are read directly from the instance's memory rather than value by value. Only
-   * valid after the first `connect`.
-   */
-  get readsRowsFromMemory(): boolean {
-    return this.#core.packer !== undefined;
-  }
-
-  /**
-   * True if SQL function calls that would overflow the stack are rejected. Only valid after the
-   * first `connect`.
-   */
-  get guardsFunctions(): boolean {
-    return this.#core.guardsFunctions;
-  }
-
   connect(database: PagedDatabase, use: ConnectionUse = 'session'): Connection {
     return this.#open(database, use);
   }
@@ -85,7 +72,6 @@ export class WasmEngine implements Engine {
   }
 
   #inScratch<Result>(query: (connection: CoreConnection) => Result): Result {
-    this.#scratch ??= scratchDatabase();
     const connection = this.#open(this.#scratch, 'session');
     try {
       return query(connection);
@@ -123,7 +109,6 @@ export class WasmEngine implements Engine {
     // cannot be parsed can still be opened, and then repaired, replaced, dropped or read as pages.
     connection.file.whileEmpty(() => {
       this.#core.execute(pointer, this.#settings[use]);
-      this.#core.probeValues(connection);
       this.#core.forgetSchema(connection);
     });
     this.#core.admitClients(connection);

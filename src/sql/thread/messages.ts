@@ -38,9 +38,8 @@ export interface Outcome {
 export interface RepeatedText extends BoundText {
   readonly preconditions: Preconditions;
   readonly outcome: Outcome;
-  /** These two fields have the same meaning as in `Statement`. */
+  /** See `Statement.table`. */
   readonly table: string | undefined;
-  readonly hasLongSteps: boolean;
   /**
    * True if the statement is replayed only to verify that a concurrent transaction would have seen
    * the same results on a newer version.
