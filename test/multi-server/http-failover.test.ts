@@ -156,9 +156,9 @@ t.test('a request of which a part is committed does not say that it was rolled b
   const endless =
     'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
   const texts = [
-    'PRAGMA foreign_keys = ON',
     'CREATE TEMP TABLE mine (v)',
     'INSERT INTO t VALUES (1)',
+    'VACUUM',
     endless,
     'INSERT INTO t VALUES (2)',
   ];
