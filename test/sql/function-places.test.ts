@@ -7,8 +7,10 @@ import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 const { module } = compileEngine('sqlite-wasm');
 const host = { wallClockMs: () => 0, randomBytes: () => {}, sha256: () => new Uint8Array(32) };
 
+let builds = 0;
+
 function failureOf(alter) {
-  const build = instantiateSqliteWasm(module, host);
+  const build = { ...instantiateSqliteWasm(module, host), name: `altered ${builds++}` };
   try {
     return new WasmEngine(alter(build), { host }) && undefined;
   } catch (error) {

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
-import { cStringLength, latin1At } from '../../vfs/files/linear-memory.ts';
+import { cStringLength } from '../../vfs/files/linear-memory.ts';
 import type { MainFile } from '../../vfs/files/main-file.ts';
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.ts';
@@ -19,7 +19,7 @@ import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { CompileBudget } from './compile-budget.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
-import { findFunctions, unsupportedBuild } from './function-places.ts';
+import type { PrivateLayout } from './function-places.ts';
 import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
 import type { EngineLimits } from './limits.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
@@ -27,7 +27,6 @@ import { beforeRandomFunctions } from './random-functions.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
 import { StopChecks } from './stop-checks.ts';
 import { TextArea } from './text-area.ts';
-import { layoutProbe, strideOfValues } from './value-layout.ts';
 import { ioMethodsBytes, registerVfs } from './vfs-structs.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -218,33 +217,15 @@ export class SqliteCore {
     throw DqliteError.fromSqlite(code, message);
   }
 
-  /**
-   * Verifies the layout of SQLite's private structures, and wraps its SQL functions. Call this once,
-   * with the instance's first connection.
-   * @throws Failure if this build of SQLite differs, since it cannot be run safely
-   */
-  patch(connection: CoreConnection): void {
+  /** Wraps SQLite's SQL functions. Call this once, before any statement of a client. */
+  patch({ places, stride }: PrivateLayout): void {
     const { build } = this;
-    const [stride = 0] = this.#probe(connection, layoutProbe, (row) => strideOfValues(build, row));
-    if (stride === 0) throw unsupportedBuild('its values have an unknown layout');
     this.packer = packerFor(build, stride);
-    const names = this.#probe(connection, 'PRAGMA function_list', (row) =>
-      latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
-    );
-    const places = findFunctions(build, connection.pointer, new Set(names));
     beforeRandomFunctions(build, places, () => this.#beforeDraw());
     guardFunctions(build, places);
     this.meter.wrap(places);
-  }
-
-  #probe<Row>(connection: CoreConnection, text: string, read: (statement: number) => Row): Row[] {
-    const sql = Buffer.from(text);
-    const statement = this.prepare(connection.pointer, this.text.place(sql, 0), sql.length + 1);
-    if (statement <= 0) throw connection.failure('compile');
-    const rows: Row[] = [];
-    while (this.step(statement) === resultCode.row) rows.push(read(statement));
-    this.finalize(statement);
-    return rows;
+    // Only the first instance is probed, and all must check at the same points in a simulation.
+    this.meter.reset();
   }
 
   /**

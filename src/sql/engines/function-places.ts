@@ -23,6 +23,13 @@ export interface FunctionPlace {
   readonly isAuxiliary: boolean;
 }
 
+/** What the server has to know about a build's private structures. See private-layout.ts. */
+export interface PrivateLayout {
+  /** See `strideOfValues`. */
+  readonly stride: number;
+  readonly places: readonly FunctionPlace[];
+}
+
 /** Returns the error for a build of SQLite whose functions cannot be wrapped. */
 export function unsupportedBuild(reason: string): Failure {
   return new Failure(`this build of SQLite is not supported (${reason}): install dqlited again`);

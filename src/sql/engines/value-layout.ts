@@ -5,7 +5,7 @@ import type { SqliteBuild } from './build.ts';
  * (sqlite.org/src, vdbeInt.h). It allows a row to be read directly from memory instead of with
  * several calls per column.
  *
- * The layout is not part of SQLite's public API, so `strideOfValues` verifies it in each instance.
+ * The layout is not part of SQLite's public API, so `strideOfValues` verifies it at startup.
  * If it does not match, the engine does not start.
  */
 export const valueLayout = {

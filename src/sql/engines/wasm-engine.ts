@@ -8,6 +8,7 @@ import type { CoreConnection } from './core.ts';
 import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
+import { privateLayoutOf } from './private-layout.ts';
 
 export interface EngineDependencies {
   readonly host: EngineHost;
@@ -26,7 +27,7 @@ export class WasmEngine implements Engine {
   readonly #added: AddedFunctions | undefined;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
-  readonly #scratch: PagedDatabase = scratchDatabase();
+  #scratch: PagedDatabase | undefined;
 
   constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
     this.build = build.name;
@@ -37,9 +38,7 @@ export class WasmEngine implements Engine {
       this.#limits,
       (...made) => new SqliteConnection(...made),
     );
-    const first = this.#core.open(this.#scratch);
-    this.#core.patch(first);
-    first.close();
+    this.#core.patch(privateLayoutOf(this.#core));
     this.#added = build.extensions && new AddedFunctions(this.#core, build.extensions);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
@@ -72,6 +71,7 @@ export class WasmEngine implements Engine {
   }
 
   #inScratch<Result>(query: (connection: CoreConnection) => Result): Result {
+    this.#scratch ??= scratchDatabase();
     const connection = this.#open(this.#scratch, 'session');
     try {
       return query(connection);

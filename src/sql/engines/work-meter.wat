@@ -37,6 +37,7 @@
     (global.set $workPerTick (local.get $work)))
 
   (func (export "reset")
+    (global.set $allocations (i32.const 0))
     (global.set $work (f64.const 0)))
 
   ;; Adds work, and returns 1 if a check is due.

@@ -1,0 +1,45 @@
+import { latin1At } from '../../vfs/files/linear-memory.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
+import { scratchDatabase } from '../schema-queries.ts';
+import type { CoreConnection, SqliteCore } from './core.ts';
+import { findFunctions, type PrivateLayout, unsupportedBuild } from './function-places.ts';
+import { layoutProbe, strideOfValues } from './value-layout.ts';
+
+/** All instances of a build have the same layout, so only the first is probed. */
+const layouts = new Map<string, PrivateLayout>();
+
+/**
+ * Verifies the private structures of SQLite that this server reads. Call this before the instance
+ * opens any connection.
+ * @throws Failure if this build of SQLite differs, since it cannot be run safely
+ */
+export function privateLayoutOf(core: SqliteCore): PrivateLayout {
+  const { build } = core;
+  const known = layouts.get(build.name);
+  if (known !== undefined) return known;
+  const connection = core.open(scratchDatabase());
+  const [stride = 0] = rowsOf(connection, layoutProbe, (row) => strideOfValues(build, row));
+  if (stride === 0) throw unsupportedBuild('its values have an unknown layout');
+  const names = rowsOf(connection, 'PRAGMA function_list', (row) =>
+    latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
+  );
+  const layout = { stride, places: findFunctions(build, connection.pointer, new Set(names)) };
+  connection.close();
+  layouts.set(build.name, layout);
+  return layout;
+}
+
+function rowsOf<Row>(
+  connection: CoreConnection,
+  text: string,
+  read: (statement: number) => Row,
+): Row[] {
+  const { core, pointer } = connection;
+  const sql = Buffer.from(text);
+  const statement = core.prepare(pointer, core.text.place(sql, 0), sql.length + 1);
+  if (statement <= 0) throw connection.failure('compile');
+  const rows: Row[] = [];
+  while (core.step(statement) === resultCode.row) rows.push(read(statement));
+  core.finalize(statement);
+  return rows;
+}
