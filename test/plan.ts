@@ -56,6 +56,7 @@ const longFiles = [
   'security/access/access-over-tls',
   'frontends/http/http-limits',
   'frontends/http/fast-path',
+  'frontends/http/conformance',
   'frontends/http/framing',
   'frontends/http/pipelining',
   'frontends/http/http-login',

@@ -74,7 +74,7 @@ const imports = {
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
   live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
   'frontends/http':
-    'sqlite-file changes feed sql live sessions runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
+    'sqlite-file changes feed sql live sessions runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',

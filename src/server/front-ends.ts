@@ -16,6 +16,7 @@ import { clientReading } from '../runtime/sockets/client-reading.ts';
 import { probeSockets } from '../runtime/sockets/probes.ts';
 import type { StartReading } from '../runtime/sockets/reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
+import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';
 import type { Replication } from './replication.ts';
@@ -165,6 +166,10 @@ export class FrontEnds {
       logger,
       operations,
       invitations,
+      spool: {
+        openFile: () => new NodeScratchFile(config.dataDir),
+        freeBytes: config.maxTemporarySize,
+      },
       subscriptions,
       version,
     };

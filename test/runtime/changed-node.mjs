@@ -40,6 +40,10 @@ const changes = {
     require('node:http');
     require('node:_http_common').HTTPParser.kOnBody = 99;
   },
+  'http-upgrades'() {
+    require('node:http');
+    require('node:_http_common').HTTPParser.kOnExecute = 99;
+  },
   'v8-flags'() {
     const { setFlagsFromString } = v8;
     v8.setFlagsFromString = (flag) => setFlagsFromString(flag.replace('retain-maps', 'renamed'));

@@ -6,11 +6,14 @@ const tlsHandshake = 0x16;
 
 /**
  * Detects the protocol from the first bytes of a connection. HTTP starts with an uppercase method
- * name. Anything unrecognized is passed to the dqlite protocol handler, which rejects it.
+ * name, or with an empty line (RFC 9112, section 2.2). A request with a lowercase method gets an
+ * HTTP error. Anything unrecognized is passed to the dqlite protocol handler, which rejects it.
  */
 export function spokenProtocol(first: Buffer): SpokenProtocol {
   const [byte = 0] = first;
   if (byte === tlsHandshake) return 'tls';
   const isCapital = byte >= 0x41 && byte <= 0x5a;
-  return isCapital ? 'http' : 'dqlite';
+  return isCapital || /^(\r$|\r?\n|[a-z]+ \/)/.test(first.toString('latin1', 0, 16))
+    ? 'http'
+    : 'dqlite';
 }

@@ -56,7 +56,9 @@ function answerFile(exchange: Exchange): void {
     throw new HttpError(404, 'NOT_FOUND', `the console has no file ${file}: reload the page`);
   }
   const packed = readFileSync(path);
-  const takesGzip = /\bgzip\b/.test(String(request.headers['accept-encoding']));
+  const takesGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(
+    String(request.headers['accept-encoding']),
+  );
   response.setHeader('cache-control', 'public, max-age=31536000, immutable');
   response.setHeader('vary', 'accept-encoding');
   if (takesGzip) response.setHeader('content-encoding', 'gzip');

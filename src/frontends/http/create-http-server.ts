@@ -23,6 +23,7 @@ export function createHttpServer({ server, address, requiresTls }: HttpOptions):
     ...routeTable(server, address),
     maxBodyBytes: config.maxMessageSize,
     memory: server.gateway.shared.clientMemory,
+    spool: server.spool,
     site: { hosts, origins: config.httpOrigin ?? [] },
     login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy), requiresTls),
     limits: server.gateway.shared.limits,

@@ -27,7 +27,8 @@ export function dumpRoutes(deps: DumpDependencies): readonly Route[] {
 }
 
 async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<void> {
-  const { memory, query, response } = exchange;
+  const { memory, query } = exchange;
+  const response = exchange.responseBody('text/plain; charset=utf-8');
   const preserve = query.get('preserve_row_ids') ?? 'false';
   const opening = openingOf(exchange, deps);
   const session = new ClientSession(deps.sessions, opening);
@@ -46,7 +47,6 @@ async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<v
     checkEmpty: () =>
       withDatabases(exchange, deps, (databases) => checkExists(databases, opening.database)),
     async write(piece) {
-      if (!response.headersSent) response.setHeader('content-type', 'text/plain; charset=utf-8');
       if (!response.write(piece)) await untilDrained(response);
       await yieldIfSliceExpired(piece.length);
     },

@@ -1,3 +1,4 @@
+import type { Writable } from 'node:stream';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
@@ -8,6 +9,7 @@ import type { Sender } from './login.ts';
 import type { RequestHead } from './request-head.ts';
 import type { RoundTrip } from './round-trip.ts';
 import type { SafeResponse } from './safe-response.ts';
+import type { Spool } from './spool.ts';
 import { untilDrained } from './until-read.ts';
 
 /** The path parameters of a request, keyed by their names in the route. */
@@ -34,11 +36,13 @@ export class Exchange {
    */
   readonly memory: HeldMemory;
   readonly #maxBodyBytes: number;
+  readonly #spool: Spool;
   #query: URLSearchParams | undefined;
 
   constructor(
     deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'sender' | 'trip'>,
     maxBodyBytes: number,
+    spool: Spool,
   ) {
     this.request = deps.trip.request;
     this.trip = deps.trip;
@@ -47,6 +51,7 @@ export class Exchange {
     this.sender = deps.sender;
     this.memory = deps.memory;
     this.#maxBodyBytes = maxBodyBytes;
+    this.#spool = spool;
   }
 
   /**
@@ -116,9 +121,16 @@ export class Exchange {
     return typeof text === 'string' ? this.send(text, type) : this.#sendPieces(text, type);
   }
 
+  /**
+   * Returns the stream for a finite body of unknown length. Use it instead of writing to
+   * `response`: until the stream is ended, no client can take the response for a complete one.
+   */
+  responseBody(type: string): Writable {
+    return this.trip.responseBody(type, this.#spool);
+  }
+
   async #sendPieces(pieces: Text, type: string): Promise<void> {
-    const { response } = this;
-    response.writeHead(200, { 'content-type': type });
+    const response = this.responseBody(type);
     const write = async (piece: string): Promise<void> => {
       if (!response.write(piece)) await untilDrained(response);
       await yieldIfSliceExpired(piece.length);

@@ -1,6 +1,5 @@
 import { createWriteStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -53,7 +52,8 @@ export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
  * by aborting the connection.
  */
 async function download(exchange: Exchange, deps: FileRoutesDependencies): Promise<void> {
-  const { identity, names, response } = exchange;
+  const { identity, names } = exchange;
+  const response = exchange.responseBody('application/vnd.sqlite3');
   const name = checkedName(names.name ?? '');
   if (identity.rights !== undefined && identity.rights.rightTo(nameOfText(name)) === undefined) {
     throw failureOf(DqliteError.refusal('mayNotOpen', identity.name, name));
@@ -61,7 +61,6 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
   await withDatabases(exchange, deps, async (databases) => {
     try {
       for await (const chunk of databases.file(name)) {
-        if (!response.headersSent) response.setHeader('content-type', 'application/vnd.sqlite3');
         if (!response.write(chunk)) await untilDrained(response);
         await yieldIfSliceExpired(chunk.length);
       }
@@ -77,8 +76,10 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
   const { names, request } = exchange;
   const database = checkedName(names.name ?? '');
   const onlyNew = request.headers['if-none-match'] === '*';
+  if (request.headers['content-range'] !== undefined)
+    throw malformed('send the whole file, without Content-Range');
   let warnings: string[] = [];
-  await withUpload(exchange.response.req, deps.maxFileBytes, (path) =>
+  await withUpload(exchange, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
       withSoundFile(path, signal, (file) => {
         warnings = file.warnings(database);
@@ -95,7 +96,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
  * @throws HttpError
  */
 async function withUpload(
-  request: IncomingMessage,
+  { request, trip }: Exchange,
   maxBytes: number,
   work: (path: string) => Promise<void>,
 ): Promise<void> {
@@ -114,7 +115,7 @@ async function withUpload(
     const path = join(folder, 'file');
     // Keep the request alive if writing the file fails, for example on a full disk. Destroying it
     // would close the connection before the error response could be sent.
-    const body = request.iterator({ destroyOnReturn: false });
+    const body = trip.requestBody().iterator({ destroyOnReturn: false });
     await pipeline(body, createWriteStream(path)).catch(notStored);
     await work(path);
   } finally {

@@ -3,7 +3,7 @@ import {
   type MemoryHolder,
   MemoryShare,
 } from '../../gateway/sessions/client-memory.ts';
-import { HttpError } from './http-error.ts';
+import { aborted, HttpError } from './http-error.ts';
 
 /**
  * Accounts for the memory held by one request or stream, which counts against
@@ -68,6 +68,11 @@ export function memoryUsedUp(): HttpError {
   const message =
     'the memory for clients is used up, and this one holds the most of it: try again, or see --max-client-memory';
   return new HttpError(503, 'BUSY', message);
+}
+
+/** Returns the error for a request that is evicted after its statements have started. */
+export function evicted(): HttpError {
+  return aborted('the memory for clients is used up (see --max-client-memory)');
 }
 
 function tooLarge(limitBytes: number): HttpError {

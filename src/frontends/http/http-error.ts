@@ -6,6 +6,8 @@ export class HttpError extends Error {
   readonly code: string;
   /** Additional fields for the response body. */
   readonly details: { readonly [field: string]: unknown };
+  /** The response headers that the status calls for. The values must not come from the client. */
+  readonly headers: Record<string, string> = {};
 
   constructor(
     status: number,
@@ -17,6 +19,8 @@ export class HttpError extends Error {
     this.status = status;
     this.code = code;
     this.details = details;
+    // This makes browsers prompt for a user name and password.
+    if (status === 401) this.headers['www-authenticate'] = 'Basic realm="dqlited"';
   }
 }
 
@@ -31,4 +35,15 @@ export function malformed(message: string): HttpError {
  */
 export function withErrorField({ code, details, message, status }: HttpError): HttpError {
   return new HttpError(status, code, message, { ...details, error: message });
+}
+
+/** Returns the error for a request that the server has cut short while it was running. */
+export function aborted(reason: string): HttpError {
+  const message = `${reason}: the request may or may not have been carried out`;
+  return new HttpError(500, 'OUTCOME_UNKNOWN', message);
+}
+
+/** Returns the error for a request that has not arrived in time. */
+export function timedOut(): HttpError {
+  return new HttpError(408, 'REQUEST_TIMEOUT', 'the request did not arrive in time');
 }

@@ -4,16 +4,17 @@ import type { Logger } from '../../base/logger.ts';
 import { stranger } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
+import { fallBack } from '../../runtime/process/fallbacks.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
 import type { HttpClient, HttpInput } from '../dqlite/http-client.ts';
-import { onDroppedInput } from './dropped-input.ts';
+import { watchDroppedInput } from './dropped-input.ts';
 import { Exchange } from './exchange.ts';
 import { FastConnection, type FastPathHost } from './fast-path/fast-connection.ts';
 import { loadLlhttp, RequestParser } from './fast-path/request-parser.ts';
 import { HeldMemory } from './held-memory.ts';
-import { HttpError, withErrorField } from './http-error.ts';
+import { aborted, HttpError, timedOut, withErrorField } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
-import { isParseError } from './malformed-request.ts';
+import { checkTarget, parseErrorOf, protocolErrorOf, toOriginForm } from './malformed-request.ts';
 import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
 import type { RequestHead } from './request-head.ts';
 import { announceClose, RequestQueue } from './request-queue.ts';
@@ -21,8 +22,10 @@ import { RequestWatch } from './request-watch.ts';
 import { RoundTrip } from './round-trip.ts';
 import { type Match, type Route, type RoutePattern, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
+import type { Spool } from './spool.ts';
 import { HEAD_MS, KEEP_ALIVE_MS } from './timeouts.ts';
 import {
+  isDeclinedUpgrade,
   refuseUpgrade,
   type Upgraded,
   UpgradeOnlyToWebSocket,
@@ -34,6 +37,7 @@ export interface HttpServerDependencies {
   readonly upgrades: readonly UpgradeRoute[];
   readonly maxBodyBytes: number;
   readonly memory: ClientMemory;
+  readonly spool: Spool;
   readonly site: Site;
   readonly login: HttpLogin;
   readonly limits: Pick<SessionLimits, 'maxStalledQueryMs'>;
@@ -54,6 +58,9 @@ const LINGER_MS = 1000;
 const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
 /** Matches the paths of the plain SQL API: `/`, `/NAME` and `/db/NAME`. */
 const sqlPath = /^\/(db\/)?[^/?]*\/?(\?|$)/;
+
+/** What a request's `Expect` header asks for. */
+type Expectation = 'nothing' | 'continue' | 'unknown';
 
 interface Connection {
   readonly origin: ClientOrigin;
@@ -86,6 +93,8 @@ export class HttpServer {
   #replayed: RoundTrip | undefined;
   readonly #timer: NodeJS.Timeout;
   #stopping = false;
+  /** If false, a connection is closed after a declined upgrade. See `watchDroppedInput`. */
+  #seesDroppedInput = true;
 
   constructor(deps: HttpServerDependencies) {
     this.#deps = deps;
@@ -103,15 +112,20 @@ export class HttpServer {
     Object.assign(this.#server, { httpAllowHalfOpen: true });
     // By default, Node silently ignores headers beyond a certain count. Their total size is limited.
     this.#server.maxHeadersCount = 0;
-    this.#server.on('request', (_request, response) => this.#onRequest(response, true));
-    this.#server.on('checkExpectation', (_request, response) => this.#onRequest(response, false));
+    this.#server.on('request', (_request, response) => this.#onRequest(response, 'nothing'));
+    this.#server.on('checkContinue', (_request, response) => this.#onRequest(response, 'continue'));
+    this.#server.on('checkExpectation', (_request, response) =>
+      this.#onRequest(response, 'unknown'),
+    );
     this.#server.on('upgrade', (request, _socket, head) => this.#onUpgrade(request, head));
-    this.#server.on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {
+    this.#server.on('clientError', (cause, socket) => {
       const connection = this.#connections.get(socket as Socket);
-      if (connection !== undefined && isParseError(code)) connection.requests.addParseError(code);
+      const error = parseErrorOf(cause);
+      if (connection !== undefined && error !== undefined) connection.requests.addParseError(error);
       else socket.destroy();
     });
     if (this.#llhttp === undefined) {
+      fallBack('http-parser');
       deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
     }
     this.#timer = setInterval(() => this.#checkConnections(), CHECK_MS).unref();
@@ -138,7 +152,8 @@ export class HttpServer {
     // Node calls this method after a response with `Connection: close`.
     socket.destroySoon = () => requests.close();
     socket.once('end', () => requests.endInput());
-    onDroppedInput(socket, () => requests.addEnd());
+    this.#seesDroppedInput = watchDroppedInput(socket, requests);
+    if (!this.#seesDroppedInput) fallBack('http-upgrades');
     socket.resume();
   }
 
@@ -173,33 +188,40 @@ export class HttpServer {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
     clearInterval(this.#timer);
-    for (const socket of this.#connections.keys()) socket.end();
+    for (const [socket, { requests }] of this.#connections) {
+      if (requests.current?.response.headersSent !== false) socket.end();
+      else requests.abort(aborted('the server is stopping'));
+    }
     for (const connection of this.#fastConnections) connection.end();
   }
 
   #isFast({ method = 'GET', url = '/' }: RequestHead): boolean {
+    if (!url.startsWith('/')) return false;
     const found = this.#router.find(method, pathOf(url));
     return 'route' in found && found.route.isFast === true;
   }
 
-  /** @param meetsExpectation false if the request has an `Expect` header with an unknown value */
-  #onRequest(response: SafeResponse, meetsExpectation: boolean): void {
+  #onRequest(response: SafeResponse, expectation: Expectation): void {
     const replayed = this.#replayed;
     this.#replayed = undefined;
     const connection = this.#connections.get(response.req.socket);
     if (replayed !== undefined) this.#track(connection, replayed, response);
-    else
-      connection?.requests.add(response, () => this.#start(connection, response, meetsExpectation));
+    else connection?.requests.add(response, () => this.#start(connection, response, expectation));
   }
 
-  #start(connection: Connection, response: SafeResponse, meetsExpectation: boolean): void {
+  #start(connection: Connection, response: SafeResponse, expectation: Expectation): void {
     const request = response.req;
     const trip = new RoundTrip(request);
     this.#track(connection, trip, response);
-    if (request.httpVersion === '1.1' && request.headers.host === undefined) {
-      response.writeHead(400, { connection: 'close' }).end();
-    } else if (meetsExpectation) void this.#serve(trip, connection.origin);
-    else response.writeHead(417).end();
+    trip.awaitsContinue = expectation === 'continue';
+    toOriginForm(request);
+    const error = protocolErrorOf(request);
+    const mayDropInput = !this.#seesDroppedInput && isDeclinedUpgrade(request);
+    if (error !== undefined || mayDropInput) announceClose(response);
+    if (error !== undefined) this.#fail(trip, error);
+    else if (expectation === 'unknown') response.writeHead(417).end();
+    else if (request.method === 'OPTIONS' && request.url === '*') response.writeHead(204).end();
+    else void this.#serve(trip, connection.origin);
   }
 
   #track(connection: Connection | undefined, trip: RoundTrip, response: SafeResponse): void {
@@ -212,7 +234,8 @@ export class HttpServer {
     const { request } = trip;
     const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
     try {
-      const { login, maxBodyBytes, site } = this.#deps;
+      const { login, maxBodyBytes, site, spool } = this.#deps;
+      checkTarget(request);
       refuseForeignPages(request, site);
       if (admitListedPage(trip, site)) return;
       const { route, names } = find(this.#router, request);
@@ -222,8 +245,13 @@ export class HttpServer {
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }
+      if ((request.headers['if-match'] ?? '*') !== '*') {
+        throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');
+      }
       if (sender !== undefined) trip.identity = identity;
-      await route.handle(new Exchange({ trip, names, identity, sender, memory }, maxBodyBytes));
+      await route.handle(
+        new Exchange({ trip, names, identity, sender, memory }, maxBodyBytes, spool),
+      );
     } catch (error) {
       this.#fail(trip, error);
     } finally {
@@ -243,11 +271,12 @@ export class HttpServer {
   #upgrade(connection: Connection, request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
     const { login, site } = this.#deps;
-    if (this.#stopping) {
-      socket.destroy();
-      return;
-    }
     try {
+      if (this.#stopping) throw new HttpError(503, 'BUSY', 'the server is stopping: try another');
+      toOriginForm(request);
+      const error = protocolErrorOf(request);
+      if (error !== undefined) throw error;
+      checkTarget(request);
       refuseForeignPages(request, site);
       const { route, names } = find(this.#upgrades, request);
       const sender = login.senderOf(request, connection.origin);
@@ -280,11 +309,10 @@ export class HttpServer {
     if (trip.headersSent) {
       // Abort the connection, so that the client doesn't mistake a partial response for a complete
       // one.
-      trip.destroy();
+      trip.abort(told);
       return;
     }
-    // This makes browsers prompt for a user name and password.
-    if (status === 401) trip.addHeader('www-authenticate', 'Basic realm="dqlited"');
+    for (const [name, value] of Object.entries(told.headers)) trip.addHeader(name, value);
     const body = Buffer.from(`${JSON.stringify({ code, message, ...details })}\n`);
     if (trip.isComplete) {
       trip.send(body, 'application/json', status);
@@ -304,10 +332,13 @@ export class HttpServer {
     const now = performance.now();
     const { maxStalledQueryMs } = this.#deps.limits;
     for (const connection of this.#fastConnections) connection.check(now);
-    for (const [socket, { requests, webSocket }] of this.#connections) {
+    for (const { requests, webSocket } of this.#connections.values()) {
       const { current, since } = requests;
       if (webSocket !== undefined) webSocket.tick();
-      else if (current?.mustEnd(now, maxStalledQueryMs) ?? now - since > HEAD_MS) socket.destroy();
+      else if (current !== undefined) {
+        const reason = current.reasonToEnd(now, maxStalledQueryMs);
+        if (reason !== undefined) requests.abort(reason);
+      } else if (now - since > HEAD_MS) requests.abort(timedOut());
     }
   }
 }
@@ -333,7 +364,9 @@ function find<R extends RoutePattern>(
   if ('route' in found) return found;
   if (found.length === 0) throw new HttpError(404, 'NOT_FOUND', `there is nothing at ${path}`);
   const message = `${path} takes ${found.join(' and ')}, not ${method}`;
-  throw new HttpError(405, 'WRONG_METHOD', message);
+  const error = new HttpError(405, 'WRONG_METHOD', message);
+  error.headers.allow = [...new Set(found)].join(', ').replace('GET', 'GET, HEAD');
+  throw error;
 }
 
 function pathOf(url: string): string {

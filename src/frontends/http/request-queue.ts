@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { refuseMalformed } from './malformed-request.ts';
+import { abortConnection, closingResponse } from './closing-response.ts';
+import type { HttpError } from './http-error.ts';
 import type { RequestWatch } from './request-watch.ts';
 
 /**
@@ -91,7 +92,7 @@ export class RequestQueue {
   }
 
   /** Reports a parse error after all earlier responses, and closes the connection. */
-  addParseError(code: string): void {
+  addParseError(error: HttpError): void {
     // The parser repeats its error for every further read.
     if (this.#isMalformed) return;
     this.#isMalformed = true;
@@ -99,16 +100,21 @@ export class RequestQueue {
     const response = this.current?.response;
     if (response?.req.complete === false) {
       // The error is in the body of the request in flight.
-      if (socket.writable && !response.headersSent) refuseMalformed(socket, code);
-      socket.destroy();
+      if (response.headersSent) this.close();
+      else this.abort(error);
       return;
     }
     if (this.#waiting.at(-1)?.response?.req.complete === false) this.#waiting.pop();
     const start = (): void => {
-      refuseMalformed(socket, code);
+      socket.write(closingResponse(error));
       this.close();
     };
     this.#take({ start });
+  }
+
+  /** Closes the connection now. The client receives `error`, unless a response has begun. */
+  abort(error: HttpError): void {
+    abortConnection(this.#socket, this.current?.response, error);
   }
 
   /** Closes the connection after the requests that have arrived so far. */

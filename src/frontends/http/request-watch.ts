@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { isShutOut } from '../../gateway/ports/access.ts';
+import { aborted, type HttpError, timedOut } from './http-error.ts';
 import { idleTimeMs, type RoundTrip } from './round-trip.ts';
 import { isSubscription } from './subscriptions/subscribe.ts';
 
@@ -60,14 +61,16 @@ export class RequestWatch {
   }
 
   /**
-   * Returns true if the connection must be closed. Call it every second.
+   * Returns the reason if the connection must be closed. Call it every second.
    * @param stallMs the value of --query-stall-timeout
    */
-  mustEnd(now: number, stallMs: number): boolean {
+  reasonToEnd(now: number, stallMs: number): HttpError | undefined {
     // Subscriptions check their own credentials and stalls, so that they can tell the client why
     // they are ending.
-    if (isSubscription(this.response)) return this.#isHalfClosed;
-    return this.#isBodyLate(now) || this.#hasLostCredential() || this.#hasStalled(now, stallMs);
+    if (isSubscription(this.response)) return this.#isHalfClosed ? clientGone() : undefined;
+    if (this.#isBodyLate(now)) return timedOut();
+    if (this.#hasLostCredential()) return aborted("the client's credential is no longer valid");
+    return this.#hasStalled(now, stallMs) ? clientGone() : undefined;
   }
 
   #isBodyLate(now: number): boolean {
@@ -97,7 +100,7 @@ export class RequestWatch {
   #hasStalled(now: number, stallMs: number): boolean {
     const { req, writableEnded } = this.response;
     const { bytesWritten, writableLength: unsent } = req.socket;
-    const sentBytes = bytesWritten - unsent;
+    const sentBytes = bytesWritten - unsent + this.#trip.spooledBytes;
     const waitsForClient = unsent > 0;
     const isTimed = !writableEnded && (waitsForClient || this.#isHalfClosed);
     if (!isTimed || sentBytes !== this.#sentBytes) this.#sentAt = now;
@@ -105,4 +108,8 @@ export class RequestWatch {
     const limitMs = waitsForClient ? stallMs : HALF_CLOSED_WAIT_MS;
     return limitMs > 0 && now - this.#sentAt > limitMs;
   }
+}
+
+function clientGone(): HttpError {
+  return aborted('the client has closed its side of the connection or stopped reading');
 }

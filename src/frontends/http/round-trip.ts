@@ -1,9 +1,15 @@
+import type { IncomingMessage } from 'node:http';
+import type { Writable } from 'node:stream';
 import { assert } from '../../base/assert.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
-import { type BodyLimit, readBody, takeBody } from './body/read-body.ts';
+import { type BodyLimit, bodyTooLarge, readBody, takeBody } from './body/read-body.ts';
+import { abortConnection } from './closing-response.ts';
 import type { HeldMemory } from './held-memory.ts';
+import { aborted, HttpError } from './http-error.ts';
 import type { RequestHead } from './request-head.ts';
 import type { SafeResponse } from './safe-response.ts';
+import type { Spool } from './spool.ts';
+import { SpooledBody } from './spooled-body.ts';
 import { endTogether } from './together.ts';
 
 /** A larger response is written by `node:http`, which applies backpressure. */
@@ -44,6 +50,8 @@ export class RoundTrip {
   identity: Identity | undefined;
   /** Called if the connection closes. It may also be called after the response has been sent. */
   onClose: (() => void) | undefined;
+  /** Whether the client waits for `100 Continue` before it sends the body. */
+  awaitsContinue = false;
   /** Undefined if the request began in `node:http`. */
   readonly #fastPath: FastPath | undefined;
   /** Undefined while the request is on the fast path. */
@@ -56,6 +64,7 @@ export class RoundTrip {
   #wake: (() => void) | undefined;
   /** The response that `send` has queued or written on the fast path. */
   #short: ShortResponse | undefined;
+  #spooled: SpooledBody | undefined;
 
   /** Without `fastPath`, call `attach` next. */
   constructor(request: RequestHead, fastPath?: FastPath) {
@@ -77,6 +86,32 @@ export class RoundTrip {
 
   get headersSent(): boolean {
     return this.#response?.headersSent ?? this.#short !== undefined;
+  }
+
+  /** How much of the response has been collected in a `SpooledBody`. */
+  get spooledBytes(): number {
+    return this.#spooled?.sizeBytes ?? 0;
+  }
+
+  /**
+   * Returns the request stream, and asks the client for the body if it is waiting for that. Call it
+   * after all checks that can reject the request from its head alone.
+   */
+  requestBody(): IncomingMessage {
+    if (this.awaitsContinue) this.response.writeContinue();
+    this.awaitsContinue = false;
+    return this.response.req;
+  }
+
+  /** See `Exchange.responseBody`. */
+  responseBody(type: string, spool: Spool): Writable {
+    const { response } = this;
+    response.setHeader('content-type', type);
+    if (response.req.httpVersion === '1.1') return response;
+    this.#spooled = new SpooledBody(response, spool);
+    return this.#spooled.on('error', (error) =>
+      this.abort(error instanceof HttpError ? error : aborted(error.message)),
+    );
   }
 
   /** Continues the request in `node:http`. */
@@ -108,10 +143,10 @@ export class RoundTrip {
    * @throws HttpError
    */
   readBody(limit: BodyLimit, memory: HeldMemory): Buffer | Promise<Buffer> {
-    const isTooLarge = Number(this.request.headers['content-length']) > limit.bytes;
-    if (this.#response !== undefined || isTooLarge) {
-      return readBody(this.response.req, limit, memory);
+    if (Number(this.request.headers['content-length']) > limit.bytes) {
+      return Promise.reject(bodyTooLarge(limit));
     }
+    if (this.#response !== undefined) return readBody(this.requestBody(), limit, memory);
     if (this.#body === undefined) {
       return new Promise((resolve, reject) => {
         this.#wake = () => {
@@ -166,9 +201,10 @@ export class RoundTrip {
     this.#response.end(body, encoding);
   }
 
-  /** Closes the connection without completing the response. */
-  destroy(): void {
-    (this.#response ?? this.#fastPath)?.destroy();
+  /** Closes the connection. The client receives `error`, unless the response has begun. */
+  abort(error: HttpError): void {
+    if (this.headersSent) (this.#response ?? this.#fastPath)?.destroy();
+    else abortConnection(this.response.req.socket, this.response, error);
   }
 }
 

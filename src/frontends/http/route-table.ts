@@ -28,6 +28,7 @@ import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
 import type { Route } from './route.ts';
+import type { Spool } from './spool.ts';
 import { answerTooLarge } from './sql/answer-size.ts';
 import { changesRoutes } from './subscriptions/changes-routes.ts';
 import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
@@ -47,6 +48,7 @@ export interface ServerView {
   readonly logger: Logger;
   readonly operations: Operations;
   readonly invitations: Invitations;
+  readonly spool: Spool;
   readonly subscriptions: Subscriptions;
   readonly version: string;
 }

@@ -1,6 +1,7 @@
-import { IncomingMessage, STATUS_CODES } from 'node:http';
+import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Identity } from '../../gateway/ports/access.ts';
+import { closingResponse } from './closing-response.ts';
 import type { Names } from './exchange.ts';
 import type { HttpError } from './http-error.ts';
 import type { RoutePattern } from './route.ts';
@@ -55,7 +56,9 @@ export class UpgradeOnlyToWebSocket extends IncomingMessage {
   declare [wantsUpgrade]: boolean;
 
   get upgrade(): boolean {
-    return this[wantsUpgrade] && this.headers.upgrade?.toLowerCase() === 'websocket';
+    // A WebSocket starts only with a GET, and HTTP/1.0 has no upgrades (RFC 9110, section 7.8).
+    const isPossible = this.method === 'GET' && this.httpVersion === '1.1';
+    return this[wantsUpgrade] && isPossible && this.headers.upgrade?.toLowerCase() === 'websocket';
   }
 
   set upgrade(isWanted: boolean) {
@@ -69,13 +72,6 @@ export function isDeclinedUpgrade(request: IncomingMessage): boolean {
 }
 
 /** Responds with an error and closes the connection. */
-export function refuseUpgrade(socket: Socket, { code, message, status }: HttpError): void {
-  const body = `${JSON.stringify({ code, message })}\n`;
-  const head = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
-    'connection: close',
-    'content-type: application/json',
-    `content-length: ${Buffer.byteLength(body)}`,
-  ];
-  socket.end(`${head.join('\r\n')}\r\n\r\n${body}`, () => socket.destroy());
+export function refuseUpgrade(socket: Socket, error: HttpError): void {
+  socket.end(closingResponse(error), () => socket.destroy());
 }

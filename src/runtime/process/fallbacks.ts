@@ -13,6 +13,7 @@ export const fallbacks = {
   'openssl-hooks': 'TLS records are decrypted without the addon',
   'socket-handover': 'the main thread relays peer connections',
   'http-parser': 'HTTP has no fast path',
+  'http-upgrades': 'an HTTP connection is closed after a declined upgrade',
   'v8-flags': 'the garbage collector is not fully tuned',
 } as const;
 

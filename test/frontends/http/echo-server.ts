@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { IncomingMessage } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
 import { connect as connectSecurely, createServer as createTlsServer } from 'node:tls';
 import type { Test } from 'tap';
 import { nullLogger } from '../../../src/base/logger.ts';
@@ -18,6 +19,7 @@ import { loadNativeAddon } from '../../../src/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
 import { handleOf } from '../../../src/runtime/sockets/stream-binding.ts';
 import { ClientAccess } from '../../../src/security/access/client-access.ts';
+import { NodeScratchFile } from '../../../src/storage/disk/scratch-file.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 import type { TestCertificate } from '../../support/certificates.ts';
 
@@ -98,6 +100,7 @@ export class EchoServer {
       limits: { maxStalledQueryMs: STALL_MS },
       maxBodyBytes: MAX_BODY_BYTES,
       memory: new ClientMemory(2 * MAX_BODY_BYTES, new VirtualClock(), [], () => {}),
+      spool: { openFile: () => new NodeScratchFile(tmpdir()), freeBytes: MAX_BODY_BYTES },
       site: { hosts: [], origins: ['http://listed'] },
       logger,
     });

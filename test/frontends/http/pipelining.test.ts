@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import t from 'tap';
 import { MAX_WAITING_REQUESTS } from '../../../src/frontends/http/request-queue.ts';
 import { TestAuthority } from '../../support/certificates.ts';
@@ -196,3 +197,12 @@ for (const [name, transport] of Object.entries(cases)) {
     });
   });
 }
+
+t.test('if the parser cannot be watched, a declined upgrade closes the connection', async (t) => {
+  const { HTTPParser } = createRequire(import.meta.url)('node:_http_common');
+  t.intercept(HTTPParser, 'kOnExecute', { value: 99 });
+  const client = await (await EchoServer.start(t, { reader: 'node' })).connect(t);
+  await client.send(post('/echo', 'a', offer('h2c')));
+  await untilTrue(() => client.hasEnded);
+  t.strictSame(responses(client), ['200 close']);
+});

@@ -28,12 +28,12 @@ export function inUtf8(
   if (packing !== 'identity' && (body[0] === 0x1f || !isUtf8(body.subarray(0, 16)))) {
     throw unsupported(`the body is packed with ${packing}: send it without Content-Encoding`);
   }
-  if (type.startsWith('multipart/')) {
+  if (/^multipart\//i.test(type)) {
     throw unsupported('the body is a form: send the text itself, with curl --data-binary @FILE');
   }
   const marked = markedEncoding(body);
   if (marked === 'utf-8') return body.subarray(3);
-  const charset = marked ?? /;\s?charset="?([^\s;"]+)/i.exec(type)?.[1];
+  const charset = marked ?? /;\s*charset="?([^\s;"]+)/i.exec(type)?.[1];
   if (charset === undefined || likeUtf8.test(charset)) return body;
   return inSlices(converted(body, charset, memory));
 }

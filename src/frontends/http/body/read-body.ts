@@ -23,7 +23,7 @@ const LONG_BODY_BYTES = 256 * 1024;
 const PIECE_BYTES = 200;
 
 /**
- * Reads a whole request body into memory.
+ * Reads a whole request body into memory. Its declared length must be within the limit.
  * @throws HttpError
  */
 export function readBody(
@@ -32,7 +32,6 @@ export function readBody(
   memory: HeldMemory,
 ): Promise<Buffer> {
   const announced = Number(request.headers['content-length']);
-  if (announced > limit.bytes) return Promise.reject(tooLarge(limit));
   if (request.destroyed) return Promise.reject(incomplete());
   return new Promise((resolve, reject) => {
     // Allocating up front is cheap, because the kernel commits pages only when they are written.
@@ -49,7 +48,7 @@ export function readBody(
     memory.onEviction = () => fail(memoryUsedUp());
     request.on('data', (piece: Buffer) => {
       try {
-        if (length + piece.length > limit.bytes) throw tooLarge(limit);
+        if (length + piece.length > limit.bytes) throw bodyTooLarge(limit);
         memory.take(piece.length + (whole === undefined ? PIECE_BYTES : 0));
       } catch (error) {
         return fail(error);
@@ -84,7 +83,7 @@ function incomplete(): HttpError {
   return new HttpError(400, 'BODY_INCOMPLETE', 'the request is not complete');
 }
 
-function tooLarge({ bytes, setting }: BodyLimit): HttpError {
+export function bodyTooLarge({ bytes, setting }: BodyLimit): HttpError {
   const message = `the body of the request is too large: ${setting} allows ${bytes} bytes`;
   return new HttpError(413, 'BODY_TOO_LARGE', message);
 }

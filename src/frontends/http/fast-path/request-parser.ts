@@ -164,7 +164,7 @@ function ordinaryHeaders(fields: readonly string[]): IncomingHttpHeaders | undef
   for (let i = 0; i < fields.length; i += 2) {
     const name = lowercaseName(fields[i] as string);
     // `in` also catches names such as `__proto__`.
-    if (name in headers || specialHeaders.has(name)) return undefined;
+    if (name in headers || specialHeaders.has(name) || name.includes(' ')) return undefined;
     headers[name] = fields[i + 1];
   }
   return headers.host === undefined ? undefined : headers;

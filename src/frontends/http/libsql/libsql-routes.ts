@@ -7,6 +7,7 @@ import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
 import type { Sessions } from '../../../sessions/sessions.ts';
 import { parseJson } from '../body/json.ts';
 import type { Exchange } from '../exchange.ts';
+import { evicted } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { openingFor } from '../named-database.ts';
 import { failureOf } from '../plain/failure.ts';
@@ -167,7 +168,7 @@ async function answerCursor(
   deps: LibsqlDependencies,
 ): Promise<void> {
   const { extendedCodes, maxAnswerBytes } = deps;
-  const { memory, response } = exchange;
+  const { memory, trip } = exchange;
   const opening = openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, deps);
   if (body === undefined) return;
@@ -184,8 +185,12 @@ async function answerCursor(
   // finished. The stream's state can be embedded in such an early baton only if the batch is
   // read-only, since any other batch might still change the state.
   let baton = isRead ? streams.batonOf(stream, id) : id;
-  const firstLine = (): string => `{"baton":"${baton}","base_url":null}\n`;
-  response.setHeader('content-type', 'application/json');
+  let sentBaton: string | undefined;
+  const firstLine = (): string => {
+    sentBaton = baton;
+    return `{"baton":"${baton}","base_url":null}\n`;
+  };
+  const response = exchange.responseBody('application/json');
   const size = new AnswerSize(maxAnswerBytes, memory);
   const lines = new CursorLines(response, session, {
     firstLine,
@@ -193,9 +198,9 @@ async function answerCursor(
     maxAnswerBytes,
     size,
   });
-  memory.onEviction = () => response.destroy();
+  memory.onEviction = () => trip.abort(evicted());
   const running = lines.runAll(steps).finally(() => {
-    baton = streams.keep(stream, id, response.headersSent ? baton : undefined) ?? id;
+    baton = streams.keep(stream, id, sentBaton) ?? id;
   });
   streams.lend(id, {
     opening: session.opening,

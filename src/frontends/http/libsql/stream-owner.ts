@@ -4,7 +4,7 @@ import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts
 import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
 import { headersFor } from '../forwarded-client.ts';
-import { HttpError } from '../http-error.ts';
+import { aborted, type HttpError } from '../http-error.ts';
 import { seenHeader } from '../sql/accepted-age.ts';
 import { partsOfBaton } from './baton.ts';
 import { expired } from './streams.ts';
@@ -29,7 +29,7 @@ export function ownerOf(baton: unknown, gateway: Gateway): string | undefined {
 
 /** Proxies a request to another server. */
 export async function forwardRequest(
-  { identity, request, response, sender }: Exchange,
+  exchange: Exchange,
   {
     address,
     body,
@@ -37,6 +37,7 @@ export async function forwardRequest(
   }: { readonly address: string; readonly body: Buffer; readonly database: string },
   dial: Dial,
 ): Promise<void> {
+  const { identity, request, response, sender, trip } = exchange;
   const socket = await openSocket(address, AbortSignal.timeout(CONNECT_MS), dial).catch(() => {
     throw expired();
   });
@@ -60,14 +61,13 @@ export async function forwardRequest(
   // If the client disconnects or abandons a cursor, close the connection to the server that holds
   // the stream, so that it notices too.
   response.once('close', () => socket.destroy());
+  const lost = (): HttpError => aborted('the server that has this stream was lost');
   const [answer] = (await once(outgoing, 'response').catch(() => {
-    const message =
-      'the server that has this stream was lost: the request may or may not have been carried out';
-    throw new HttpError(500, 'OUTCOME_UNKNOWN', message);
+    throw lost();
   })) as [IncomingMessage];
-  outgoing.on('error', () => response.destroy());
+  outgoing.on('error', () => trip.abort(lost()));
   const seen = answer.headers[seenHeader];
   if (seen !== undefined) response.setHeader(seenHeader, seen);
-  response.writeHead(answer.statusCode ?? 500, { 'content-type': 'application/json' });
-  answer.on('error', () => response.destroy()).pipe(response);
+  response.statusCode = answer.statusCode ?? 500;
+  answer.on('error', () => trip.abort(lost())).pipe(exchange.responseBody('application/json'));
 }

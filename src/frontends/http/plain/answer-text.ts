@@ -1,3 +1,4 @@
+import type { Writable } from 'node:stream';
 import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
@@ -102,6 +103,8 @@ export class SentText implements ResultTarget {
   readonly #exchange: Exchange;
   readonly #type: string;
   #held = '';
+  /** Undefined until the first flush. */
+  #body: Writable | undefined;
 
   /** @param type the content type */
   constructor(exchange: Exchange, type: string) {
@@ -111,8 +114,7 @@ export class SentText implements ResultTarget {
 
   async write(text: string): Promise<void> {
     this.#held += text;
-    if (this.#held.length > HELD_LENGTH && !this.#send())
-      await untilDrained(this.#exchange.response);
+    if (this.#held.length > HELD_LENGTH) await this.#flush();
     const pause = yieldIfSliceExpired(WRITE_WORK + text.length);
     if (pause !== undefined) await pause;
   }
@@ -123,20 +125,18 @@ export class SentText implements ResultTarget {
 
   restart(): boolean {
     this.#held = '';
-    return !this.#exchange.trip.headersSent;
+    return this.#body === undefined;
   }
 
   end(): void {
-    if (this.#exchange.trip.headersSent) this.#exchange.response.end(this.#held);
+    if (this.#body !== undefined) this.#body.end(this.#held);
     else this.#exchange.send(this.#held, this.#type);
   }
 
-  /** Flushes the buffer. Returns false on backpressure. */
-  #send(): boolean {
+  async #flush(): Promise<void> {
     const text = this.#held;
     this.#held = '';
-    const { response } = this.#exchange;
-    if (!response.headersSent) response.writeHead(200, { 'content-type': this.#type });
-    return response.write(text);
+    this.#body ??= this.#exchange.responseBody(this.#type);
+    if (!this.#body.write(text)) await untilDrained(this.#body);
   }
 }

@@ -1,5 +1,6 @@
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
+import { evicted } from '../held-memory.ts';
 
 /**
  * Calls `run`, and aborts the session if the client disconnects. From now on, the connection is
@@ -10,7 +11,7 @@ export async function whileConnected<T>(
   session: ClientSession,
   run: () => Promise<T>,
 ): Promise<T> {
-  memory.onEviction = () => trip.destroy();
+  memory.onEviction = () => trip.abort(evicted());
   trip.onClose = () => session.abort();
   try {
     return await run();

@@ -175,15 +175,19 @@ class HttpSubscription implements Stream, Subscription {
 
   #beforeSending(lines: number): void {
     this.#checkRights();
-    if (this.#exchange.request.method === 'HEAD' && !this.signal.aborted) {
-      this.#writer.begin();
-      this.end(undefined);
-    }
+    this.#endIfHead();
     this.signal.throwIfAborted();
     this.#subscriptions.counts[this.kind].lines += lines;
   }
 
+  #endIfHead(): void {
+    if (this.#exchange.request.method !== 'HEAD' || this.signal.aborted) return;
+    this.#writer.begin();
+    this.end(undefined);
+  }
+
   heartbeat(): void {
+    this.#endIfHead();
     if (!this.signal.aborted) this.#writer.heartbeat();
   }
 
