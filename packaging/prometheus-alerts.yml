@@ -115,6 +115,46 @@ groups:
           summary: Server {{ $labels.instance }} cannot use the backup archive
           description: Recent writes may not have been backed up. Run `dqlited status` to see the error.
 
+      - alert: DqlitedArchiveDamaged
+        expr: max by (job) (dqlited_condition{name="archive_damaged"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup archive of cluster {{ $labels.job }} is damaged
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchiveVanished
+        expr: max by (job) (dqlited_condition{name="archive_vanished"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup archive of cluster {{ $labels.job }} has vanished
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchivePredecessor
+        expr: max by (job) (dqlited_condition{name="archive_predecessor"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup archive of cluster {{ $labels.job }} lies next to that of an earlier cluster
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchiveDiffers
+        expr: max by (job) (dqlited_condition{name="archive_differs"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup archive of cluster {{ $labels.job }} differs between its members
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchiveUnencrypted
+        expr: max by (job) (dqlited_condition{name="archive_unencrypted"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup archive of cluster {{ $labels.job }} holds unencrypted objects
+          description: Run `dqlited status` to see the cause and the next step.
+
       - alert: DqlitedCertificateExpiring
         expr: dqlited_condition{name="certificate_expiring"} == 1
         labels:
