@@ -44,7 +44,7 @@ export interface ServerSettings {
   readonly dataDir?: string;
   /**
    * Permanent id of this server in the cluster.
-   * It is ignored with --cluster. Never reuse an id, even after wiping the data directory.
+   * It is ignored with --cluster.
    * Default: 1 for the first server of a cluster, generated for the others
    */
   readonly id?: number | bigint;
@@ -176,7 +176,7 @@ export interface ServerSettings {
   readonly witness?: boolean;
   /**
    * Upper bound on the usual one-way latency between servers.
-   * If you leave it unset, [failover](operations.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies. Use the same value on every server.
+   * If you leave it unset, [failover](operations.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.
    * Default: `200`
    */
   readonly networkLatency?: number | string;
@@ -252,7 +252,7 @@ export interface ServerSettings {
   readonly maxCatchUpLog?: number | string;
   /**
    * If the log is damaged, move the damaged files aside and start anyway.
-   * By default the server refuses to start. With this setting it may lose acknowledged writes, so use it only when other servers have them.
+   * By default the server repairs itself from the other members, or refuses to start if it may hold the only copy. In that case this setting may lose acknowledged writes, so use it on a copy of the data directory.
    * Default: `false`
    */
   readonly autoRecovery?: boolean;

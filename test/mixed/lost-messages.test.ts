@@ -8,7 +8,7 @@ t.setTimeout(300_000);
 
 /**
  * The servers derive their timing from this network latency: a heartbeat interval of 150 ms (1.5
- * times the latency) and a leader lease of 500 ms (5 times).
+ * times the latency).
  */
 const LATENCY_MS = 100;
 /**

@@ -46,7 +46,7 @@ export const clusterSettings = {
     fallback: 200,
     group: 'cluster',
     doc: 'Upper bound on the usual one-way latency between servers',
-    note: 'If you leave it unset, [failover](operations.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies. Use the same value on every server.',
+    note: 'If you leave it unset, [failover](operations.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.',
   }),
   fingerprintInterval: setting({
     kind: time('MS', 0, 24 * hour),

@@ -82,7 +82,7 @@ export const settings = {
     unset: '1 for the first server of a cluster, generated for the others',
     group: 'server',
     doc: 'Permanent id of this server in the cluster',
-    note: 'It is ignored with --cluster. Never reuse an id, even after wiping the data directory.',
+    note: 'It is ignored with --cluster.',
   }),
   failureDomain: setting({
     kind: unsigned64(0n),
@@ -127,7 +127,7 @@ export const settings = {
     fallback: false,
     group: 'storage',
     doc: 'If the log is damaged, move the damaged files aside and start anyway',
-    note: 'By default the server refuses to start. With this setting it may lose acknowledged writes, so use it only when other servers have them.',
+    note: 'By default the server repairs itself from the other members, or refuses to start if it may hold the only copy. In that case this setting may lose acknowledged writes, so use it on a copy of the data directory.',
   }),
   scrubInterval: setting({
     kind: duration(0, 365 * 24 * hour),
