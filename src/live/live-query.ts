@@ -3,6 +3,7 @@ import { DqliteError, errorTable } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { isRefusal } from '../sessions/outcomes.ts';
 import type { RowsReader } from '../sessions/wire-session.ts';
+import { clockPage } from '../vfs/versions/touched-pages.ts';
 import { type ClusterContact, STALE_AFTER_MS } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, largestShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
@@ -58,6 +59,9 @@ export function largestResultBytes(maxMemoryBytes: number): number {
  * it therefore cannot watch for changes.
  */
 const POLL_MS = 250;
+
+/** How often a query that reads the current time is rerun, even if nothing is written. */
+const CLOCK_POLL_MS = 1000;
 
 /** A run counts as heavy once it exceeds this result size or this duration. */
 const HEAVY_BYTES = 64 * 1024;
@@ -308,10 +312,12 @@ export class LiveQuery {
   #untilChanged(mark: Mark, pages: ReadPages): Promise<void> {
     return new Promise((resolve) => {
       const onChange = (): void => {
+        clearTimeout(timer);
         this.#invalidate = undefined;
         this.#watch.delete(dependency);
         resolve();
       };
+      const timer = pages.has(clockPage) ? setTimeout(onChange, CLOCK_POLL_MS).unref() : undefined;
       const dependency = { mark, pages, readsSize: sizeFunctions.test(this.#select.sql), onChange };
       this.#invalidate = onChange;
       this.#watch.add(dependency);

@@ -291,6 +291,7 @@ export class SqliteStatement implements Statement {
     const connection = this.#connection;
     const { file } = connection;
     file.hasInterrupted = false;
+    connection.core.replayableHost.touched = file.touched;
     connection.refreshSchema();
     connection.confinement.admitProgram(this.#programBytes);
     if (!file.idle) return;

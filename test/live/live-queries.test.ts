@@ -40,6 +40,19 @@ const untilOpen = (count: number) =>
 const numbers = (count: number) =>
   `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
 
+t.test('a query that reads the time is rerun without a write, on any thread', async (t) => {
+  await run('clock', 'CREATE VIEW present AS SELECT unixepoch() AS at');
+  for (const count of [1, 200_000]) {
+    const sql = `${numbers(count)} SELECT (SELECT at FROM present) FROM n WHERE i = ${count}`;
+    const result = await live(t, 'clock', sql);
+    await until(
+      () => result.lines.length > 1,
+      () => 'a later time arrives',
+    );
+    t.not(result.lines[0], result.lines[1]);
+  }
+});
+
 t.test('a line comes at once, and another one for each other result', async (t) => {
   await run('app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
   const all = await live(t, 'app', 'SELECT id, v FROM t WHERE v IS NOT NULL');

@@ -1,4 +1,5 @@
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
+import { clockPage, type TouchedPages } from '../../vfs/versions/touched-pages.ts';
 
 /** Provides SQL functions with the time, random numbers and hashes. */
 export interface EngineHost {
@@ -13,6 +14,8 @@ export interface EngineHost {
    * stays in memory.
    */
   readonly openScratchFile?: (() => ScratchFile) | undefined;
+  /** Called when SQLite reads a double-quoted name as a string, because no column matches it. */
+  readonly onQuotedString?: ((quoted: string) => void) | undefined;
 }
 
 /**
@@ -37,6 +40,8 @@ const countBytes = 6;
 
 /** A host whose time and random numbers can be replayed. */
 export class RepeatableHost implements EngineHost {
+  /** The dependencies of the running statement, if they are being tracked. */
+  touched: TouchedPages | undefined;
   readonly #host: EngineHost;
   /**
    * The seed of the running statement. If undefined, it sees the real time and non-replayable
@@ -89,6 +94,7 @@ export class RepeatableHost implements EngineHost {
   }
 
   wallClockMs(): number {
+    this.touched?.add(clockPage);
     return this.#repeated?.nowMs ?? this.#host.wallClockMs();
   }
 

@@ -21,6 +21,9 @@ const mostChangedPages = 10_000;
  */
 const mostWordsToLookUp = 32;
 
+/** Page numbers start at 1, so 0 is free to record that a statement has read the current time. */
+export const clockPage = 0;
+
 /** The set of pages that a statement or transaction has read or written. */
 export class TouchedPages {
   readonly words: TouchedWords;
@@ -59,7 +62,7 @@ export class TouchedPages {
   ): number {
     const areFew = !this.#isUnknown && this.words.size <= mostWordsToLookUp;
     const changed = areFew
-      ? this.#inOrder().filter((page) => hasChanged(store, version, since, page))
+      ? this.#inOrder().filter((page) => page !== clockPage && hasChanged(store, version, since, page))
       : changedPages(store, version, since);
     let count = 0;
     for (const page of changed) {
