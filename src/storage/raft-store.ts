@@ -94,6 +94,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       closed: found.log.closed,
       next: found.log.next,
     });
+    await this.#segments.adoptSpares(found.spares);
     if (this.#options.expectsEntries === true && found.log.next > 1) this.#segments.prepare();
     await this.#snapshots.start(found);
     const loaded = { vote: this.#metadata.vote, snapshot: found.snapshot, entries, older };

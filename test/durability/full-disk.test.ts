@@ -86,3 +86,24 @@ t.test('a write that cannot finish has an unknown outcome, and holds up no reade
   );
   t.match(await post('SELECT count(*) AS n FROM t'), { text: /^n\s+6001\s*$/ });
 });
+
+for (const end of ['stop', 'kill'] as const) {
+  t.test(`a server that restarts on a full disk after a ${end} serves reads`, async (t) => {
+    const server = await serverFor(t);
+    if (server === undefined) return;
+    const { daemon, directory, filler, post } = server;
+    await post(rows(3, 10));
+    fill(filler);
+    await daemon[end]();
+    // Another program takes whatever space the server has released.
+    fill(`${filler}-2`);
+    const again = await startDaemon({ directory, port: daemon.port });
+    t.teardown(() => again.kill());
+    t.match(await post('SELECT count(*) AS n FROM t'), { text: /^n\s+3\s*$/ });
+    rmSync(filler);
+    await until(
+      async () => (await post(rows(1, 10))).status === 200,
+      () => 'writes are accepted again',
+    );
+  });
+}

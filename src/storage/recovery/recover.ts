@@ -1,8 +1,12 @@
+import { basename } from 'node:path';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import { syncMetadata } from '../directory/metadata.ts';
 import { markUnadmitted, unadmittedName } from '../directory/unadmitted.ts';
+import { blockBytes } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
+import { openSegments } from '../log/segment-names.ts';
+import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
 import { bytesBefore, mostBytesBefore } from './needed-segments.ts';
@@ -13,6 +17,8 @@ import { type Scan, type ScanOptions, scan } from './scan.ts';
 export interface Recovered extends Scan {
   /** The files that existed before the repairs. */
   readonly names: readonly string[];
+  /** The zero-filled segments that were kept because the disk is nearly full. */
+  readonly spares: readonly KeptSpare[];
   /** See `Loaded.awaitsAdmission`. */
   readonly awaitsAdmission: boolean;
 }
@@ -54,9 +60,26 @@ export async function recover(
     await losesEntries();
   }
   for (const finding of found.findings) logFinding(logger, finding);
-  await applyRepairs(disk, directory, found.repairs, nanosecondsOf(clock));
+  const spares = (await mustKeepSpares(disk, directory)) ? sparesIn(found) : [];
+  const repairs = found.repairs.filter(
+    ({ path }) => !spares.some(({ name }) => name === basename(path)),
+  );
+  await applyRepairs(disk, directory, repairs, nanosecondsOf(clock));
   if (!found.fromCheckpoint) await checkpoint.drop();
-  return { ...found, names, awaitsAdmission };
+  return { ...found, names, spares, awaitsAdmission };
+}
+
+/** Returns the open segments that were never written to, in counter order. */
+function sparesIn({ log }: Scan): KeptSpare[] {
+  return log.segments
+    .filter(
+      ({ end, fileBytes, usedBytes }) =>
+        end === 'zeros' && usedBytes === 0 && fileBytes % blockBytes === 0,
+    )
+    .flatMap(({ fileBytes, name }) =>
+      openSegments([name]).map((open) => ({ ...open, sizeBytes: fileBytes })),
+    )
+    .sort((a, b) => a.counter - b.counter);
 }
 
 /**
