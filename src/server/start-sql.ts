@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { system } from '../native/system.ts';
+import { rateLimited } from '../operations/observe/warnings.ts';
 import { type Config, enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
@@ -45,7 +46,18 @@ export function startSql(
   // The main thread's SQLite engine lives as long as the server, and its memory never shrinks, so
   // cap it at a fixed share of the memory budget.
   const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
-  const newEngine = loadEngine(compiled, { ...limits, mayGrow, now: nodeClock.now });
+  const onQuotedString = rateLimited((quoted: string) =>
+    logger.warn(
+      { quoted },
+      'a double-quoted name matches no column, and was read as a string: --no-double-quoted-strings makes this an error',
+    ),
+  );
+  const newEngine = loadEngine(
+    compiled,
+    { ...limits, mayGrow, now: nodeClock.now },
+    undefined,
+    onQuotedString,
+  );
   let engine = newEngine();
   return {
     engine,

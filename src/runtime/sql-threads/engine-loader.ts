@@ -64,11 +64,12 @@ export function loadEngine(
   engine: EngineName | CompiledEngine,
   limits: Partial<EngineLimits> = {},
   openScratchFile?: EngineHost['openScratchFile'],
+  onQuotedString?: EngineHost['onQuotedString'],
 ): () => Engine {
   const { module, glue } = typeof engine === 'string' ? compileEngine(engine) : engine;
   const instantiate = (): SqliteBuild =>
     glue === undefined
-      ? instantiateSqliteWasm(module, host)
+      ? instantiateSqliteWasm(module, { ...host, onQuotedString })
       : instantiateWaSqlite(module, glue, host);
   const whole = { ...host, openScratchFile };
   return () => new WasmEngine(instantiate(), { host: whole, limits });

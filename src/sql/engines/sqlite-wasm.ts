@@ -8,6 +8,7 @@ import {
   type SqliteBuild,
 } from './build.ts';
 import type { EngineHost } from './host.ts';
+import { quotedStringLogger } from './quoted-strings.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
@@ -33,6 +34,9 @@ const lookasideCount = 32;
  * server does not use them.
  */
 const configMemoryStatus = 9;
+
+/** SQLITE_CONFIG_LOG sets the callback for SQLite's error log. */
+const configLog = 16;
 
 /**
  * Instantiates the official build from sqlite.org, the npm package `@sqlite.org/sqlite-wasm`. It
@@ -60,6 +64,12 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   assert(lookaside === 0, 'sqlite3_config takes the option');
   const uncounted = call.sqlite3__wasm_config_i(configMemoryStatus, 0);
   assert(uncounted === 0, 'sqlite3_config takes the option');
+  if (host.onQuotedString !== undefined) {
+    const pointer = table.grow(1);
+    table.set(pointer, quotedStringLogger(memory, host.onQuotedString));
+    const logged = call.sqlite3__wasm_config_ii(configLog, pointer, 0);
+    assert(logged === 0, 'sqlite3_config takes the option');
+  }
   assert(call.sqlite3_initialize() === 0, 'SQLite initializes');
   return {
     name: `sqlite-wasm ${latin1At(memory.bytes, call.sqlite3_libversion())}`,
