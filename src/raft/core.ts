@@ -93,7 +93,9 @@ export interface Core {
    */
   readonly snapshots: {
     taking: boolean;
-    failedAt?: { appliedIndex: Index; snapshotIndex: Index; bytesSinceSnapshot: number };
+    failedAt?:
+      | { appliedIndex: Index; snapshotIndex: Index; bytesSinceSnapshot: number }
+      | undefined;
     sizeBytes: number;
     wanted: boolean;
     replaces: boolean;

@@ -304,6 +304,7 @@ function handle(core: Core, event: Event): void {
       return;
     case 'filesDamaged':
       core.snapshots.replaces = true;
+      core.snapshots.failedAt = undefined;
       return;
     case 'snapshotWanted':
       core.snapshots.wanted = true;

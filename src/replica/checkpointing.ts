@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock, Timer } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { HeldCheckpoint, NewPlaces, PinnedState } from '../pages/checkpoint-port.ts';
@@ -17,6 +17,8 @@ export interface CheckpointingDependencies {
   readonly store: PageStore;
   /** Opens a checkpoint for reading individual pages. If undefined, all pages stay in memory. */
   readonly openPageFile?: ((path: string) => Promise<PageFile>) | undefined;
+  /** Requests another attempt at a failed checkpoint, even if the log has not grown. */
+  readonly retryCheckpoint?: () => void;
 }
 
 /** A database together with one of its versions. */
@@ -44,9 +46,11 @@ const readAheadShare = 0.9;
 const readAheadAfterMs = 1000;
 /**
  * Writers are blocked when too many changes have accumulated since the last checkpoint. This is the
- * longest that they wait for the next one. The wait is bounded because a checkpoint can fail.
+ * longest that they wait for the next one.
  */
 const longestWaitMs = 30_000;
+/** The delay before a failed checkpoint is retried, which doubles with each failure. */
+const retryDelayMs = { first: 500, max: 8000 };
 /**
  * After a checkpoint, the new on-disk locations of pages are recorded in chunks of this many per
  * event loop turn. One chunk takes a few tenths of a millisecond.
@@ -67,6 +71,8 @@ export class Checkpointing {
   readonly #freed: FreedPages;
   readonly #onCapacity: () => void;
   #isWaiting = false;
+  #retry: Timer | undefined;
+  #retryDelayMs = retryDelayMs.first;
 
   /** @param onCapacity called when writers no longer have to wait for a checkpoint */
   constructor(deps: CheckpointingDependencies, freed: FreedPages, onCapacity: () => void) {
@@ -133,7 +139,11 @@ export class Checkpointing {
    * Returns the hooks through which the storage layer reports where it wrote each page when it
    * checkpoints `versions`. The caller keeps those versions pinned while the checkpoint is written.
    */
-  forSnapshot(versions: readonly VersionOf[]): Pick<PinnedState, 'placed' | 'wantsPlaces'> {
+  forSnapshot(
+    versions: readonly VersionOf[],
+  ): Pick<PinnedState, 'placed' | 'release' | 'wantsPlaces'> {
+    this.#retry?.cancel();
+    let isPlaced = false;
     const restores = this.#restores;
     const { openPageFile, store } = this.#deps;
     const { changedPages } = store;
@@ -144,13 +154,32 @@ export class Checkpointing {
     if (places === undefined && openPageFile !== undefined) store.checkpointedPages = changedPages;
     return {
       wantsPlaces: places,
+      release: () => {
+        if (places !== undefined && !isPlaced) this.#onFailure();
+      },
       placed: (changes) => {
+        isPlaced = true;
+        this.#retryDelayMs = retryDelayMs.first;
         // A snapshot from the leader has since replaced all databases, so these page locations
         // refer to an obsolete file.
         if (restores !== this.#restores) return changes.release();
         void this.#followLater(versions, changes).finally(() => this.#unblockWriters(changedPages));
       },
     };
+  }
+
+  /**
+   * Releases the writers that were waiting for a checkpoint that has failed. They continue until
+   * `memoryFull` stops them. The log then stops growing and triggers no further checkpoint, so a
+   * timer has to.
+   */
+  #onFailure(): void {
+    const { clock, retryCheckpoint, store } = this.#deps;
+    this.#unblockWriters(store.changedPages);
+    const { dirtyPages, mostFrames } = store.memory;
+    if (retryCheckpoint === undefined || dirtyPages <= mostFrames * fullShare.open) return;
+    this.#retry = clock.after(this.#retryDelayMs, retryCheckpoint);
+    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, retryDelayMs.max);
   }
 
   #followLater(versions: readonly VersionOf[], changes: NewPlaces): Promise<void> {

@@ -54,6 +54,7 @@ export function snapshotOf(
     return { database, version, name, image, pageCount: image.pageCount };
   });
   const ended = checkpointing?.snapshotBegins();
+  const hooks = checkpointing?.forSnapshot(pinned);
   let released = false;
   const check = (): void => assert(!released, 'a snapshot is read before it is released');
   return new StateSnapshot({
@@ -71,7 +72,7 @@ export function snapshotOf(
         }
       }
     },
-    ...(checkpointing?.forSnapshot(pinned) ?? {
+    ...(hooks ?? {
       wantsPlaces: undefined,
       placed: ({ release }) => release(),
     }),
@@ -80,6 +81,7 @@ export function snapshotOf(
       released = true;
       for (const { image } of pinned) image.release();
       ended?.();
+      hooks?.release();
     },
   });
 }

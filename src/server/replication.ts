@@ -75,6 +75,7 @@ export async function createReplication(
     // Only log the error. The server keeps running, because the cluster may still need its vote and
     // its log.
     onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),
+    retryCheckpoint: () => raft.retryCheckpoint(),
     onDeleted: () => raft.wantSnapshot(),
     wallClockMs: () => Date.now(),
     freeDiskBytes: () => freeSpaceOf(directory.path)?.freeBytes,

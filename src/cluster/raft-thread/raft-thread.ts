@@ -181,6 +181,11 @@ export class RaftThread {
     this.#thread.tell('setLogLevel', level);
   }
 
+  /** Requests another attempt at a checkpoint that could not be written. */
+  retryCheckpoint(): void {
+    this.#thread.tell('retryCheckpoint');
+  }
+
   /** Requests a snapshot ahead of schedule (see `Driver.wantSnapshot`). */
   wantSnapshot(): void {
     this.#thread.tell('wantSnapshot');

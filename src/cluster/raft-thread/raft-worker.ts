@@ -182,6 +182,11 @@ class RaftWorker implements RaftThreadService {
     this.#logger.setLevel(level);
   }
 
+  retryCheckpoint(): void {
+    // Like a damaged file, a missing checkpoint needs a snapshot even if the log has not grown.
+    this.#node.driver.filesDamaged();
+  }
+
   wantSnapshot(): void {
     this.#node.driver.wantSnapshot();
   }

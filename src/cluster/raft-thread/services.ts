@@ -100,6 +100,7 @@ export interface RaftThreadService {
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
+  retryCheckpoint(): void;
   keepCompiledCode(): void;
   stop(): Promise<void>;
 }
