@@ -45,6 +45,8 @@ t.test('damaged files need a new snapshot, even if nothing was written since the
   t.equal(raft.step({ type: 'tick' }, now).takeSnapshot, undefined);
   t.equal(raft.step({ type: 'filesDamaged' }, now).takeSnapshot?.index, 7);
   t.equal(raft.step({ type: 'tick' }, now).takeSnapshot, undefined, 'one at a time');
+  raft.step({ type: 'snapshotTaken', meta: undefined }, now);
+  t.equal(raft.step({ type: 'filesDamaged' }, now).takeSnapshot?.index, 7, 'even after a failure');
   raft.step({ type: 'snapshotTaken', meta: snapshot, sizeBytes: 1 }, now);
   t.equal(raft.step({ type: 'tick' }, now).takeSnapshot, undefined, 'one is enough');
   t.end();

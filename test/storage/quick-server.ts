@@ -51,6 +51,8 @@ export class Server {
   readonly disk: MemoryDisk;
   readonly store: DiskRaftStore;
   index = 0;
+  /** How often the state machine has asked to retry a failed checkpoint. */
+  retries = 0;
   /** Whether the databases were loaded from a checkpoint. */
   quick = false;
   /** The number of pages that were still only in the checkpoint when startup finished. */
@@ -107,7 +109,7 @@ export class Server {
     this.pages = new PageStore({ allPages: mostPages }, { logAccess });
     const isLater = readTurns !== undefined;
     const parts = { store: this.pages, openPageFile: isLater ? openLater : undefined };
-    this.machine = machineFor(stopped, parts);
+    this.machine = machineFor(stopped, { ...parts, retryCheckpoint: () => this.retries++ });
   }
 
   /** The number of pages that are not in memory. */
