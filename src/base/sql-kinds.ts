@@ -219,6 +219,11 @@ export function transactionControlOf(sql: SqlText, offset = 0): TransactionContr
   return take('RELEASE') ? named('release') : undefined;
 }
 
+/** Returns true if SQLite treats two identifiers as the same. */
+export function isSameName(one: string, other: string): boolean {
+  return one.length === other.length && foldCase(one) === foldCase(other);
+}
+
 /** Converts only ASCII letters to upper case, as SQLite does. */
 function foldCase(name: string): string {
   return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());

@@ -1,37 +1,47 @@
-import { DqliteError } from '../base/errors.ts';
+import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
+import { countOrphans, type ForeignKey, foreignKeyError, foreignKeys } from './foreign-keys.ts';
 import { runOwn } from './own-sql.ts';
-
-/** SQLITE_CONSTRAINT_FOREIGNKEY */
-const failedForeignKey = 787;
+import type { CommitCheck } from './schema-log.ts';
 
 /**
- * Lists the child tables, each with the ids of the foreign keys that involve column ?2 of table ?1
- * on either the child or the parent side. Generated columns are included, because they may depend
- * on that column.
+ * Checks the foreign keys that redefining a column can affect. An explicit transaction may still
+ * supply the missing parents, so it gets a check to run at COMMIT instead of an error.
+ * @throws DqliteError if a row has no parent
  */
-const affectedKeys = `
-  WITH changed AS MATERIALIZED (
-    SELECT name, pk FROM pragma_table_xinfo(?1, 'main') WHERE name = ?2 COLLATE NOCASE OR hidden)
-  SELECT child.name, group_concat(DISTINCT fk.id)
-  FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS fk, changed
-  WHERE child.type = 'table' AND child.rootpage > 0 AND (
-    child.name = ?1 AND fk."from" = changed.name COLLATE NOCASE
-    OR fk."table" = ?1 COLLATE NOCASE
-      AND coalesce(fk."to" = changed.name COLLATE NOCASE, changed.pk))
-  GROUP BY child.name`;
+export function checkForeignKeys(
+  connection: CoreConnection,
+  table: string,
+  column: string,
+  inTransaction: boolean,
+): CommitCheck | undefined {
+  const violatedKeys = (): ForeignKey[] =>
+    affectedKeys(connection, table, column).filter((key) => countOrphans(connection, [key]) > 0);
+  const violated = violatedKeys();
+  const [first] = violated;
+  if (first === undefined) return undefined;
+  const reason = `${first.child} references ${first.parent}`;
+  if (!inTransaction) throw foreignKeyError(reason);
+  // The total catches the violations even if the transaction renames the table or the column.
+  const total = (): number => countOrphans(connection, foreignKeys(connection));
+  const unrelated = total() - countOrphans(connection, violated);
+  return () => {
+    if (violatedKeys().length === 0 && total() <= unrelated) return;
+    throw foreignKeyError(`${reason}, and a row has had no parent since ALTER COLUMN ${column}`);
+  };
+}
 
 /**
- * Checks the foreign keys that redefining a column can affect. Even deferred constraints are
- * checked immediately, because COMMIT detects only the violations that SQLite itself has counted.
- * @throws DqliteError if a row has no parent, or a parent key has lost its unique index
+ * Lists the keys that involve the column on either the child or the parent side. Generated columns
+ * are included, because they may depend on it.
  */
-export function checkForeignKeys(connection: CoreConnection, table: string, column: string): void {
-  for (const [child, ids] of runOwn(connection, affectedKeys, table, column)) {
-    const check = `SELECT parent FROM pragma_foreign_key_check(?, 'main') WHERE fkid IN (${ids}) LIMIT 1`;
-    const parent = runOwn(connection, check, String(child))[0]?.[0];
-    if (parent === undefined) continue;
-    const message = `FOREIGN KEY constraint failed: ${child} references ${parent}`;
-    throw DqliteError.fromSqlite(failedForeignKey, message);
-  }
+function affectedKeys(connection: CoreConnection, table: string, column: string): ForeignKey[] {
+  const query =
+    "SELECT name FROM pragma_table_xinfo(?, 'main') WHERE name = ? COLLATE NOCASE OR hidden";
+  const changed = new Set<unknown>(runOwn(connection, query, table, column).flat());
+  return foreignKeys(connection).filter(
+    ({ child, from, parent, to }) =>
+      (child === table && from.some((name) => changed.has(name))) ||
+      (isSameName(parent, table) && to.some((name) => changed.has(name))),
+  );
 }

@@ -7,6 +7,7 @@ import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { resizeVectorIndexes } from './functions/vector-index.ts';
 import { atomically, quotedName, runOwn, sqlError } from './own-sql.ts';
+import type { CommitCheck } from './schema-log.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
 /*
@@ -28,6 +29,8 @@ const option = { foreignKeys: 1002, triggers: 1003 } as const;
 export function alterColumn(connection: CoreConnection, change: ColumnChange): void {
   const { core, pointer } = connection;
   const counts = connection.counts();
+  const inTransaction = !connection.autocommit;
+  let check: CommitCheck | undefined;
   const hasForeignKeys = connection.holds('PRAGMA foreign_keys');
   // Disable foreign keys and triggers. Changing the column deletes and reinserts the table's rows,
   // but they are logically unchanged, so that must not fire cascades or triggers.
@@ -41,8 +44,9 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
         replaceSchema(connection, table, changed, change);
         resizeVectorIndexes(connection, table, change.column);
       });
-      if (hasForeignKeys) checkForeignKeys(connection, table, change.column);
+      if (hasForeignKeys) check = checkForeignKeys(connection, table, change.column, inTransaction);
     });
+    if (inTransaction) connection.schemaLog.add({ action: 'other' }, check);
   } catch (error) {
     if (!isFailedConstraint(error)) throw error;
     throw DqliteError.fromSqlite(

@@ -29,8 +29,8 @@ interface Presented {
  * SQLite runs with unusual settings here: an in-memory rollback journal, a small page cache (all
  * pages are in memory anyway), and limited space for temporary files. Clients are shown the
  * settings of a typical WAL-mode connection instead. Many programs set some of these pragmas when
- * they connect. The new value is remembered but has no other effect, because the server is
- * responsible for durability and locking.
+ * they connect. The new value is remembered, but only `busy_timeout` has an effect, because the
+ * server is responsible for durability and locking.
  */
 export const presentedPragmas: Readonly<Record<string, Presented>> = {
   journal_mode: { value: 'wal', confirms: true },
@@ -72,6 +72,10 @@ export class PresentedPragmas {
   readonly #values = new Map<string, Value>();
   /** The result of the last pragma, or undefined if it was left to SQLite. */
   answered: PresentedAnswer | undefined;
+
+  get busyTimeoutMs(): number {
+    return Number(this.#values.get('busy_timeout') ?? 0);
+  }
 
   /**
    * Called by SQLite while it compiles `PRAGMA name` or `PRAGMA name = argument`. Returns undefined

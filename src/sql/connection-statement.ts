@@ -1,6 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { textOfName } from '../protocol/kinds.ts';
+import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
@@ -10,12 +10,13 @@ import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
+import { type SchemaChange, schemaChangeOf } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
   refreshSchemaAnswers,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
+import { changeSchema } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -49,8 +50,8 @@ export class SqliteStatement implements Statement {
   readonly inserts: boolean;
   readonly table: string | undefined;
   readonly #connection: CoreConnection;
-  /** The table that this statement drops, if any. See `ConnectionUses.drops`. */
-  readonly #drops: string | undefined;
+  readonly #control: TransactionControl | undefined;
+  readonly #schemaChange: SchemaChange | undefined;
   /** See `ConnectionUses.insertsInto`. */
   #insertsInto: readonly string[];
   readonly #showsSchema: boolean;
@@ -86,7 +87,7 @@ export class SqliteStatement implements Statement {
     this.#insertsInto = [...connection.uses.insertsInto];
     this.inserts = this.#insertsInto.length > 0;
     this.table = connection.uses.table;
-    const { attaches, checksIntegrity, drops, introspects, showsSchema } = connection.uses;
+    const { attaches, checksIntegrity, introspects, showsSchema } = connection.uses;
     const explains = api.sqlite3_stmt_isexplain(pointer) !== 0;
     this.explains = explains;
     this.writesTemporaryOnly = connection.uses.writesTemporary && !connection.uses.writesMain;
@@ -97,7 +98,11 @@ export class SqliteStatement implements Statement {
     this.#checksIntegrity = checksIntegrity && this.readOnly;
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
     this.repeats = !(attaches || explains || showsConnection);
-    this.#drops = explains ? undefined : drops;
+    this.#control = this.controls ? transactionControlOf(this.sql) : undefined;
+    // DROP TABLE IF EXISTS names no table to the authorizer if it is prepared before there is one.
+    const mayChangeSchema = connection.uses.changesSchema || this.table === undefined;
+    const isClientWrite = !this.readOnly && !connection.uses.paused;
+    this.#schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
     connection.statements.add(this);
@@ -165,12 +170,21 @@ export class SqliteStatement implements Statement {
     // while any statement is active. So first end any internal statement that an R*Tree has left
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
-    this.#willStep();
-    const connection = this.#connection;
-    const table = this.#drops;
-    if (table === undefined || !isRebuilt(connection, table)) return this.#step();
-    const more = withoutForeignKeys(connection, () => this.#step());
-    connection.rebuiltTables.push(textOfName(table));
+    if (this.#control !== undefined) return this.#stepControl(this.#control);
+    return this.#schemaChange === undefined
+      ? this.#step()
+      : this.#stepSchemaChange(this.#schemaChange);
+  }
+
+  #stepSchemaChange(change: SchemaChange): boolean {
+    return changeSchema(this.#connection, change, () => this.#step());
+  }
+
+  #stepControl(control: TransactionControl): boolean {
+    const { autocommit, schemaLog } = this.#connection;
+    schemaLog.before(control, !autocommit);
+    const more = this.#step();
+    schemaLog.after(control);
     return more;
   }
 
@@ -181,6 +195,7 @@ export class SqliteStatement implements Statement {
   }
 
   #step(): boolean {
+    this.#willStep();
     const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;

@@ -12,7 +12,6 @@ const action = {
   createTemporaryTrigger: 5,
   createTemporaryView: 6,
   delete: 9,
-  dropTable: 11,
   insert: 18,
   pragma: 19,
   read: 20,
@@ -105,8 +104,6 @@ export class ConnectionUses {
   readonly insertsInto: string[] = [];
   /** True if the current statement is ATTACH or DETACH. */
   attaches = false;
-  /** The table in the main database that the current statement drops, decoded as Latin-1. */
-  drops: string | undefined;
   /** The first table that the current statement reads or writes, decoded as Latin-1. */
   table: string | undefined;
   /**
@@ -148,7 +145,6 @@ export class ConnectionUses {
     this.writesTemporary = false;
     if (this.insertsInto.length > 0) this.insertsInto.length = 0;
     this.attaches = false;
-    this.drops = undefined;
     this.table = undefined;
     this.namesVectorIndex = false;
     this.pragmaCount = 0;
@@ -189,9 +185,6 @@ export class ConnectionUses {
           second === 0 ? undefined : textAt(memory, second),
           isTemporary(memory, database),
         );
-        break;
-      case action.dropTable:
-        if (!isTemporary(memory, database)) this.drops ??= latin1At(memory.bytes, first);
         break;
       case action.transaction:
       case action.savepoint:

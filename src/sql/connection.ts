@@ -41,6 +41,7 @@ import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn } from './own-sql.ts';
 import { reservableTable } from './reservable-table.ts';
+import { SchemaLog } from './schema-log.ts';
 import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
@@ -61,6 +62,7 @@ export class SqliteConnection implements CoreConnection {
   readonly uses = new ConnectionUses(() => !this.autocommit);
   readonly rebuiltTables: string[] = [];
   readonly confinement: Confinement = new Confinement(this);
+  readonly schemaLog = new SchemaLog();
   readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
@@ -147,6 +149,10 @@ export class SqliteConnection implements CoreConnection {
 
   applySettings(settings: Settings): void {
     applySettings(this, settings);
+  }
+
+  get busyTimeoutMs(): number {
+    return this.#pragmas.busyTimeoutMs;
   }
 
   get isQueryOnly(): boolean {

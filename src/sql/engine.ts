@@ -127,6 +127,8 @@ export interface Connection {
    * changes.
    */
   readonly settings: Settings;
+  /** The value of `PRAGMA busy_timeout`, which is 0 unless the client has set it. */
+  readonly busyTimeoutMs: number;
   /** Applies these settings, leaving all others unchanged. */
   applySettings(settings: Settings): void;
   /**

@@ -1,39 +1,164 @@
+import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
+import {
+  countOrphans,
+  countReferences,
+  type ForeignKey,
+  foreignKeyError,
+  foreignKeys,
+} from './foreign-keys.ts';
+import { atomically, quotedName, runOwn } from './own-sql.ts';
+import type { CommitCheck, SchemaChange } from './schema-log.ts';
+import { findCopy } from './table-copy.ts';
 
 /*
- * Migration tools alter a table by creating a new one, copying the rows, dropping the old table and
- * renaming the new one. With foreign keys enabled, the DROP TABLE would cascade to the rows of
- * child tables. These tools expect foreign keys to be off, either because that is SQLite's default
- * or because they disabled them on a different connection. A table that is being rebuilt is
- * therefore dropped with foreign keys disabled.
+ * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
+ * With foreign keys enabled, the DROP TABLE would cascade to the rows of child tables. Migrations
+ * expect foreign keys to be off, because that is SQLite's default, or because they disabled them on
+ * another connection or inside a transaction, where the pragma has no effect. Two rules protect the
+ * child rows:
+ *
+ * 1. A table of which a copy exists is dropped with foreign keys disabled.
+ * 2. At the commit of a transaction, it is known whether the table was really replaced. The commit
+ *    fails if child rows were lost although it was, or were kept although their parents are gone.
  */
-
-/**
- * The prefixes that the migration tools Drizzle and Alembic add to a table's name when they rebuild
- * it.
- */
-const prefixes = ['__new_', '_alembic_tmp_'];
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
 const enableForeignKeys = 1002;
 
+type Drop = Extract<SchemaChange, { action: 'drop' }>;
+
+interface DropPlan {
+  /** The name of the table, if it must be dropped without foreign key actions. */
+  readonly rebuilds?: string;
+  readonly check?: CommitCheck | undefined;
+}
+
 /**
- * Returns true if foreign keys are enabled and a migration tool is rebuilding this table.
- * @param table the table name, decoded as Latin-1
+ * Calls `step` to run a statement that changes the schema, under the rules above.
+ * @throws DqliteError
  */
-export function isRebuilt(connection: CoreConnection, table: string): boolean {
-  if (!connection.holds('PRAGMA foreign_keys')) return false;
-  const names = prefixes.map((prefix) => `'${prefix}${table.replaceAll("'", "''")}'`);
-  return connection.holds(
-    `SELECT 1 FROM main.sqlite_master WHERE type = 'table' AND name COLLATE NOCASE IN (${names.join()})`,
+export function changeSchema(
+  connection: CoreConnection,
+  change: SchemaChange,
+  step: () => boolean,
+): boolean {
+  const inTransaction = !connection.autocommit;
+  let plan: DropPlan = {};
+  if (change.action === 'drop' && connection.holds('PRAGMA foreign_keys')) {
+    const makePlan = (): void => {
+      plan = planDrop(connection, change, inTransaction);
+    };
+    // A read outside a transaction would miss a copy that has not been replicated yet.
+    if (inTransaction) makePlan();
+    else atomically(connection, makePlan);
+  }
+  const { check, rebuilds } = plan;
+  const more = rebuilds === undefined ? step() : withoutForeignKeys(connection, step);
+  if (rebuilds !== undefined) connection.rebuiltTables.push(rebuilds);
+  if (inTransaction) connection.schemaLog.add(change, check);
+  return more;
+}
+
+function planDrop(connection: CoreConnection, drop: Drop, inTransaction: boolean): DropPlan {
+  const isShadowed =
+    connection.hasTemporary && findTable(connection, drop.table, 'temp') !== undefined;
+  const isMain = drop.schema === undefined ? !isShadowed : drop.schema === 'MAIN';
+  const table = isMain ? findTable(connection, drop.table) : undefined;
+  if (table === undefined) return {};
+  const keys = foreignKeys(connection, table);
+  if (keys.every(({ child }) => child === table)) return {};
+  const copy = findCopy(connection, table, keys);
+  if (copy === undefined)
+    return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
+  return {
+    rebuilds: table,
+    check: inTransaction ? orphanCheck(connection, table, keys, copy) : undefined,
+  };
+}
+
+/** Returns the check that the child rows that a DROP TABLE has spared have their parents again. */
+function orphanCheck(
+  connection: CoreConnection,
+  table: string,
+  keys: readonly ForeignKey[],
+  copy: string,
+): CommitCheck {
+  const before = countOrphans(connection, keys);
+  // Some clients wrap each statement in a transaction, so the next one will complete the rebuild.
+  const isOneStep = connection.schemaLog.changes.length === 0;
+  return () => {
+    const exists = findTable(connection, table) !== undefined;
+    const remaining = foreignKeys(connection, table);
+    if ((isOneStep && !exists) || countOrphans(connection, remaining) <= before) return;
+    const child = remaining.find((key) => countOrphans(connection, [key]) > 0)?.child;
+    throw foreignKeyError(
+      exists
+        ? `${table} was rebuilt without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`
+        : `${table} was copied to ${copy} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
+    );
+  };
+}
+
+/** Returns the check that a DROP TABLE that has cascaded was not part of a rebuild after all. */
+function lostRowsCheck(
+  connection: CoreConnection,
+  table: string,
+  keys: readonly ForeignKey[],
+): CommitCheck {
+  const { schemaLog } = connection;
+  const count = (all: readonly ForeignKey[], child: string): number =>
+    countReferences(
+      connection,
+      all.filter((key) => key.child === child),
+    );
+  const children = keys.map(({ child }) => child).filter((child) => child !== table);
+  const before = new Map(children.map((child) => [child, count(keys, child)]));
+  const names = [table, ...formerNames(schemaLog.changes, table)];
+  const start = schemaLog.changes.length;
+  return () => {
+    const replaced = names
+      .map((name) => findTable(connection, name))
+      .find((name) => name !== undefined && hasRows(connection, name));
+    if (replaced === undefined) return;
+    const later = schemaLog.changes.slice(start);
+    const remaining = foreignKeys(connection, table);
+    for (const [child, references] of before) {
+      if (discards(later, child) || count(remaining, child) >= references) continue;
+      throw foreignKeyError(
+        `${replaced} was rebuilt, but DROP TABLE ${table} deleted or changed rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF before BEGIN. To discard them, delete them first`,
+      );
+    }
+  };
+}
+
+function formerNames(changes: readonly SchemaChange[], table: string): string[] {
+  return changes.flatMap((one) =>
+    one.action === 'rename' && isSameName(one.to, table) ? [one.table] : [],
   );
+}
+
+/** Returns true if the changes drop a table without putting a copy in its place. */
+function discards(changes: readonly SchemaChange[], table: string): boolean {
+  const isDropped = changes.some((one) => one.action === 'drop' && isSameName(one.table, table));
+  return isDropped && formerNames(changes, table).length === 0;
+}
+
+/** Returns the name of an ordinary table as the schema spells it. */
+function findTable(connection: CoreConnection, name: string, schema = 'main'): string | undefined {
+  const query = `SELECT name FROM ${schema}.sqlite_master WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE`;
+  return runOwn(connection, query, name)[0]?.[0]?.toString();
+}
+
+function hasRows(connection: CoreConnection, table: string): boolean {
+  return runOwn(connection, `SELECT 1 FROM main.${quotedName(table)} LIMIT 1`).length > 0;
 }
 
 /**
  * Calls `step` with foreign keys disabled. Changing that option makes SQLite recompile the
  * statement, so it takes effect even though the statement is already prepared.
  */
-export function withoutForeignKeys<Result>(connection: CoreConnection, step: () => Result): Result {
+function withoutForeignKeys(connection: CoreConnection, step: () => boolean): boolean {
   const { core, pointer } = connection;
   core.build.configure(pointer, enableForeignKeys, 0);
   try {

@@ -43,3 +43,29 @@ t.test('Boolean arguments are interpreted as in SQLite', async (t) => {
     t.equal(isOn(argument), (await client.query('PRAGMA foreign_keys')) === '1', argument);
   }
 });
+
+for (const moving of ['none', 'all']) {
+  t.test(`busy_timeout lengthens the wait of its own connection: ${moving}`, async (t) => {
+    const harness = new Harness({
+      moving,
+      limits: { idleTransactionTimeoutMs: 0, statementTimeoutMs: 1000 },
+    });
+    const holder = await harness.open();
+    await holder.exec('CREATE TABLE t (v); BEGIN IMMEDIATE');
+    const insert = 'INSERT INTO t VALUES (1)';
+    for (const [sql, waitMs] of [
+      [`PRAGMA busy_timeout = 20000; ${insert}`, 20_000],
+      [`BEGIN; SELECT * FROM t; PRAGMA busy_timeout = 9000; ${insert}`, 9000],
+      [`PRAGMA busy_timeout = 9000; BEGIN CONCURRENT; ${insert}; COMMIT`, 9000],
+      [`PRAGMA busy_timeout = 10; ${insert}`, 5000],
+      [insert, 5000],
+    ]) {
+      const client = await harness.open();
+      await client.exec(sql);
+      await harness.advance(waitMs - 1);
+      t.equal(await client.next(), undefined, sql);
+      await harness.advance(1);
+      t.match(await client.next(), { message: 'database is locked' }, sql);
+    }
+  });
+}

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
 const schema = `CREATE TABLE "Parent's" (id INTEGER PRIMARY KEY); INSERT INTO "Parent's" VALUES (1), (2);
@@ -17,9 +18,14 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
   t.test(
     `DROP TABLE spares the children of a table that is being rebuilt: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
-      for (const prefix of ['__new_', '_alembic_tmp_']) {
+      for (const prefix of ['__new_', 'unusual']) {
         const steps = rebuild(`${prefix}Parent's`);
-        for (const texts of [steps, [steps.join(';')], ['BEGIN', ...steps, 'COMMIT']]) {
+        for (const texts of [
+          steps,
+          [steps.join(';')],
+          ['BEGIN', 'PRAGMA foreign_keys=OFF', ...steps, 'COMMIT'],
+          steps.map((sql) => `BEGIN; ${sql}; COMMIT`),
+        ]) {
           const client = await new Harness({ moving, otherEngine }).open();
           await client.exec(
             `${schema}; CREATE TABLE plain (p REFERENCES "Parent's"); INSERT INTO plain VALUES (1)`,
@@ -37,9 +43,110 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
   );
 }
 
-t.test('beside a table of another name DROP TABLE cascades, as in SQLite', async (t) => {
+const users = (name) => `CREATE TABLE ${name} (id INTEGER PRIMARY KEY, name)`;
+const posts = (name) =>
+  `CREATE TABLE ${name} (id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE)`;
+const blog = `${users('users')}; ${posts('posts')};
+  INSERT INTO users VALUES (1, 'Ann'), (2, 'Bob'); INSERT INTO posts VALUES (1, 1), (2, 2)`;
+const copy = (to, query = '* FROM users') => `${users(to)}; INSERT INTO ${to} SELECT ${query}`;
+const swap = (from, to = 'users') => `DROP TABLE ${to}; ALTER TABLE ${from} RENAME TO ${to}`;
+const converted = `${copy('x', 'id, hex(name) FROM users')}; ${swap('x')}`;
+const lost =
+  /^failure 787 .*users was rebuilt, but DROP TABLE \w+ deleted or changed rows of posts/;
+
+/** Each migration, with the number of posts that it leaves or the error of its transaction. */
+const migrations = {
+  'renamed and retyped columns': [
+    `CREATE TABLE x (k TEXT PRIMARY KEY, added, label); INSERT INTO x SELECT id, 0, name FROM users; ${swap('x')}`,
+    2,
+  ],
+  'a new reference to itself': [
+    `CREATE TABLE x (id INTEGER PRIMARY KEY, name, boss REFERENCES users); INSERT INTO x SELECT *, NULL FROM users; ${swap('x')}`,
+    2,
+  ],
+  'a temporary copy': [
+    `CREATE TEMP TABLE x AS SELECT * FROM users; DROP TABLE IF EXISTS main.users; ${copy('users', '* FROM x')}`,
+    2,
+  ],
+  'parent and child together': [
+    `${copy('x')}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('x')}; ${swap('y', 'posts')}`,
+    2,
+  ],
+  'converted values in a table that is named after the original': [
+    `${copy('_alembic_tmp_users', 'id, hex(name) FROM users')}; ${swap('_alembic_tmp_users')}`,
+    2,
+  ],
+  'converted values': [converted, lost],
+  'converted values, and then a rebuild of the child': [
+    `${converted}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')}`,
+    lost,
+  ],
+  'rows that the client holds': [`DROP TABLE users; ${copy('users', "1, 'Ann'")}`, lost],
+  'a partial copy': [
+    `${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
+    /without some rows that posts refers to/,
+  ],
+  'the original is renamed first': [
+    `ALTER TABLE users RENAME TO x; ${copy('users', '* FROM x')}; DROP TABLE x`,
+    /posts still refers to it/,
+  ],
+  'the same, with converted values': [
+    `ALTER TABLE users RENAME TO x; ${copy('users', 'id, hex(name) FROM x')}; DROP TABLE x`,
+    lost,
+  ],
+  'a rebuild that is undone': [
+    `SAVEPOINT s; ${converted}; ROLLBACK TO s; DELETE FROM posts WHERE id = 1; RELEASE s`,
+    1,
+  ],
+  'a plain drop': ['DROP TABLE users', 0],
+  'a drop beside an unrelated table': [
+    `${copy('tags', "id, 'tag' FROM posts")}; DROP TABLE users`,
+    0,
+  ],
+  'a table that is emptied': [`DROP TABLE users; ${users('users')}`, 0],
+  'a reset of all tables': [
+    `DROP TABLE users; ${copy('users', "1, 'Cy'")}; DROP TABLE posts; ${posts('posts')}`,
+    0,
+  ],
+};
+
+for (const moving of ['none', 'some', 'all']) {
+  t.test(
+    `a rebuild keeps the child rows or fails, and other drops cascade: ${moving}`,
+    async (t) => {
+      const harness = new Harness({ moving });
+      for (const [name, [sql, outcome]] of Object.entries(migrations)) {
+        const fails = outcome instanceof RegExp;
+        for (const [i, script] of [
+          `BEGIN; ${sql}; COMMIT`,
+          fails ? `SAVEPOINT m; ${sql}; RELEASE m` : sql,
+        ].entries()) {
+          const client = await harness.open(`${name} ${i}`);
+          await client.exec(blog);
+          t.match(await client.exec(script), fails ? outcome : /^result/, `${name} ${i}`);
+          await client.exec('ROLLBACK');
+          t.equal(
+            await client.query('SELECT count(*) FROM posts'),
+            `${fails ? 2 : outcome}`,
+            `${name} ${i}`,
+          );
+          t.match(
+            await client.exec('BEGIN; COMMIT'),
+            /^result/,
+            'no check outlives its transaction',
+          );
+        }
+      }
+    },
+  );
+}
+
+t.test('a DROP TABLE that was prepared before the table existed spares its children', async (t) => {
   const client = await new Harness().open();
-  await client.exec(schema);
-  await client.exec(rebuild('__new_other').join(';'));
-  t.equal(await client.query(children), 'null');
+  client.send(request.prepare('DROP TABLE IF EXISTS users'));
+  const { statement } = await client.expect('statement');
+  await client.exec(`${blog}; ${copy('x')}`);
+  client.send(request.exec(statement, []));
+  await client.expect('result');
+  t.equal(await client.query('SELECT count(*) FROM posts'), '2');
 });

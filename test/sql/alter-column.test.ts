@@ -104,12 +104,6 @@ const cases = {
     change: ['TEXT COLLATE NOCASE PRIMARY KEY', 'TEXT PRIMARY KEY'],
     refusal: /^failure 787 FOREIGN KEY constraint failed: child references T/,
   },
-  'a parent key that loses its index': {
-    sql: `CREATE TABLE t (@); CREATE UNIQUE INDEX i ON t (c COLLATE BINARY);
-      CREATE TABLE child (p REFERENCES t (C))`,
-    change: ['TEXT', 'TEXT COLLATE NOCASE'],
-    refusal: /foreign key mismatch/,
-  },
   'a child key that no longer finds its parent': {
     sql: `CREATE TABLE p (k TEXT PRIMARY KEY); CREATE TABLE t (@, FOREIGN KEY (C) REFERENCES p);
       INSERT INTO p VALUES ('01'); INSERT INTO t VALUES ('01')`,
@@ -151,8 +145,10 @@ for (const { before, after, ...options } of ways) {
       const client = await harness.open(`case${i}`);
       t.match(await client.exec(`${sql.replace('@', from)}; ${before}`), /^result/);
       const answer = await client.exec(`ALTER TABLE t ALTER COLUMN c TO ${to}`);
-      t.match(answer, refusal ?? /^result/, title);
-      if (after !== '') t.match(await client.exec(after), /^result/);
+      const failsAtCommit = after !== '' && /FOREIGN KEY/.test(refusal?.source);
+      t.match(answer, (!failsAtCommit && refusal) || /^result/, title);
+      if (after !== '') t.match(await client.exec(after), failsAtCommit ? refusal : /^result/);
+      if (failsAtCommit) await client.exec('ROLLBACK');
       client.send(request.dump(`case${i}`));
       const file = join(directory, `${i}.db`);
       writeFileSync(file, (await client.expect('files')).files[0].content);
@@ -178,6 +174,35 @@ for (const moving of ['none', 'all']) {
     await client.exec('INSERT INTO t VALUES (2)');
     t.equal(await client.query('SELECT x FROM log'), '2');
     t.equal(await client.query('SELECT name FROM temp.sqlite_master'), 'r');
+  });
+
+  t.test(`a parent key can change while its unique index is dropped: ${moving}`, async (t) => {
+    const index = 'CREATE UNIQUE INDEX i ON p (k)';
+    const client = await open(`CREATE TABLE p (k TEXT COLLATE NOCASE); ${index};
+      CREATE TABLE t (c REFERENCES p (k)); INSERT INTO p VALUES ('a'); INSERT INTO t VALUES ('A'); DROP INDEX i`);
+    t.match(await client.exec('ALTER TABLE p ALTER k TO k TEXT'), /FOREIGN KEY/);
+    t.match(
+      await client.exec(`ALTER TABLE p ALTER k TO k TEXT COLLATE NOCASE NOT NULL; ${index}`),
+      /^result/,
+    );
+    t.equal(await client.query('PRAGMA foreign_key_check'), '');
+  });
+
+  t.test(`a transaction has until its commit to supply the parents: ${moving}`, async (t) => {
+    for (const [begin, mode, commit] of [
+      ['BEGIN', 'DEFERRABLE INITIALLY DEFERRED', 'COMMIT'],
+      ['SAVEPOINT s', '', 'RELEASE s'],
+    ]) {
+      const client = await open('CREATE TABLE t (c); INSERT INTO t VALUES (1), (2)');
+      const alter = `ALTER TABLE t ALTER c TO c REFERENCES p ${mode}`;
+      t.match(await client.exec(`${begin}; ${alter}; CREATE TABLE p (k PRIMARY KEY)`), /^result/);
+      t.match(
+        await client.exec(`INSERT INTO p VALUES (1); ${commit}`),
+        /^failure 787 .*t references p/,
+      );
+      t.match(await client.exec(`ALTER TABLE t RENAME TO u; ${commit}`), /^failure 787/);
+      t.match(await client.exec(`INSERT INTO p VALUES (2); ${commit}`), /^result/);
+    }
   });
 
   t.test(`foreign keys are checked only when on, and only where affected: ${moving}`, async (t) => {

@@ -68,7 +68,7 @@ export class WriteAccess {
 
   /**
    * Takes the write lock, waiting if necessary. The session holds it until `release`.
-   * @param busyTimeoutMs overrides the server's busy timeout
+   * @param busyTimeoutMs overrides the session's busy timeout
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
   *take(busyTimeoutMs?: number): Steps {
@@ -189,7 +189,15 @@ export class WriteAccess {
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');
   }
 
-  *#waitFor(lock: WriteLock, busyTimeoutMs = this.#deps.limits.busyTimeoutMs): Steps {
+  /**
+   * `PRAGMA busy_timeout` can only lengthen the wait. Values that suit a local file are often too
+   * short for a lock that is held across network round trips.
+   */
+  get #busyTimeoutMs(): number {
+    return Math.max(this.#deps.limits.busyTimeoutMs, this.#deps.connection.busyTimeoutMs);
+  }
+
+  *#waitFor(lock: WriteLock, busyTimeoutMs = this.#busyTimeoutMs): Steps {
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
     yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
   }

@@ -14,6 +14,7 @@ import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
+import type { SchemaLog } from '../schema-log.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { CompileBudget } from './compile-budget.ts';
@@ -55,6 +56,7 @@ export interface CoreConnection extends Connection {
   /** The `sqlite3 *`. */
   readonly pointer: number;
   readonly uses: ConnectionUses;
+  readonly schemaLog: SchemaLog;
   readonly confinement: Confinement;
   /** The statements that have not been finalized. */
   readonly statements: Set<Statement>;

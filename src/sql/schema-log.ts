@@ -1,0 +1,80 @@
+import { leadingTokens, type TransactionControl } from '../base/sql-kinds.ts';
+import type { SqlText } from '../base/sql-lexer.ts';
+
+/** What a statement does to the schema. Names are in upper case. */
+export type SchemaChange =
+  | { readonly action: 'drop'; readonly schema: string | undefined; readonly table: string }
+  | { readonly action: 'rename'; readonly table: string; readonly to: string }
+  | { readonly action: 'other' };
+
+/** Throws a `DqliteError` if the transaction must not commit in its current state. */
+export type CommitCheck = () => void;
+
+/** The length of `ALTER TABLE main.a RENAME TO b`. */
+const MAX_TOKENS = 8;
+
+/** Parses a CREATE, ALTER or DROP statement. Returns undefined for any other statement. */
+export function schemaChangeOf(sql: SqlText): SchemaChange | undefined {
+  const [verb, object, ...rest] = leadingTokens(sql, MAX_TOKENS);
+  if (verb !== 'CREATE' && verb !== 'ALTER' && verb !== 'DROP') return undefined;
+  if (verb === 'CREATE' || object !== 'TABLE') return { action: 'other' };
+  if (rest[0] === 'IF' && rest[1] === 'EXISTS') rest.splice(0, 2);
+  const schema = rest[1] === '.' ? rest.splice(0, 2)[0] : undefined;
+  const [table = '', first, second, to = ''] = rest;
+  if (verb === 'DROP') return { action: 'drop', schema, table };
+  return first === 'RENAME' && second === 'TO'
+    ? { action: 'rename', table, to }
+    : { action: 'other' };
+}
+
+/**
+ * The schema changes of a connection's explicit transaction, and the checks that they have deferred
+ * to its commit. A transaction that moves to another thread rebuilds this log as it is replayed.
+ */
+export class SchemaLog {
+  readonly #entries: { change: SchemaChange; check: CommitCheck | undefined }[] = [];
+  /** The open savepoints, each with the number of entries before it. BEGIN is an unnamed one. */
+  readonly #savepoints: { name: string | undefined; entries: number }[] = [];
+
+  get changes(): SchemaChange[] {
+    return this.#entries.map(({ change }) => change);
+  }
+
+  add(change: SchemaChange, check?: CommitCheck): void {
+    this.#entries.push({ change, check });
+  }
+
+  /**
+   * Call this before a transaction control statement runs.
+   * @throws DqliteError if the statement commits and a check fails. As after a violation of a
+   * deferred foreign key, the transaction stays open
+   */
+  before(control: TransactionControl, inTransaction: boolean): void {
+    if (!inTransaction) {
+      this.#entries.length = 0;
+      this.#savepoints.length = 0;
+    }
+    const { action } = control;
+    if (action === 'commit' || (action === 'release' && this.#indexOf(control.name) === 0)) {
+      for (const { check } of this.#entries) check?.();
+    }
+  }
+
+  /** Call this after a transaction control statement has succeeded. */
+  after(control: TransactionControl): void {
+    const entries = this.#entries.length;
+    if (control.action === 'begin') this.#savepoints.push({ name: undefined, entries });
+    else if (control.action === 'savepoint') this.#savepoints.push({ name: control.name, entries });
+    else if ('name' in control) {
+      const index = this.#indexOf(control.name);
+      const savepoint = this.#savepoints[index];
+      if (savepoint === undefined) return;
+      this.#savepoints.length = control.action === 'release' ? index : index + 1;
+      if (control.action === 'rollback-to') this.#entries.length = savepoint.entries;
+    }
+  }
+
+  #indexOf(name: string): number {
+    return this.#savepoints.findLastIndex((savepoint) => savepoint.name === name);
+  }
+}

@@ -1,0 +1,145 @@
+import { isSameName } from '../base/sql-kinds.ts';
+import type { CoreConnection } from './engines/core.ts';
+import { countReferences, type ForeignKey } from './foreign-keys.ts';
+import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
+
+/*
+ * Recognizes the copy that a migration makes before it drops a table. Only the contents of the
+ * database can tell, because some tools send each statement on a new connection.
+ */
+
+/** How many rows of a table, and how many characters of each value, are compared. */
+const SAMPLED_ROWS = 16;
+const SAMPLED_LENGTH = 64;
+
+interface Table {
+  readonly name: string;
+  /** The qualified and quoted name. */
+  readonly sql: string;
+  readonly columns: readonly string[];
+  /** The columns that identify a row. Empty if they are unknown. */
+  readonly key: readonly string[];
+}
+
+const newerTables = `SELECT 'main', name FROM main.sqlite_master
+  WHERE type = 'table' AND rootpage > 0 AND name <> 'sqlite_sequence'
+    AND rowid > (SELECT rowid FROM main.sqlite_master WHERE type = 'table' AND name = ?)
+  ORDER BY rowid DESC`;
+const temporaryTables =
+  "SELECT 'temp', name FROM temp.sqlite_master WHERE type = 'table' AND rootpage > 0";
+
+/**
+ * Returns the name of a newer or temporary table that is a copy of table `name`.
+ * @param keys the foreign keys that refer to that table
+ */
+export function findCopy(
+  connection: CoreConnection,
+  name: string,
+  keys: readonly ForeignKey[],
+): string | undefined {
+  const original = describe(connection, 'main', name, keys[0]?.to ?? []);
+  const candidates = runOwn(connection, newerTables, name);
+  if (connection.hasTemporary) candidates.push(...runOwn(connection, temporaryTables));
+  for (const [age, [schema, candidate]] of candidates.entries()) {
+    const table = describe(connection, String(schema), String(candidate), original.key);
+    if (isChild(connection, table, original, keys)) continue;
+    if ((age === 0 && isDerived(table, original)) || holdsRows(connection, table, original))
+      return table.name;
+  }
+  return undefined;
+}
+
+/** @param key the key to use if the table has these columns. Otherwise its primary key is used */
+function describe(
+  connection: CoreConnection,
+  schema: string,
+  name: string,
+  key: readonly (string | undefined)[],
+): Table {
+  const rows = runOwn(
+    connection,
+    'SELECT name, pk FROM pragma_table_info(?, ?) ORDER BY pk',
+    name,
+    schema,
+  );
+  const columns = rows.map(([column]) => String(column));
+  const hasKey = key.every(
+    (column): column is string => column !== undefined && has(columns, column),
+  );
+  const primaryKey = columns.filter((_, i) => rows[i]?.[1] !== 0n);
+  return { name, sql: `${schema}.${quotedName(name)}`, columns, key: hasKey ? key : primaryKey };
+}
+
+/** Returns true if rows of `table` refer to `original`, other than as its own rows do. */
+function isChild(
+  connection: CoreConnection,
+  table: Table,
+  original: Table,
+  keys: readonly ForeignKey[],
+): boolean {
+  const isCopied = (column: string): boolean => has(otherColumns(original), column);
+  const ownKeys = keys.filter(({ child, from }) => child === table.name && !from.some(isCopied));
+  return countReferences(connection, ownKeys) > 0;
+}
+
+/**
+ * Returns true if `table` is named after `original` and they share most columns. This finds a copy
+ * whose values were converted beyond recognition.
+ */
+function isDerived(table: Table, original: Table): boolean {
+  const words = ({ name }: Table): string => `_${name.toLowerCase()}_`;
+  return words(table).includes(words(original)) && mostlyOverlap(table.columns, original.columns);
+}
+
+/**
+ * Returns true if most rows of `table` are in `original`, under the same key and with mostly the
+ * same values. Values are compared as text and in any column, because a migration may change the
+ * type and the name of a column.
+ */
+function holdsRows(connection: CoreConnection, table: Table, original: Table): boolean {
+  if (table.key.length === 0 || table.key.length !== original.key.length) return false;
+  const keyOf = (alias: string, { key }: Table): string =>
+    key.map((name) => `${alias}.${quotedName(name)}`).join();
+  const sample = (alias: string, of: Table): SqlValue[][] => {
+    const values = otherColumns(of).map(
+      (name) => `, substr(CAST(${alias}.${quotedName(name)} AS TEXT), 1, ${SAMPLED_LENGTH})`,
+    );
+    const matches = `(${keyOf('o', original)}) = (${keyOf('t', table)})`;
+    return runOwn(
+      connection,
+      `SELECT ${matches}${values.join('')} FROM ${table.sql} AS t NOT INDEXED
+      LEFT JOIN ${original.sql} AS o ON ${matches} LIMIT ${SAMPLED_ROWS}`,
+    );
+  };
+  const originals = sample('o', original);
+  const pairs = sample('t', table).flatMap((row, i) =>
+    row[0] === 1n ? [[textsOf(row), textsOf(originals[i] ?? [])] as const] : [],
+  );
+  if (pairs.length * 2 <= originals.length) return false;
+  const comparable = pairs.filter((pair) => pair.every((texts) => texts.length > 0));
+  if (comparable.length > 0) {
+    return comparable.filter((pair) => mostlyOverlap(...pair)).length * 2 > comparable.length;
+  }
+  // Equal keys alone say little, because most tables number their rows from 1.
+  const sameSize = `SELECT (SELECT count(*) FROM ${table.sql}) = (SELECT count(*) FROM ${original.sql})`;
+  return runOwn(connection, sameSize)[0]?.[0] === 1n;
+}
+
+function otherColumns({ columns, key }: Table): string[] {
+  return columns.filter((column) => !has(key, column));
+}
+
+function textsOf(row: readonly SqlValue[]): string[] {
+  return row.filter((value) => typeof value === 'string');
+}
+
+/** Returns true if more than half of the shorter list occurs in the longer one. */
+function mostlyOverlap(one: readonly string[], other: readonly string[]): boolean {
+  if (one.length > other.length) return mostlyOverlap(other, one);
+  const known = new Set(other.map((text) => text.toLowerCase()));
+  return one.filter((text) => known.has(text.toLowerCase())).length * 2 > one.length;
+}
+
+function has(names: readonly string[], name: string): boolean {
+  return names.some((one) => isSameName(one, name));
+}
