@@ -114,6 +114,7 @@ const longFiles = [
   'client/certificate-rotation',
   'frontends/http/http-with-tls',
   'frontends/http/stalled-downloads',
+  'sessions/busy-timeout',
   'sessions/failed-transactions',
   'sessions/http-sessions',
 ];

@@ -44,7 +44,7 @@ export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
   application_id: stored,
   auto_vacuum: { ...neutralSetting, writes: 'withArgument', perDatabase: true },
   automatic_index: setting,
-  busy_timeout: { ...ignoredSetting, setBefore: 'lock', denied: 'onTemporary' },
+  busy_timeout: { ...neutralSetting, setBefore: 'lock', denied: 'onTemporary' },
   // The memory of the page cache is shared by all clients.
   cache_size: { ...ignoredSetting, denied: 'setOnTemporary' },
   cache_spill: { ...neutralSetting, perDatabase: true },

@@ -241,6 +241,12 @@ export class Database extends Queries {
       this.#deadline(options),
       !this.#sharing.areInterchangeable,
     );
+    try {
+      await this.#sharing.busyTimeout.applyTo(connection, this.#deadline(options));
+    } catch (error) {
+      this.#pool.release(connection);
+      throw error;
+    }
     return new ReservedSession(connection, {
       reading: this.reading,
       deadlineOf: (call) => earlierOf(whole, this.#deadline(call)),

@@ -12,7 +12,7 @@ export function refuseLastingEffects(statements: readonly Effects[]): void {
   let isOpen = false;
   for (const { control, setting, temporary } of statements) {
     if (temporary !== undefined) throw needsSession(temporary);
-    if (setting !== undefined && !pragmaTraits(setting.name).ignored) {
+    if (setting !== undefined && !suitsPool(setting.name)) {
       // `defer_foreign_keys` is allowed inside a transaction, because SQLite resets it when the
       // transaction ends.
       const endsWithText = isOpen && setting.name === 'defer_foreign_keys';
@@ -40,6 +40,11 @@ export function refuseInTransaction(statements: readonly Effects[]): void {
     const message = `${wordOf(control.action)} inside of transaction(): return from its function to commit, throw an error to roll back`;
     throw new ClientError('misuse', message);
   }
+}
+
+/** Returns true if it does not matter which connection runs the pragma. See `BusyTimeout`. */
+function suitsPool(pragma: string): boolean {
+  return pragma === 'busy_timeout' || pragmaTraits(pragma).ignored === true;
 }
 
 function wordOf(action: string): string {

@@ -1,3 +1,4 @@
+import { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { type Effects, effectsOfText } from './effects.ts';
@@ -12,6 +13,7 @@ import type { Loan, Sharing } from './sharing.ts';
  */
 export class OneSession implements Sharing {
   areInterchangeable = true;
+  readonly busyTimeout = new BusyTimeout();
   readonly #state = new SessionState();
 
   get inTransaction(): boolean {
@@ -39,6 +41,7 @@ export class OneSession implements Sharing {
         try {
           const result = await send();
           state.ran(statements);
+          this.busyTimeout.ran(statements);
           return result;
         } catch (error) {
           if (!isManaged) throw await state.failed(statements, error);

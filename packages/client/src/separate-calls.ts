@@ -1,4 +1,5 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
@@ -15,14 +16,18 @@ export class SeparateCalls implements Sharing {
   readonly areInterchangeable = true;
   readonly inTransaction = false;
   readonly isAborted = false;
+  readonly busyTimeout = new BusyTimeout();
   readonly #lastWrite = new LastWrite();
 
   accept(statements: readonly Effects[]): void {
     refuseLastingEffects(statements);
   }
 
-  borrow(connection: DatabaseConnection): Loan {
-    return new SeparateLoan(connection, this.#lastWrite);
+  borrow(connection: DatabaseConnection, deadline: Deadline | undefined): Loan | Promise<Loan> {
+    const { busyTimeout } = this;
+    const loan = new SeparateLoan(connection, this.#lastWrite, busyTimeout);
+    if (!busyTimeout.isMissingOn(connection)) return loan;
+    return busyTimeout.applyTo(connection, deadline).then(() => loan);
   }
 }
 
@@ -55,15 +60,17 @@ class LastWrite {
 class SeparateLoan implements Loan {
   readonly connection: DatabaseConnection;
   readonly #lastWrite: LastWrite;
+  readonly #busyTimeout: BusyTimeout;
   readonly #followsLastWrite: boolean;
   #inTransaction = false;
   #changes = 0;
   #hasInserted = false;
   #leavesState = false;
 
-  constructor(connection: DatabaseConnection, lastWrite: LastWrite) {
+  constructor(connection: DatabaseConnection, lastWrite: LastWrite, busyTimeout: BusyTimeout) {
     this.connection = connection;
     this.#lastWrite = lastWrite;
+    this.#busyTimeout = busyTimeout;
     this.#followsLastWrite = lastWrite.wasOn(connection);
   }
 
@@ -74,7 +81,9 @@ class SeparateLoan implements Loan {
   ): Promise<T> {
     for (const statement of statements) this.#note(statement);
     try {
-      return await send();
+      const result = await send();
+      if (this.#leavesState && !this.#inTransaction) this.#busyTimeout.ran(statements);
+      return result;
     } catch (error) {
       if (statements.length <= 1 || this.#inTransaction) throw error;
       // Closing rolls back any transaction that the statements began but did not commit.

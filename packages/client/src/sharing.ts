@@ -1,4 +1,5 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import type { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import type { Effects } from './effects.ts';
@@ -26,6 +27,8 @@ export interface Sharing {
    * fail until one of them ends that transaction or begins another.
    */
   readonly isAborted: boolean;
+  /** The lock timeout that calls have set, which reserved sessions inherit. */
+  readonly busyTimeout: BusyTimeout;
   /** Lends a newly acquired connection to a call. */
   borrow(connection: DatabaseConnection, deadline: Deadline | undefined): Loan | Promise<Loan>;
 }
