@@ -224,7 +224,8 @@ export async function membersKnownBy(
  */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 
-async function askServer<K extends Response['kind']>(
+/** Sends one request to a server over a new connection, and returns the response. */
+export async function askServer<K extends Response['kind']>(
   address: string,
   request: Request,
   kind: K,

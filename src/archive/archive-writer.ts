@@ -1,11 +1,14 @@
 import type { Index, Instant } from '../base/ids.ts';
-import { removeExpired } from './expiry.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
+import type { ArchiveHealth } from './holder.ts';
 import type { CollectorPace } from './log-collector.ts';
-import { numberOf } from './names.ts';
+import { numberOf, type TimelineName } from './names.ts';
 import { RepeatedWork } from './repeated-work.ts';
+import { SnapshotRequests } from './snapshot-requests.ts';
 import { TenurePlanner } from './tenure-plan.ts';
+import { Upkeep } from './upkeep.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
-import { type Applicant, renewalMs, WriterLease } from './writer-lease.ts';
+import { type Applicant, type Proof, renewalMs, WriterLease } from './writer-lease.ts';
 import { WritingTenure } from './writing-tenure.ts';
 
 /** The status of the archive, as seen by this server. */
@@ -21,6 +24,11 @@ export interface ArchiveProgress {
   readonly timeline: number | undefined;
   /** The reason why this server cannot read or write the archive, if any. */
   readonly problem: string | undefined;
+  readonly health: Readonly<ArchiveHealth>;
+  /** Whether the archive that this server has seen at this location before is gone. */
+  readonly hasVanished: boolean;
+  /** Whether this server is certain that it is the only writer of the archive that it sees. */
+  readonly isSoleWriter: boolean;
 }
 
 /**
@@ -39,7 +47,8 @@ const longestStoringMs = 200;
 const staleMs = 10_000;
 /** The minimum interval between requests for the leader's latest index. */
 const shortestConfirmMs = 500;
-const expiryCheckMs = 600_000;
+/** Servers retain this many archived entries, so that the next writer can compare its log. */
+const overlapEntries = 32;
 /**
  * How often the members are asked whether they support the newer archive format, while some still
  * run an old release.
@@ -48,6 +57,9 @@ const formatCheckMs = 5000;
 
 const twinProblem =
   'a copy of this server is writing to the archive: give the copy a different --backup-to, or stop it';
+
+const copyProblem =
+  'another cluster is writing to the archive, and one of the two was recovered from the other: give the copy a different --backup-to, or stop it';
 
 function outsiderProblem(address: string): string {
   return `${address} is writing to the archive but is not a member of this cluster: stop it, along with any other server that was left out of a recovery`;
@@ -75,10 +87,17 @@ export class ArchiveWriter {
    * archive yet.
    */
   #current: { readonly tenure: WritingTenure; readonly leaseNumber: number } | undefined;
+  #currentUpkeep: Upkeep | undefined;
+  readonly #requests: SnapshotRequests;
+  #knownCreatedMs: number | undefined;
+  /** Set when this server lacks the next entries, and should let one that has them take over. */
+  #mustYield = false;
 
   /** Starts the background tasks, which run until `stop` is called. */
   constructor(deps: ArchiveWriterDependencies) {
-    const { clock, intervalMs, keepMs, wallClockMs } = deps;
+    const { clock, intervalMs, wallClockMs } = deps;
+    this.#requests = new SnapshotRequests(clock);
+    this.#knownCreatedMs = deps.knownCreatedMs;
     this.#deps = deps;
     this.#lease = new WriterLease(deps);
     this.#planner = new TenurePlanner(deps);
@@ -91,24 +110,33 @@ export class ArchiveWriter {
     // These are separate tasks, because each may block on the store for a long time and must not
     // delay the others.
     this.#storing = repeat(readingMs, () => this.#store());
-    this.#renewing = repeat(renewalMs, async () => this.#lease.renew(await this.#applicant()));
+    this.#renewing = repeat(renewalMs, () => this.#renew());
     this.#collecting = repeat(pauseMs, () => this.#collect());
     this.#works = [
       this.#storing,
       this.#renewing,
       this.#collecting,
-      repeat(readingMs, async () => this.#tenure()?.keepSnapshots()),
+      repeat(readingMs, () => this.#keepSnapshots()),
       repeat(readingMs, async () => this.#tenure()?.keepDigests()),
       repeat(readingMs, async () => this.#tenure()?.merge()),
       repeat(Math.max(pauseMs, shortestConfirmMs), async () => this.#tenure()?.confirm()),
       repeat(formatCheckMs, () => this.#upgrade()),
-      repeat(Math.min(expiryCheckMs, keepMs / 10), () => this.#expire()),
+      repeat(readingMs, async () => this.#upkeep()?.check()),
+      repeat(readingMs, async () => this.#upkeep()?.verify()),
     ];
   }
 
   get progress(): ArchiveProgress {
-    const { hasTwin, held, holder, outsider, assumedReachableUntil: vouchedUntil } = this.#lease;
-    const proof = outsider ? outsider.ownProof : (this.#tenure()?.proof ?? this.#lease.proof);
+    const {
+      hasTwin,
+      health,
+      held,
+      holder,
+      isCopy,
+      outsider,
+      assumedReachableUntil: vouchedUntil,
+    } = this.#lease;
+    const proof = this.#ownProof();
     const rival = hasTwin ? twinProblem : outsider && outsiderProblem(outsider.address);
     const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
@@ -119,7 +147,32 @@ export class ArchiveWriter {
       completeAt:
         proof && held && vouchedUntil < proof.completeAt ? vouchedUntil : proof?.completeAt,
       timeline: proof && numberOf(proof.timeline),
-      problem: rival ?? (failed ?? this.#tenure())?.problem,
+      problem: isCopy
+        ? copyProblem
+        : (rival ?? (failed ?? this.#tenure())?.problem ?? this.#upkeep()?.problem),
+      health: isCopy ? {} : { ...health },
+      hasVanished: this.#hasVanished(),
+      isSoleWriter: this.#lease.isUndisputed,
+    };
+  }
+
+  /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */
+  snapshot({ acknowledges, id }: SnapshotRequest): SnapshotProgress | undefined {
+    const { health, held, holder } = this.#lease;
+    if (!held) return undefined;
+    if (acknowledges) health.createdMs = undefined;
+    const isDone = this.#requests.poll(id);
+    this.#advanceRequests();
+    const tenure = this.#tenure();
+    // Restores and `backup list` learn from the lease object how far the archive reaches.
+    if (isDone && holder?.end?.timeline === tenure?.plan.timeline.name) {
+      this.#renewing.runSoon();
+      return { state: 'done' };
+    }
+    return {
+      state: tenure?.upload ? 'uploading' : 'waiting',
+      ...tenure?.upload,
+      problem: this.progress.problem,
     };
   }
 
@@ -133,6 +186,87 @@ export class ArchiveWriter {
     await this.#tenure()?.collect(true);
     await this.#store();
     await this.#lease.release(await this.#applicant());
+    await this.#remember();
+  }
+
+  /** Returns how far this cluster's own writes are known to be archived. */
+  #ownProof(): Proof | undefined {
+    const { isCopy, outsider, proof } = this.#lease;
+    if (isCopy) return undefined;
+    return outsider ? outsider.ownProof : (this.#tenure()?.proof ?? proof);
+  }
+
+  async #renew(): Promise<void> {
+    const applicant = await this.#applicant();
+    if (this.#mustYield && !applicant.alone) await this.#lease.release(applicant);
+    this.#mustYield = false;
+    await this.#lease.renew(applicant);
+    const proof = this.#ownProof();
+    // A vanished archive may come back, and will then need the log from where it left off.
+    if (proof !== undefined && !this.#hasVanished()) {
+      this.#deps.source.retainFrom(Math.max(0, proof.index - overlapEntries) as Index);
+    }
+    await this.#remember();
+  }
+
+  #hasVanished(): boolean {
+    const { createdMs } = this.#lease.health;
+    return createdMs !== undefined && createdMs !== (this.#knownCreatedMs ?? createdMs);
+  }
+
+  /** Records that the archive exists, once it holds something. */
+  async #remember(): Promise<void> {
+    const { health, holder } = this.#lease;
+    const { createdMs = 0 } = holder?.health ?? {};
+    const isSettled = holder?.completeMs !== undefined && createdMs === (health.createdMs ?? 0);
+    if (!isSettled || this.#hasVanished() || createdMs === this.#knownCreatedMs) return;
+    await this.#deps.rememberArchive(createdMs);
+    this.#knownCreatedMs = createdMs;
+  }
+
+  /** Returns undefined unless this server holds the lease. */
+  #upkeep(): Upkeep | undefined {
+    const { clock, wallClockMs } = this.#deps;
+    if (!this.#lease.held) return undefined;
+    if (this.#currentUpkeep?.leaseNumber !== this.#lease.leaseNumber) {
+      this.#currentUpkeep = new Upkeep(this.#deps, {
+        lease: this.#lease,
+        tenure: () => this.#tenure(),
+        abandon: (tenure, damage) => this.#abandon(tenure, damage),
+        // A forward jump of the wall clock must not make the whole archive look expired.
+        cautiousNowMs: () => Math.min(wallClockMs(), this.#firstOffsetMs + clock.now()),
+      });
+    }
+    return this.#currentUpkeep;
+  }
+
+  #abandon(tenure: WritingTenure, damage: string | undefined): void {
+    if (tenure !== this.#tenure()) return;
+    this.#endTenure();
+    if (damage !== undefined) this.#noteDamage(tenure.plan.timeline.name, damage);
+    this.#renewing.runSoon();
+  }
+
+  #noteDamage(timeline: TimelineName, what: string): void {
+    const { health } = this.#lease;
+    if (health.damage?.timeline !== timeline) this.#deps.onDamage(what);
+    health.damage = { timeline, what };
+    health.damagedMs = this.#deps.wallClockMs();
+    this.#upkeep()?.ensureChecked(this.#deps.clock.now());
+  }
+
+  #advanceRequests(): void {
+    const [tenure, upkeep] = [this.#tenure(), this.#upkeep()];
+    if (tenure && upkeep) this.#requests.advance(tenure, upkeep);
+  }
+
+  async #keepSnapshots(): Promise<void> {
+    this.#advanceRequests();
+    const tenure = this.#tenure();
+    await tenure?.keepSnapshots().catch(async (error) => {
+      if (!(await tenure.plan.timeline.isDamage(error))) throw error;
+      this.#abandon(tenure, (error as Error).message);
+    });
   }
 
   /**
@@ -145,9 +279,13 @@ export class ArchiveWriter {
   }
 
   async #collect(): Promise<void> {
-    if (this.#tenure()?.isExhausted) this.#endTenure();
-    if (this.#tenure() === undefined) await this.#beginTenure();
-    await this.#tenure()?.collect(false);
+    if (this.#tenure()?.isExhausted) {
+      this.#endTenure();
+      this.#mustYield = true;
+      this.#renewing.runSoon();
+    }
+    if (this.#tenure() === undefined && !this.#mustYield) await this.#beginTenure();
+    await this.#tenure()?.collect(this.#requests.isWaitingForLog);
     this.#storing.runSoon();
   }
 
@@ -156,6 +294,8 @@ export class ArchiveWriter {
     if (leaseNumber === undefined) return;
     const plan = await this.#planner.plan(this.#lease);
     if (plan === undefined) return;
+    if (plan.start?.damage !== undefined)
+      this.#noteDamage(plan.start.previous.timeline, plan.start.damage);
     const tenure = await WritingTenure.begin(this.#deps, this.#pace, plan);
     // Another server may have taken over the lease in the meantime.
     if (leaseNumber !== this.#lease.leaseNumber) return;
@@ -164,7 +304,7 @@ export class ArchiveWriter {
     this.#lease.begun = plan.timeline.name;
     this.#renewing.runSoon();
     const { cause } = plan.start;
-    if (cause !== 'first') this.#deps.onTimeline(numberOf(plan.timeline.name), cause);
+    if (cause !== 'first') this.#deps.onTimeline(numberOf(plan.timeline.name), plan.start);
   }
 
   async #store(): Promise<void> {
@@ -192,19 +332,6 @@ export class ArchiveWriter {
     const tenure = this.#tenure();
     if (tenure === undefined || tenure.plan.chain !== undefined) return;
     if ((await this.#deps.membersKnowFormat()) && tenure === this.#tenure()) this.#endTenure();
-  }
-
-  async #expire(): Promise<void> {
-    const { archive, clock, keepMs, wallClockMs } = this.#deps;
-    const tenure = this.#tenure();
-    if (tenure === undefined) return;
-    // If the store ignores conditional writes, two servers may have started timelines concurrently.
-    const isOvertaken = (await archive.newestTimeline()).name > tenure.plan.timeline.name;
-    if (isOvertaken && tenure === this.#tenure()) this.#endTenure();
-    // Use the earlier of the wall-clock time and the time derived from the monotonic clock.
-    // Otherwise a forward jump of the wall clock could make the whole archive look expired.
-    const nowMs = Math.min(wallClockMs(), this.#firstOffsetMs + clock.now());
-    await removeExpired(archive, tenure.plan.timeline.name, nowMs - keepMs, nowMs);
   }
 
   async #applicant(): Promise<Applicant> {

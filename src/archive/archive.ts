@@ -19,6 +19,19 @@ export class Archive {
     this.#key = key;
   }
 
+  /** Whether new objects are encrypted. */
+  get hasKey(): boolean {
+    return this.#key !== undefined;
+  }
+
+  /** Returns true if there is nothing that a restore could start from. */
+  async isEmpty(): Promise<boolean> {
+    for (const timeline of [this.timeline(firstTimeline), ...(await this.laterTimelines())]) {
+      if ((await timeline.snapshots()).length > 0 || (await timeline.hasFirstEntry())) return false;
+    }
+    return true;
+  }
+
   /** Returns the timeline with this name, which may have no objects yet. */
   timeline(name: TimelineName): Timeline {
     return new Timeline(this.store, this.cluster, name, this.#key);
@@ -36,8 +49,10 @@ export class Archive {
 
   /** Returns the timeline that writers continue and that restores use by default. */
   async newestTimeline(): Promise<Timeline> {
-    const published = (await this.#folders()).findLast(({ isPublished }) => isPublished);
-    return published?.timeline ?? this.timeline(firstTimeline);
+    for (const timeline of (await this.laterTimelines()).reverse()) {
+      if (await timeline.isPublished()) return timeline;
+    }
+    return this.timeline(firstTimeline);
   }
 
   /**
@@ -49,12 +64,19 @@ export class Archive {
     return folders.filter(({ isPublished }) => !isPublished).map(({ timeline }) => timeline);
   }
 
-  async #folders(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {
+  /** Returns the timelines that have a directory of their own, published or not, oldest first. */
+  async laterTimelines(): Promise<Timeline[]> {
     const found = [];
     for await (const folder of this.store.list(`${this.cluster}/timelines`)) {
       const name = parseTimelineName(folder);
-      if (name === undefined) continue;
-      const timeline = this.timeline(name);
+      if (name !== undefined) found.push(this.timeline(name));
+    }
+    return found;
+  }
+
+  async #folders(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {
+    const found = [];
+    for (const timeline of await this.laterTimelines()) {
       found.push({ timeline, isPublished: await timeline.isPublished() });
     }
     return found;

@@ -1,10 +1,15 @@
-import { timeAt } from '../protocol/commands.ts';
+import { createHash } from 'node:crypto';
+import type { Index } from '../base/ids.ts';
+import { timeAt, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import { withoutTime } from './chain.ts';
 import type { LogSource } from './log-source.ts';
 import type { SnapshotName } from './names.ts';
 import { packedParts } from './snapshot-parts.ts';
-import type { Timeline, TimelineEnd } from './timeline.ts';
+import type { Anchor, Timeline, TimelineEnd } from './timeline.ts';
+
+/** How many entries to search backward for a snapshot's last transaction. */
+const maxAnchorDistance = 1024;
 
 /**
  * Whether this server's log continues an archived timeline and, if not, why:
@@ -36,8 +41,9 @@ export async function continuityOf(
     }
     const theirs = archived[index - (archived[0]?.index ?? 0)];
     if (own === undefined || theirs === undefined) {
-      const snapshot = (await timeline.snapshots()).find((one) => one.index === index);
-      return snapshot && (await hasSnapshot(source, timeline, snapshot)) ? 'continues' : 'gap';
+      // The entries after `index` match, so any snapshot from there on can settle the question.
+      const snapshot = (await timeline.snapshots()).findLast((one) => one.index >= index);
+      return snapshot === undefined ? 'gap' : continuityOfSnapshot(timeline, snapshot, source);
     }
     if (!areEqual(own, theirs)) return 'diverged';
     if (isTransaction(own)) return 'continues';
@@ -56,6 +62,41 @@ export async function canCompare(end: TimelineEnd, source: LogSource): Promise<b
     if (isTransaction(own)) break;
   }
   return true;
+}
+
+/**
+ * Finds the last transaction at or before `last` in this server's log, or the first entry if there
+ * has never been a transaction. Returns undefined if the log does not go back that far.
+ */
+export async function findAnchor(
+  source: LogSource,
+  last: Index,
+): Promise<{ readonly anchor: Anchor; readonly timeMs: number | undefined } | undefined> {
+  for (let index = last; index > 0 && index > last - maxAnchorDistance; index--) {
+    const entry = (await source.read(index, 0)).entries?.[0];
+    if (entry === undefined) break;
+    if (!isTransaction(entry) && index > 1) continue;
+    const timeMs = isTransaction(entry) ? timeOf(entry.data) : undefined;
+    return {
+      anchor: { index, digest: createHash('sha256').update(entry.data).digest('hex') },
+      timeMs,
+    };
+  }
+  return undefined;
+}
+
+/** Compares this server's history with that of a snapshot whose log has expired. */
+async function continuityOfSnapshot(
+  timeline: Timeline,
+  snapshot: SnapshotName,
+  source: LogSource,
+): Promise<Continuity> {
+  const { anchor } = await timeline.describeSnapshot(snapshot);
+  const own = (await findAnchor(source, snapshot.index))?.anchor;
+  if (anchor === undefined || own === undefined) {
+    return (await hasSnapshot(source, timeline, snapshot)) ? 'continues' : 'gap';
+  }
+  return own.index === anchor.index && own.digest === anchor.digest ? 'continues' : 'diverged';
 }
 
 function isTransaction({ data, type }: Entry): boolean {

@@ -38,6 +38,11 @@ export class DigestUpload {
     this.#notBefore = (deps.clock.now() + firstPauseMs) as Instant;
   }
 
+  /** Makes digests due even without new writes, because the earlier ones will expire. */
+  renew(): void {
+    this.#lastIndex = 0 as Index;
+  }
+
   /**
    * Uploads digests if they are due.
    * @param stored the index of the last archived entry

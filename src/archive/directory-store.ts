@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm, rmdir } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf } from './codes.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
@@ -28,6 +28,16 @@ export class DirectoryStore implements ObjectStore {
       .map((one) => (one.isDirectory() ? `${one.name}/` : one.name))
       .filter((name) => name > after);
     yield* names.sort((a, b) => (a < b ? -1 : 1));
+  }
+
+  async sizeOf(folder: string): Promise<number> {
+    let bytes = 0;
+    for await (const name of this.list(folder)) {
+      const path = join(folder, name);
+      if (name.endsWith('/')) bytes += await this.sizeOf(path);
+      else bytes += (await stat(join(this.#root, path)).catch(ifMissing))?.size ?? 0;
+    }
+    return bytes;
   }
 
   async get(name: string): Promise<StoredObject | undefined> {

@@ -1,6 +1,6 @@
 import type { Index } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
-import type { TimelineName } from './names.ts';
+import { firstTimeline, type TimelineName, uploadTimeOf } from './names.ts';
 import type { Timeline } from './timeline.ts';
 
 /**
@@ -8,6 +8,11 @@ import type { Timeline } from './timeline.ts';
  * that crashed during the upload.
  */
 const orphanMs = 24 * 3_600_000;
+/**
+ * A snapshot replaces earlier objects only after this fraction of the retention period, so that
+ * restores that are reading them can finish.
+ */
+const gracePartOfKeep = 1 / 10;
 
 /**
  * Removes everything that is not needed to restore to a point in time since `sinceMs`.
@@ -20,11 +25,16 @@ export async function removeExpired(
   nowMs: number,
 ): Promise<void> {
   let endedMs = Number.POSITIVE_INFINITY;
-  for (const timeline of (await archive.timelines()).reverse()) {
+  const timelines = (await archive.timelines()).reverse();
+  for (const timeline of timelines) {
     const beganMs = (await timeline.start())?.beganMs ?? endedMs;
     if (endedMs < sinceMs && timeline.name < own) await timeline.removeAll();
     else await shorten(timeline, sinceMs, nowMs);
     endedMs = beganMs;
+  }
+  // The first timeline is not listed above if all its objects have been set aside.
+  if (own !== firstTimeline && timelines.at(-1)?.name !== firstTimeline) {
+    await archive.timeline(firstTimeline).removeAll();
   }
   for (const timeline of await archive.unpublishedTimelines()) {
     if (timeline.name < own) await timeline.removeAll();
@@ -38,24 +48,45 @@ async function shorten(timeline: Timeline, sinceMs: number, nowMs: number): Prom
   // snapshot with a lower log index has not expired. In both cases the clock was wrong when a
   // snapshot was taken.
   const firstKept = snapshots.find(({ timeMs }) => timeMs >= sinceMs && timeMs <= nowMs);
+  const graceMs = (nowMs - sinceMs) * gracePartOfKeep;
   const oldest = snapshots.findLast(
-    ({ index, timeMs }) => timeMs < sinceMs && index <= (firstKept?.index ?? index),
+    ({ id, index, timeMs }) =>
+      timeMs < sinceMs &&
+      index <= (firstKept?.index ?? index) &&
+      Math.abs(nowMs - uploadTimeOf(id)) >= graceMs,
   );
   if (oldest !== undefined) {
-    for (const snapshot of snapshots) {
-      if (snapshot.index < oldest.index) await timeline.removeSnapshot(snapshot);
+    for (const snapshot of snapshots.slice(0, snapshots.indexOf(oldest))) {
+      await timeline.removeSnapshot(snapshot);
     }
     for await (const piece of timeline.log(0 as Index)) {
-      // Keep the log object (piece) that contains the last entry covered by the snapshot. The next
-      // writer needs that entry to verify that its own log continues the timeline.
-      if (piece.last >= oldest.index) break;
+      if (piece.last > oldest.index) break;
       await timeline.removeLog(piece);
     }
     await timeline.removeMarksBefore(oldest.index);
+    for (const mark of await timeline.digestMarks()) {
+      if (mark.index === oldest.index && mark.timeMs < sinceMs) await timeline.removeDigests(mark);
+    }
   }
-  const known = new Set(snapshots.map(({ id }) => id));
+  await timeline.removeDamaged(sinceMs);
+  await removeOrphans(
+    timeline,
+    snapshots.map(({ id }) => id),
+    sinceMs,
+    nowMs,
+  );
+}
+
+/** Removes the parts that belong to none of the `known` snapshots, nor to an upload in progress. */
+async function removeOrphans(
+  timeline: Timeline,
+  known: readonly string[],
+  sinceMs: number,
+  nowMs: number,
+): Promise<void> {
+  const newestMs = Math.max(0, ...known.map(uploadTimeOf));
+  const beforeMs = Math.max(nowMs - orphanMs, Math.min(newestMs, sinceMs));
   for (const id of await timeline.idsOfParts()) {
-    const isOrphan = !known.has(id) && nowMs - Number(id.split('_')[0]) >= orphanMs;
-    if (isOrphan) await timeline.removeParts(id);
+    if (!known.includes(id) && uploadTimeOf(id) <= beforeMs) await timeline.removeParts(id);
   }
 }

@@ -3,6 +3,26 @@ import type { Index } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
 import { type TimelineName, writerName } from './names.ts';
 
+/** What the writers have found out about the archive. Each inherits it from the previous one. */
+export interface ArchiveHealth {
+  /**
+   * When a writer found the location empty and created this archive, which tells it apart from one
+   * that was there before. It is dropped after the retention period, or when an operator
+   * acknowledges the new archive.
+   */
+  createdMs?: number | undefined;
+  /** When the last complete verification began. */
+  verifiedMs?: number | undefined;
+  /** Set until a new timeline has replaced the damaged one. */
+  damage?: { readonly timeline: TimelineName; readonly what: string } | undefined;
+  /** When damage was last found in any timeline. */
+  damagedMs?: number | undefined;
+  /** Whether there are unencrypted objects although the writer has a key. */
+  hasUnencrypted?: boolean | undefined;
+  /** The name of a neighboring archive that ended before this cluster's first write. */
+  predecessor?: string | undefined;
+}
+
 /**
  * The JSON contents of the lease object `writer`, which identifies the current writer and records
  * its progress.
@@ -39,6 +59,9 @@ export interface Holder {
   readonly end?: { readonly timeline: TimelineName; readonly index: Index } | undefined;
   /** The newest timeline that any writer has started. */
   readonly begun?: TimelineName | undefined;
+  /** The current name of the writer's cluster. Releases before 0.4.0 omit this and `health`. */
+  readonly cluster?: string | undefined;
+  readonly health?: ArchiveHealth;
 }
 
 /**

@@ -39,6 +39,8 @@ export class LogCollector {
    * immediately.
    */
   hasMore = false;
+  /** The time of the snapshot that the log follows. It names pieces until there is a transaction. */
+  snapshotTimeMs: number | undefined;
   readonly #timeline: Timeline;
   readonly #source: LogSource;
   readonly #clock: Clock;
@@ -153,7 +155,7 @@ export class LogCollector {
     this.#jumps = [];
     this.#bytes = 0;
     this.#chain = chain?.after;
-    const timeMs = this.#detector.newestMs || this.#wallClockMs();
+    const timeMs = this.#detector.newestMs || this.snapshotTimeMs || this.#wallClockMs();
     return { first: first.index, last: last.index, timeMs, jumps, bytes, contentBytes };
   }
 }

@@ -14,4 +14,8 @@ export interface LogSource {
    * in which case the log still starts at its very first entry.
    */
   openSnapshot(): Promise<Snapshot | undefined>;
+  /** Asks the server to take a snapshot ahead of schedule. */
+  wantSnapshot(): void;
+  /** Lets the server discard the entries before `index`, which the archive has no more use for. */
+  retainFrom(index: Index): void;
 }

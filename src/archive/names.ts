@@ -8,6 +8,8 @@ import type { Index } from '../base/ids.ts';
  *   CLUSTER/writer                  the writer lease
  *   CLUSTER/timelines/NAME/         the directory DIR of a timeline (the first may use CLUSTER)
  *   DIR/timeline                    why the timeline began; publishes a directory under timelines/
+ *   DIR/timeline-copy               the same contents, from which a lost `timeline` is repaired
+ *   DIR/damaged/MS-NAME             an object that failed verification at the Unix time MS
  *   DIR/log/FIRST-LAST-TIME         log entries FIRST through LAST
  *   DIR/snapshots/INDEX-TIME-ID     the manifest of a snapshot of all databases at INDEX
  *   DIR/parts/ID/NUMBER             one part of that snapshot
@@ -126,6 +128,11 @@ export function parseSnapshotName(name: string): SnapshotName | undefined {
   const [, index, time = '', id = ''] = /^(\d{16})-([\dT.]+Z)-(\w+)$/.exec(name) ?? [];
   const timeMs = parseTime(time);
   return timeMs === undefined ? undefined : { index: Number(index) as Index, timeMs, id };
+}
+
+/** Returns when a snapshot's upload began, which its id records. */
+export function uploadTimeOf(id: string): number {
+  return Number.parseInt(id, 10);
 }
 
 export function partName(folder: string, id: string, number: number): string {

@@ -19,6 +19,8 @@ export interface ObjectStore {
    * `after`. Names of subdirectories end with `/`.
    */
   list(folder: string, after?: string): AsyncIterable<string>;
+  /** Returns the total size of the objects in a directory and its subdirectories. */
+  sizeOf(folder: string): Promise<number>;
   /** Reads an object. Resolves to undefined if it does not exist. */
   get(name: string): Promise<StoredObject | undefined>;
   /** Creates or overwrites an object. The write is durable once this resolves. */

@@ -36,6 +36,17 @@ export class Damage extends Failure {
   }
 }
 
+/** Thrown when an object that the archive refers to does not exist. */
+export class MissingObject extends Failure {}
+
+/** Thrown when an object cannot be decrypted. Corruption and a wrong key look the same. */
+export class Undecryptable extends Failure {}
+
+/** Returns true if a stored object is encrypted. */
+export function isEncrypted(bytes: Buffer): boolean {
+  return bytes.subarray(0, encryptedMark.length).equals(encryptedMark);
+}
+
 /**
  * All data written to the cluster passes through this compression, so its CPU cost matters.
  * Checksum only the compressed blocks, which are much smaller than the input.
@@ -143,11 +154,10 @@ function* blocksOf(parts: readonly Uint8Array[]): Generator<Buffer> {
  * @throws Failure if the object is corrupt, or the key is missing or wrong
  */
 export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Promise<Buffer> {
-  const isEncrypted = bytes.subarray(0, encryptedMark.length).equals(encryptedMark);
-  if (isEncrypted && key === undefined) {
-    throw new Failure(`the archive is encrypted: specify the key with --backup-key-file`);
+  if (isEncrypted(bytes) && key === undefined) {
+    throw new Undecryptable(`the archive is encrypted: specify the key with --backup-key-file`);
   }
-  const frame = isEncrypted && key !== undefined ? decrypt(name, bytes, key) : bytes;
+  const frame = isEncrypted(bytes) && key !== undefined ? decrypt(name, bytes, key) : bytes;
   try {
     return await uncompress(frame);
   } catch (error) {
@@ -172,7 +182,7 @@ function decrypt(name: string, bytes: Buffer, key: Buffer): Buffer {
       decryption.final(),
     ]);
   } catch {
-    throw new Failure(`${name} in the archive is damaged, or was encrypted with another key`);
+    throw new Undecryptable(`${name} in the archive is damaged, or was encrypted with another key`);
   }
 }
 

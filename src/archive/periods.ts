@@ -1,7 +1,10 @@
 import type { Index } from '../base/ids.ts';
 import { timeOf } from '../protocol/commands.ts';
-import type { LogName } from './names.ts';
-import type { Timeline } from './timeline.ts';
+import type { Archive } from './archive.ts';
+import { holderOf } from './holder.ts';
+import { numberOf, type SnapshotName } from './names.ts';
+import { extentOf } from './restore-plan.ts';
+import type { Timeline, TimelineCause } from './timeline.ts';
 
 /** A time range within which any point can be restored. */
 export interface Period {
@@ -10,48 +13,95 @@ export interface Period {
   snapshots: number;
 }
 
+/** A period of one of an archive's timelines. */
+export interface RestorableRange extends Readonly<Period> {
+  readonly timeline: number;
+  readonly cause: TimelineCause;
+}
+
 /** A contiguous part of the archived log. */
-interface Span {
-  readonly pieces: LogName[];
+export interface Span {
   readonly first: Index;
   last: Index;
   untilMs: number;
 }
 
-/**
- * Returns the time ranges to which a timeline can be restored, oldest first. There are several if
- * its log has gaps.
- * @param completeMs the timeline is known to contain every write acknowledged before this time
- */
-export async function periodsOf(timeline: Timeline, completeMs: number): Promise<Period[]> {
-  const spans = await spansOf(timeline);
-  const snapshots = await timeline.snapshots();
-  const periods: Period[] = [];
-  for (const span of spans) {
-    const inSpan = snapshots.filter(({ index }) => index >= span.first - 1 && index <= span.last);
-    // Without a snapshot, a span is usable only if it starts at the first log entry.
-    const fromMs = span.first === 1 ? await beginningOf(timeline, span) : inSpan[0]?.timeMs;
-    if (fromMs === undefined) continue;
-    periods.push({ fromMs, untilMs: span.untilMs, snapshots: inSpan.length });
+/** Returns the time ranges that can be restored, judging by which objects exist. */
+export async function restorableRanges(archive: Archive): Promise<RestorableRange[]> {
+  const holder = await holderOf(archive);
+  const timelines = await archive.timelines();
+  const ranges: RestorableRange[] = [];
+  for (const timeline of timelines) {
+    const { cause = 'first', currentFromMs = 0, previous } = (await timeline.start()) ?? {};
+    const { completeMs, index } = await extentOf(timeline, timelines, holder);
+    // Where two timelines hold the same history, a restore uses the earlier one.
+    const isShadowed =
+      cause !== 'diverged' && timelines.some(({ name }) => name <= (previous?.timeline ?? ''));
+    for (const period of await periodsOf(timeline, completeMs, index)) {
+      const fromMs = Math.max(period.fromMs, isShadowed ? currentFromMs + 1 : 0);
+      if (fromMs > period.untilMs) continue;
+      ranges.push({ ...period, fromMs, timeline: numberOf(timeline.name), cause });
+    }
   }
-  const newest = snapshots.at(-1);
-  if (newest !== undefined && newest.index > (spans.at(-1)?.last ?? 0)) {
-    periods.push({ fromMs: newest.timeMs, untilMs: newest.timeMs, snapshots: 1 });
-  }
-  const last = periods.at(-1);
-  if (last !== undefined) last.untilMs = Math.max(last.untilMs, completeMs);
-  return periods;
+  return ranges;
 }
 
-async function spansOf(timeline: Timeline): Promise<Span[]> {
+/**
+ * Returns the time ranges to which a timeline can be restored, oldest first. There are several if
+ * its log has gaps. This mirrors a restore, which starts from the last snapshot before its target.
+ * @param completeMs the entries up to `completeIndex` hold every write acknowledged before this time
+ */
+export async function periodsOf(
+  timeline: Timeline,
+  completeMs: number,
+  completeIndex = 0,
+): Promise<Period[]> {
+  const snapshots = await timeline.snapshots();
+  const spans = await spansOf(timeline);
+  const lastIndex = Math.max(completeIndex, spans.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0);
+  const endOf = (index: number, next: SnapshotName | undefined): number => {
+    const { last = index, untilMs = 0 } = spanAfter(spans, index) ?? {};
+    const endMs = last >= lastIndex ? Math.max(untilMs, completeMs) : untilMs;
+    return Math.min(endMs, next?.timeMs ?? endMs);
+  };
+  const periods: Period[] = [];
+  const [first] = spans;
+  const beginsMs = first?.first === 1 ? await beginningOf(timeline, first, lastIndex) : undefined;
+  if (beginsMs !== undefined)
+    periods.push({ fromMs: beginsMs, untilMs: endOf(0, snapshots[0]), snapshots: 0 });
+  for (const [at, snapshot] of snapshots.entries()) {
+    if (!(await timeline.hasAllParts(snapshot))) continue;
+    const untilMs = endOf(snapshot.index, snapshots[at + 1]);
+    const previous = periods.at(-1);
+    if (previous !== undefined && previous.untilMs >= snapshot.timeMs) {
+      previous.untilMs = Math.max(previous.untilMs, untilMs);
+      previous.snapshots++;
+    } else periods.push({ fromMs: snapshot.timeMs + 1, untilMs, snapshots: 1 });
+  }
+  return periods.filter(({ fromMs, untilMs }) => fromMs <= untilMs);
+}
+
+/** Returns the earliest time that can be restored from a span that starts at the first entry. */
+async function beginningOf(
+  timeline: Timeline,
+  { last, untilMs }: Span,
+  lastIndex: number,
+): Promise<number | undefined> {
+  try {
+    return (await firstWriteMs(timeline, last)) ?? (last >= lastIndex ? untilMs : undefined);
+  } catch (error) {
+    if (await timeline.isDamage(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Lists the contiguous parts of a timeline's log. */
+export async function spansOf(timeline: Timeline): Promise<Span[]> {
   const spans: Span[] = [];
-  for await (const piece of timeline.log(1 as Index)) {
-    const { first, last, timeMs } = piece;
+  for await (const { first, last, timeMs } of timeline.log(1 as Index)) {
     const span = spans.at(-1);
-    if (span === undefined || first > span.last + 1) {
-      spans.push({ pieces: [piece], first, last, untilMs: timeMs });
-    } else if (last > span.last) {
-      span.pieces.push(piece);
+    if (span === undefined || first > span.last + 1) spans.push({ first, last, untilMs: timeMs });
+    else if (last > span.last) {
       span.last = last;
       span.untilMs = timeMs;
     }
@@ -59,16 +109,25 @@ async function spansOf(timeline: Timeline): Promise<Span[]> {
   return spans;
 }
 
+/** Returns the span that holds the entry after `index`. */
+export function spanAfter(spans: readonly Span[], index: number): Span | undefined {
+  return spans.find(({ first, last }) => first <= index + 1 && index < last);
+}
+
 /**
- * Returns the time of a span's first transaction. The pieces have to be read, because a piece's
- * name records only the time of its last transaction.
+ * Returns the time of the first transaction up to entry `last`. The pieces have to be read, because
+ * a piece's name records only the time of its last transaction.
  */
-async function beginningOf(timeline: Timeline, { pieces, untilMs }: Span): Promise<number> {
-  for (const piece of pieces) {
+export async function firstWriteMs(
+  timeline: Timeline,
+  last = Number.POSITIVE_INFINITY,
+): Promise<number | undefined> {
+  for await (const piece of timeline.log(1 as Index)) {
+    if (piece.first > last) break;
     for (const { data, type } of (await timeline.readLog(piece))?.entries ?? []) {
       const timeMs = type === 'command' ? timeOf(data) : undefined;
       if (timeMs !== undefined) return timeMs;
     }
   }
-  return untilMs;
+  return undefined;
 }

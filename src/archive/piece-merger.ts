@@ -48,7 +48,12 @@ export class PieceMerger {
     if (this.#run.length >= mostPieces) this.#endRun();
   }
 
-  async merge(): Promise<void> {
+  /**
+   * @param staleMs a run that began before this time is merged however short it is. A piece expires
+   * as a whole, so it must not span a large part of the retention period.
+   */
+  async merge(staleMs = 0): Promise<void> {
+    if ((this.#run[0]?.timeMs ?? staleMs) < staleMs) this.#endRun();
     for (let run = this.#complete[0]; run !== undefined; run = this.#complete[0]) {
       await this.#mergeRun(run);
       this.#complete.shift();

@@ -3,6 +3,11 @@ import type { Clock, Timer } from '../base/clock.ts';
 /** The minimum delay after a failure. */
 const retryMs = 1000;
 
+/** Resolves after `delayMs`. */
+export function sleep(clock: Clock, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void clock.after(delayMs, resolve));
+}
+
 /** Runs a task periodically until `stop` is called. Runs never overlap. */
 export class RepeatedWork {
   readonly #clock: Clock;

@@ -156,7 +156,13 @@ async function currentAt(
   const start = await timeline.start();
   if (start === undefined) return timeline;
   const previous = all.find(({ name }) => name === start.previous.timeline && name < timeline.name);
-  if (previous === undefined) return timeline;
+  if (previous === undefined) {
+    // The previous timeline has expired or is lost. In the latter case, earlier ones remain.
+    const earlier = all.findLast(({ name }) => name < start.previous.timeline);
+    return earlier && timeMs <= start.currentFromMs
+      ? currentAt(timeMs, earlier, all, force)
+      : timeline;
+  }
   if (timeMs <= start.currentFromMs) return currentAt(timeMs, previous, all, force);
   if (force || timeMs > start.previous.completeMs) return timeline;
   const [older, newer] = [numberOf(previous.name), numberOf(timeline.name)];

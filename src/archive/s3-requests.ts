@@ -63,6 +63,8 @@ export type ListPlace =
 export interface ListPage {
   /** The full object keys, in order. Keys that stand for directories end with a slash. */
   readonly keys: readonly string[];
+  /** The sizes of the objects, by key. */
+  readonly sizes: ReadonlyMap<string | undefined, number | undefined>;
   readonly isTruncated: boolean;
   readonly token: string | undefined;
 }
@@ -161,7 +163,8 @@ export class S3Requests {
         throw this.notABucket();
       }
       const token = 'NextContinuationToken' in page ? page.NextContinuationToken : undefined;
-      return { keys, isTruncated: IsTruncated === true, token: token || undefined };
+      const sizes = new Map(Contents.map(({ Key, Size }) => [Key, Size]));
+      return { keys, sizes, isTruncated: IsTruncated === true, token: token || undefined };
     });
   }
 

@@ -31,16 +31,28 @@ export class S3Store implements ObjectStore {
   }
 
   async *list(folder: string, after = ''): AsyncGenerator<string> {
+    for await (const { name } of this.#entries(folder, after)) yield name;
+  }
+
+  async sizeOf(folder: string): Promise<number> {
+    let total = 0;
+    for await (const { bytes, name } of this.#entries(folder, '')) {
+      total += name.endsWith('/') ? await this.sizeOf(`${folder}/${name.slice(0, -1)}`) : bytes;
+    }
+    return total;
+  }
+
+  async *#entries(folder: string, after: string): AsyncGenerator<{ name: string; bytes: number }> {
     const prefix = this.#prefix + (folder === '' ? '' : `${folder}/`);
     let last = prefix + after;
     let place: ListPlace = after === '' ? {} : { StartAfter: last };
     if (!this.#listsHaveTokens) place = { Marker: last };
     for (;;) {
-      const { isTruncated, keys, token } = await this.#requests.list(prefix, place);
+      const { isTruncated, keys, sizes, token } = await this.#requests.list(prefix, place);
       for (const key of keys) {
         if (key <= last || !key.startsWith(prefix)) continue;
         last = key;
-        yield key.slice(prefix.length);
+        yield { name: key.slice(prefix.length), bytes: sizes.get(key) ?? 0 };
       }
       if (!isTruncated) return;
       if (token === undefined) this.#listsHaveTokens = false;

@@ -1,10 +1,13 @@
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
-import { timeOf } from '../protocol/commands.ts';
 import type { Snapshot } from '../raft/types.ts';
 import type { Chain } from './chain.ts';
+import { findAnchor } from './continuity.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
+import { type SnapshotName, uploadTimeOf } from './names.ts';
+import { MissingObject } from './packing.ts';
+import { sleep } from './repeated-work.ts';
 import type { TenurePlan } from './tenure-plan.ts';
 
 export interface SnapshotUploadDependencies {
@@ -28,37 +31,51 @@ const partOfKeep = 1 / 4;
  */
 const largestRatio = 2;
 const smallestLogBytes = 64 * 1024 ** 2;
-/**
- * How long to wait before checking again when an upload is due but the server has not written a new
- * snapshot to disk.
- */
-const againMs = 10_000;
+/** How long one attempt waits for the server to take a snapshot, or for the log to reach it. */
+const attemptMs = 10_000;
+const pollMs = 250;
+/** A snapshot that is due but has not begun uploading after this long is reported as a problem. */
+const overdueMs = 600_000;
 /**
  * The maximum number of attempts to upload a snapshot part, and the delay between them. Both are
  * generous, because a store may be busy for minutes, and restarting the upload may take hours.
  */
 const uploadAttempts = 120;
 const uploadPauseMs = 5000;
-/** How many entries to search backward for the timestamp of a snapshot's last transaction. */
-const entriesForTime = 32;
 
-/** Uploads snapshots to the archive, reusing those that the server has already written to disk. */
+/** How much of a snapshot has been uploaded, before compression. */
+export interface UploadProgress {
+  readonly doneBytes: number;
+  readonly totalBytes: number;
+}
+
+/**
+ * Uploads snapshots to the archive. It does so even if nothing has been written, so that a restore
+ * never depends on an old object.
+ */
 export class SnapshotUpload {
-  /** Whether an upload is in progress. */
-  isUploading = false;
+  /** Undefined unless an upload is in progress. */
+  progress: UploadProgress | undefined;
+  /** When the last uploaded snapshot became due. It holds every entry that was archived by then. */
+  coversUntil = Number.NEGATIVE_INFINITY as Instant;
+  /** The time of the last transaction in the timeline's newest snapshot, if known. */
+  timeMs: number | undefined;
+  /** Whether a snapshot cannot be uploaded until more of the log has been. */
+  isWaitingForLog = false;
   /** The error that is stalling the current upload, if any. */
   problem: string | undefined;
   readonly #deps: SnapshotUploadDependencies;
   readonly #plan: TenurePlan;
   #isOver = false;
-  /** The last snapshot in the archive. */
-  #last: { readonly index: Index; readonly storedBytes: number };
+  /** The size of the last snapshot that this server has uploaded. */
+  #storedBytes = 0;
   readonly #pauseMs: number;
   /** The wall-clock time by which the next snapshot is due. */
   #dueMs: number;
-  #notBefore = Number.NEGATIVE_INFINITY as Instant;
+  /** Set while a snapshot is due: since when, and the last entry that had been archived by then. */
+  #due: { readonly since: Instant; readonly index: Index } | undefined;
   /** The index of the last archived entry. */
-  #logEnd = 0 as Index;
+  #logEnd: Index;
   #logBytes = 0;
   /**
    * If entries are missing from the archived log, the index at which that gap ends. Nothing after
@@ -69,20 +86,22 @@ export class SnapshotUpload {
   /** Creates the uploader when this server starts writing to a timeline. */
   static async begin(deps: SnapshotUploadDependencies, plan: TenurePlan): Promise<SnapshotUpload> {
     const newest = (await plan.timeline.snapshots()).at(-1);
-    return new SnapshotUpload(deps, plan, newest);
+    const lastMs = newest ? uploadTimeOf(newest.id) : await plan.timeline.beginsMs();
+    return new SnapshotUpload(deps, plan, newest, lastMs);
   }
 
   private constructor(
     deps: SnapshotUploadDependencies,
     plan: TenurePlan,
-    newest: { readonly index: Index; readonly timeMs: number } | undefined,
+    newest: SnapshotName | undefined,
+    lastMs = Number.POSITIVE_INFINITY,
   ) {
     this.#deps = deps;
     this.#plan = plan;
     this.#pauseMs = Math.min(longestMs, deps.keepMs * partOfKeep);
-    this.#last = { index: newest?.index ?? (0 as Index), storedBytes: 0 };
-    this.#dueMs =
-      Math.min(newest?.timeMs ?? Number.POSITIVE_INFINITY, deps.wallClockMs()) + this.#pauseMs;
+    this.#logEnd = plan.after.index;
+    this.timeMs = newest?.timeMs;
+    this.#dueMs = Math.min(lastMs, deps.wallClockMs()) + this.#pauseMs;
   }
 
   /** Whether the archived log is restorable up to its end. */
@@ -102,32 +121,82 @@ export class SnapshotUpload {
    * server still has the whole log.
    */
   async closeGap(): Promise<Index> {
-    const snapshot = await this.#deps.source.openSnapshot();
+    const { source } = this.#deps;
+    // A repair starts from a fresh snapshot, because an old one may hold data that has expired.
+    const isRepair = this.#plan.start?.damage !== undefined;
+    const snapshot = await this.#open(
+      isRepair ? (await source.read(0 as Index, 0)).commitIndex : 0,
+    );
     if (snapshot === undefined) return 0 as Index;
     snapshot.data.release();
     this.#gapEnd = snapshot.meta.index;
+    this.timeMs = (await findAnchor(source, snapshot.meta.index))?.timeMs;
     return snapshot.meta.index;
   }
 
-  /** Uploads a snapshot if one is due. */
-  async keep(): Promise<void> {
-    const { clock, source } = this.#deps;
-    const gapEnd = this.#gapEnd;
-    if (gapEnd === undefined) {
-      if (!this.#isDue() || clock.now() < this.#notBefore) return;
-      this.#notBefore = (clock.now() + againMs) as Instant;
-    }
-    const snapshot = await source.openSnapshot();
+  /** Makes a snapshot due, unless one already is. */
+  request(): void {
+    if (this.#logEnd > 0) this.#due ??= { since: this.#deps.clock.now(), index: this.#logEnd };
+  }
+
+  /** Uploads a snapshot if one is due. Returns true if it did. */
+  async keep(): Promise<boolean> {
+    if (this.#isDue()) this.request();
+    const due = this.complete ? this.#due : undefined;
+    if (this.complete && due === undefined) return false;
+    const minIndex = due?.index ?? 0;
+    const snapshot = await this.#open(minIndex);
     try {
-      this.isUploading = true;
-      if (snapshot && this.#isUseful(snapshot.meta.index)) await this.#store(snapshot);
+      if (
+        snapshot &&
+        snapshot.meta.index >= minIndex &&
+        (await this.#untilUseful(snapshot.meta.index))
+      ) {
+        await this.#store(snapshot);
+        this.coversUntil = due?.since ?? this.coversUntil;
+        this.#due = undefined;
+        return true;
+      }
+      if (due !== undefined && this.#deps.clock.now() - due.since > overdueMs) {
+        throw new Error(
+          'a snapshot is overdue, because the server cannot take one or the archive lags',
+        );
+      }
     } catch (error) {
       if (!this.#isOver) throw error;
     } finally {
-      this.isUploading = false;
+      this.progress = undefined;
       this.problem = undefined;
       snapshot?.data.release();
     }
+    return false;
+  }
+
+  /**
+   * Opens the server's snapshot, after having it take a new one if the latest ends before
+   * `minIndex`. If that takes too long, returns the latest anyway.
+   */
+  async #open(minIndex: number): Promise<Snapshot | undefined> {
+    const { clock, source } = this.#deps;
+    for (let waitedMs = 0; ; waitedMs += pollMs) {
+      const snapshot = await source.openSnapshot();
+      if ((snapshot?.meta.index ?? 0) >= minIndex || waitedMs >= attemptMs || this.#isOver)
+        return snapshot;
+      snapshot?.data.release();
+      if (waitedMs === 0) source.wantSnapshot();
+      await sleep(clock, pollMs);
+    }
+  }
+
+  /** Waits with the snapshot open, because a busy server's latest one is always ahead of the archive. */
+  async #untilUseful(index: Index): Promise<boolean> {
+    for (let waitedMs = 0; waitedMs < attemptMs && !this.#isOver; waitedMs += pollMs) {
+      if (this.#isUseful(index)) return true;
+      this.isWaitingForLog = true;
+      await sleep(this.#deps.clock, pollMs);
+      this.isWaitingForLog = false;
+    }
+    return false;
   }
 
   /** Aborts any upload in progress, because this server has stopped writing. */
@@ -147,30 +216,49 @@ export class SnapshotUpload {
       const isReached = this.#plan.chain === undefined || index <= this.#logEnd;
       return index === this.#gapEnd || (index > this.#gapEnd && isReached);
     }
-    return index > this.#last.index && index <= this.#logEnd;
+    return index <= this.#logEnd;
   }
 
   #isDue(): boolean {
-    const enoughBytes = Math.max(smallestLogBytes, largestRatio * this.#last.storedBytes);
+    const enoughBytes = Math.max(smallestLogBytes, largestRatio * this.#storedBytes);
     return this.#logBytes >= enoughBytes || this.#deps.wallClockMs() >= this.#dueMs;
   }
 
   async #store({ data, meta }: Snapshot): Promise<void> {
-    const { wallClockMs } = this.#deps;
-    const timeMs = (await this.#timeAt(meta.index)) ?? wallClockMs();
+    const { source, wallClockMs } = this.#deps;
+    this.progress = { doneBytes: 0, totalBytes: data.sizeBytes };
+    const { anchor, timeMs = wallClockMs() } = (await findAnchor(source, meta.index)) ?? {};
     const before = this.#logBytes;
-    const at = { index: meta.index, timeMs, chain: await this.#chainAt(meta.index) };
-    const storedBytes = await this.#plan.timeline.writeSnapshot(
+    const at = { index: meta.index, timeMs, anchor, chain: await this.#chainAt(meta.index) };
+    this.#storedBytes = await this.#plan.timeline.writeSnapshot(
       at,
-      data.chunks(),
+      this.#counted(data),
       wallClockMs(),
       (upload) => this.#persist(upload),
     );
-    this.#last = { index: meta.index, storedBytes };
+    await this.#persist(() => this.#rewriteStart());
+    this.#logEnd = Math.max(this.#logEnd, meta.index) as Index;
     this.#dueMs = wallClockMs() + this.#pauseMs;
     this.#logBytes -= before;
     // Another gap may have opened during the upload.
     if (this.#gapEnd !== undefined && this.#gapEnd <= meta.index) this.#gapEnd = undefined;
+  }
+
+  async *#counted(data: Snapshot['data']): AsyncGenerator<Uint8Array> {
+    let doneBytes = 0;
+    for await (const chunk of data.chunks()) {
+      doneBytes += chunk.length;
+      this.progress = { doneBytes, totalBytes: Math.max(doneBytes, data.sizeBytes) };
+      yield chunk;
+    }
+  }
+
+  /** Keeps the timeline's own record as young as its snapshot, out of reach of lifecycle rules. */
+  async #rewriteStart(): Promise<void> {
+    const { timeline } = this.#plan;
+    await timeline.repairStart(this.#deps.wallClockMs());
+    const start = (await timeline.isPublished()) ? await timeline.start() : undefined;
+    if (start !== undefined) await timeline.publish(start);
   }
 
   /**
@@ -181,7 +269,7 @@ export class SnapshotUpload {
     const { chain: first, timeline } = this.#plan;
     if (first === undefined || index === this.#gapEnd) return first;
     const chain = await timeline.chainAt(index);
-    if (chain === undefined) throw new Error(`entry ${index} is missing in the archive`);
+    if (chain === undefined) throw new MissingObject(`entry ${index} is missing in the archive`);
     return chain;
   }
 
@@ -195,22 +283,8 @@ export class SnapshotUpload {
         if (attempt >= uploadAttempts) throw error;
         this.problem = (error as Error).message;
       }
-      await new Promise<void>((resolve) => void this.#deps.clock.after(uploadPauseMs, resolve));
+      await sleep(this.#deps.clock, uploadPauseMs);
     }
     throw new Error('another tenure has begun');
-  }
-
-  /**
-   * Returns the timestamp of the latest transaction at or before `index`, or undefined if it cannot
-   * be found in this server's log.
-   */
-  async #timeAt(index: Index): Promise<number | undefined> {
-    for (let at = index; at > 0 && at > index - entriesForTime; at--) {
-      const [entry] = (await this.#deps.source.read(at as Index, 0)).entries ?? [];
-      if (entry === undefined) return undefined;
-      const timeMs = entry.type === 'command' ? timeOf(entry.data) : undefined;
-      if (timeMs !== undefined) return timeMs;
-    }
-    return undefined;
   }
 }

@@ -1,6 +1,7 @@
 import type { Index, Instant } from '../base/ids.ts';
 import { type Chain, emptyChain } from './chain.ts';
 import { canCompare, continuityOf } from './continuity.ts';
+import type { ArchiveHealth } from './holder.ts';
 import {
   type ClockJump,
   firstTimeline,
@@ -8,7 +9,7 @@ import {
   numberOf,
   type TimelineName,
 } from './names.ts';
-import { Damage } from './packing.ts';
+import { MissingObject } from './packing.ts';
 import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from './timeline.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
@@ -33,6 +34,7 @@ export interface Inheritance {
   readonly proof: Proof | undefined;
   /** The newest timeline that any writer has started. */
   readonly begun: TimelineName | undefined;
+  readonly health: ArchiveHealth;
 }
 
 /**
@@ -56,21 +58,27 @@ export class TenurePlanner {
    * Decides where this server starts writing the archive. Returns undefined if it must catch up
    * with the cluster first.
    */
-  async plan({ begun, proof }: Inheritance): Promise<TenurePlan | undefined> {
+  async plan({ begun, health, proof }: Inheritance): Promise<TenurePlan | undefined> {
     const { archive, startedAt, clock, wallClockMs } = this.#deps;
+    await (await archive.laterTimelines()).at(-1)?.repairStart(wallClockMs());
     const timeline = await archive.newestTimeline();
     const end = await timeline.end();
     const proven = proof?.timeline === timeline.name ? proof : undefined;
-    const outcome = await this.#compare(timeline, end, proven?.index ?? 0).catch(ifDamaged);
+    let damage = health.damage?.timeline === timeline.name ? health.damage.what : undefined;
+    const outcome = await this.#compare(timeline, end, proven?.index ?? 0).catch(async (error) => {
+      if (!(await timeline.isDamage(error))) throw error;
+      damage ??= (error as Error).message;
+      return 'gap' as const;
+    });
     if (outcome === undefined) return undefined;
     // Another server may have started a timeline that it has yet to publish. In that case, this
     // server must start an even newer one.
     const isOvertaken = begun !== undefined && begun > timeline.name;
-    if (typeof outcome === 'object' && !isOvertaken) {
+    if (typeof outcome === 'object' && !isOvertaken && damage === undefined) {
       const lastJump = (await timeline.jumps()).findLast(({ index }) => index <= end.index);
       return { timeline, after: end, chain: outcome.chain, lastJump, start: undefined };
     }
-    const cause = typeof outcome === 'object' ? 'gap' : outcome;
+    const cause = causeOf(outcome, damage);
     const isFirst = cause === 'first' && begun === undefined;
     const number = isFirst ? 1 : numberOf(isOvertaken ? begun : timeline.name) + 1;
     const beganMs = wallClockMs();
@@ -83,6 +91,7 @@ export class TenurePlanner {
     const departedMs = Math.min(beganMs, changedMs);
     const start: TimelineStart = {
       cause,
+      damage: cause === 'gap' ? damage : undefined,
       beganMs,
       // Diverged histories can overlap in time, if another cluster kept writing the previous one.
       // Preserve that overlap, so that a restore can tell that its target time is ambiguous.
@@ -128,11 +137,14 @@ export class TenurePlanner {
     this.#shorterSince = undefined;
     if (continuity === 'diverged') return continuity;
     const chain = await timeline.chainAt(end.index);
-    if (chain === undefined && timeline.name === firstTimeline) {
+    const hasLostStart = end.index === 0 && (await membersKnowFormat());
+    if (chain === undefined && !hasLostStart && timeline.name === firstTimeline) {
       return (await membersKnowFormat()) ? 'upgrade' : { chain };
     }
-    const isWhole = chain !== undefined && !end.hasMore && end.index >= provenIndex;
-    return continuity === 'continues' && isWhole && hasNext ? { chain } : 'gap';
+    if (chain === undefined || end.hasMore || end.index < provenIndex) {
+      throw new MissingObject(`log entry ${end.index + 1} is missing`);
+    }
+    return continuity === 'continues' && hasNext ? { chain } : 'gap';
   }
 
   /** Returns true if the cluster has never committed the archive's last entry. */
@@ -153,8 +165,8 @@ export class TenurePlanner {
   }
 }
 
-/** Treats corruption at the end of a timeline as a gap, so that a new timeline is started. */
-function ifDamaged(error: unknown): TimelineCause {
-  if (error instanceof Damage) return 'gap';
-  throw error;
+/** Damage is recorded as a gap, which is a cause that every release knows. */
+function causeOf(outcome: object | TimelineCause, damage: string | undefined): TimelineCause {
+  if (outcome === 'diverged') return outcome;
+  return typeof outcome === 'object' || damage !== undefined ? 'gap' : outcome;
 }

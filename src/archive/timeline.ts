@@ -7,7 +7,15 @@ import { type Chain, chainAfter } from './chain.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
 import * as names from './names.ts';
 import type { ObjectStore } from './object-store.ts';
-import { type ArchiveKey, Damage, pack, unpack } from './packing.ts';
+import {
+  type ArchiveKey,
+  Damage,
+  isEncrypted,
+  MissingObject,
+  pack,
+  Undecryptable,
+  unpack,
+} from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
 import { packedParts } from './snapshot-parts.ts';
 
@@ -18,10 +26,26 @@ import { packedParts } from './snapshot-parts.ts';
  */
 export const maxEntriesOfPiece = 65_536;
 
+/**
+ * A listing can miss pieces while they are being merged, so an entry counts as missing only if this
+ * many listings in a row lack it.
+ */
+export const listingsToConfirm = 3;
+
 /** The number of parts to download concurrently. Each is held in memory. */
 const partsAtOnce = 3;
 
-/** The JSON manifest of a snapshot. The last three fields exist only in format 2. */
+/** How many objects of each kind are tried in order to tell a wrong key from corruption. */
+const keySamples = 4;
+
+/** Identifies the last transaction in a snapshot, and thereby the history that led to it. */
+export interface Anchor {
+  readonly index: Index;
+  /** The SHA-256 of the entry's payload, in hexadecimal. */
+  readonly digest: string;
+}
+
+/** The JSON manifest of a snapshot. `index`, `chain` and `digests` exist only in format 2. */
 interface SnapshotManifest {
   readonly format: 1 | 2;
   readonly parts: number;
@@ -31,6 +55,8 @@ interface SnapshotManifest {
   readonly chain?: string;
   /** XXH64 of each part, in hexadecimal. */
   readonly digests?: readonly string[];
+  /** Absent if the writer did not have that entry, or ran a release before 0.4.0. */
+  readonly anchor?: Anchor | undefined;
 }
 
 /** The reasons for starting a timeline. */
@@ -47,6 +73,8 @@ export type TimelineCause = keyof typeof timelineCauses;
 /** The JSON contents of the `timeline` object. */
 export interface TimelineStart {
   readonly cause: TimelineCause;
+  /** What was wrong with the previous timeline, if this one replaces it because of damage. */
+  readonly damage?: string | undefined;
   readonly beganMs: number;
   /** A restore to this time or earlier uses the previous timeline. */
   readonly currentFromMs: number;
@@ -56,6 +84,11 @@ export interface TimelineStart {
     readonly index: Index;
     readonly completeMs: number;
   };
+}
+
+/** Explains why a timeline was started. */
+export function reasonFor({ cause, damage }: TimelineStart): string {
+  return damage === undefined ? timelineCauses[cause] : `the previous one is damaged (${damage})`;
 }
 
 /** The last restorable entry of a timeline. */
@@ -76,6 +109,8 @@ export interface TimelineEnd {
  */
 export class Timeline {
   readonly name: names.TimelineName;
+  /** Called with the stored bytes of each object that is read. */
+  onRead: ((bytes: Buffer) => void) | undefined;
   readonly #store: ObjectStore;
   readonly #cluster: string;
   readonly #folder: string;
@@ -110,6 +145,72 @@ export class Timeline {
     const unknownFormat = await pack([Buffer.alloc(24, 0xff)], this.#key);
     await this.#store.put(names.logName(this.#cluster, fence), unknownFormat);
     await this.#writeJson(`${this.#folder}/timeline`, { format: 2, ...start });
+    await this.#writeJson(`${this.#folder}/timeline-copy`, { format: 2, ...start });
+  }
+
+  /**
+   * Repairs the record of how this timeline started from its copy, or the reverse. The whole
+   * timeline depends on this one small object. If both are lost, the timeline becomes unpublished.
+   */
+  async repairStart(nowMs: number): Promise<void> {
+    const name = `${this.#folder}/timeline`;
+    const read = (one: string): Promise<TimelineStart | undefined> =>
+      this.#readJson<TimelineStart>(one).catch(async (error) => {
+        if (!(await this.isDamage(error))) throw error;
+        if (!(error instanceof MissingObject)) await this.#setAside(one, nowMs);
+        return undefined;
+      });
+    const [original, copy] = [await read(name), await read(`${name}-copy`)];
+    const start = original ?? copy;
+    if (start !== undefined && !(original && copy)) await this.publish(start);
+  }
+
+  /**
+   * Returns true if an error from a read means that the object is lost or corrupt. An object that
+   * cannot be decrypted counts only if the key fits another object of this timeline.
+   */
+  async isDamage(error: unknown): Promise<boolean> {
+    if (!(error instanceof Undecryptable)) {
+      return error instanceof Damage || error instanceof MissingObject;
+    }
+    const samples = ['timeline', 'timeline-copy'];
+    for (const kind of ['snapshots', 'digests', 'log']) {
+      // The dummy piece is shared by all timelines, so it says nothing about this one's key.
+      const all = await this.#named(kind, (name) =>
+        Number.parseInt(name, 10) < names.fenceIndex ? `${kind}/${name}` : undefined,
+      );
+      samples.push(...all.slice(-keySamples));
+    }
+    for (const name of samples) {
+      const bytes = (await this.#store.get(`${this.#folder}/${name}`))?.bytes;
+      if (bytes === undefined || !isEncrypted(bytes)) continue;
+      if (await unpack(name, bytes, this.#key).catch(() => undefined)) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Moves a damaged piece, snapshot manifest or digests object to where restores do not look.
+   * Returns false if it has expired or been merged in the meantime.
+   */
+  setAside(
+    object: names.LogName | names.SnapshotName | names.MarkName,
+    nowMs: number,
+  ): Promise<boolean> {
+    if ('first' in object) return this.#setAside(names.logName(this.#folder, object), nowMs);
+    if ('id' in object) return this.#setAside(names.snapshotName(this.#folder, object), nowMs);
+    return this.#setAside(names.digestsName(this.#folder, object), nowMs);
+  }
+
+  /** Removes the objects that were set aside before `timeMs`. */
+  removeDamaged(timeMs: number): Promise<void> {
+    return this.#removeBelow('damaged', (name) => Number.parseInt(name, 10) < timeMs);
+  }
+
+  /** Returns true if the log goes back to the cluster's very first entry. */
+  async hasFirstEntry(): Promise<boolean> {
+    for await (const piece of this.log(0 as Index)) return piece.first === 1;
+    return false;
   }
 
   /** Lists, in order, the log pieces that hold entries at or after `from`. */
@@ -173,6 +274,7 @@ export class Timeline {
   /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
   async readLog(piece: names.LogName): Promise<Run | undefined> {
     const object = await this.#store.get(names.logName(this.#folder, piece));
+    if (object !== undefined) this.onRead?.(object.bytes);
     return object && this.unpackLog(piece, object.bytes);
   }
 
@@ -182,10 +284,13 @@ export class Timeline {
 
   /** Returns the contents of a piece that holds entry `index`, or undefined if there is none. */
   async runWith(index: Index): Promise<Run | undefined> {
-    for await (const piece of this.log(index)) {
-      if (piece.first > index) break;
-      const run = await this.readLog(piece);
-      if (run !== undefined) return run;
+    // A piece may be merged into another between the listing and the read.
+    for (let listing = 0; listing < listingsToConfirm; listing++) {
+      for await (const piece of this.log(index)) {
+        if (piece.first > index) break;
+        const run = await this.readLog(piece);
+        if (run !== undefined) return run;
+      }
     }
     return undefined;
   }
@@ -200,7 +305,7 @@ export class Timeline {
       const entries = run.entries.filter((entry) => entry.index <= index);
       return run.chain && chainAfter(run.chain.before, entries);
     }
-    const snapshot = (await this.snapshots()).find((one) => one.index === index);
+    const snapshot = (await this.snapshots()).findLast((one) => one.index === index);
     return snapshot && (await this.describeSnapshot(snapshot)).chain;
   }
 
@@ -217,7 +322,10 @@ export class Timeline {
    * @returns the snapshot's size in the archive
    */
   async writeSnapshot(
-    at: names.MarkName & { readonly chain: Chain | undefined },
+    at: names.MarkName & {
+      readonly chain: Chain | undefined;
+      readonly anchor?: Anchor | undefined;
+    },
     chunks: AsyncIterable<Uint8Array>,
     nowMs: number,
     persist: (upload: () => Promise<void>) => Promise<void>,
@@ -233,8 +341,8 @@ export class Timeline {
       storedBytes += bytes.length;
       await persist(() => this.#store.put(names.partName(this.#folder, id, digests.length), bytes));
     }
-    const { chain, index } = at;
-    const sizes = { parts: digests.length, sizeBytes };
+    const { anchor, chain, index } = at;
+    const sizes = { parts: digests.length, sizeBytes, anchor };
     const list: SnapshotManifest =
       chain === undefined
         ? { format: 1, ...sizes }
@@ -257,16 +365,36 @@ export class Timeline {
 
   /** Yields the contents of a snapshot, in the format of src/replica/snapshot-writer.ts. */
   async *readSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
-    const { h64Raw } = await loadHashing();
     const { digests, parts } = await this.describeSnapshot(snapshot);
     const numbers = Array.from({ length: parts }, (_, i) => i + 1);
-    const read = async (number: number): Promise<Buffer> => {
-      const name = names.partName(this.#folder, snapshot.id, number);
-      const part = await this.#read(name);
-      if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
-      throw new Damage(name, 'it is not the part that its snapshot lists');
-    };
+    const read = (number: number): Promise<Buffer> => this.readPart(snapshot, number, digests);
     for await (const [, part] of readAhead(numbers, partsAtOnce, read)) yield part;
+  }
+
+  /** Reads one part of a snapshot, and checks it against the digests in the manifest. */
+  async readPart(
+    { id }: names.SnapshotName,
+    number: number,
+    digests: SnapshotManifest['digests'],
+  ): Promise<Buffer> {
+    const { h64Raw } = await loadHashing();
+    const name = names.partName(this.#folder, id, number);
+    const part = await this.#read(name);
+    if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
+    throw new Damage(name, 'it is not the part that its snapshot lists');
+  }
+
+  /** Returns false if a snapshot's manifest is damaged, or one of its parts is missing. */
+  async hasAllParts(snapshot: names.SnapshotName): Promise<boolean> {
+    const found = await this.#named(`parts/${snapshot.id}`, (name) => /^\d+$/.exec(name)?.[0]);
+    try {
+      return found.length >= (await this.describeSnapshot(snapshot)).parts;
+    } catch (error) {
+      if (await this.isDamage(error)) return false;
+      // Listing an archive must work without its key.
+      if (error instanceof Undecryptable) return found.length > 0;
+      throw error;
+    }
   }
 
   /**
@@ -312,6 +440,10 @@ export class Timeline {
     return this.#readJson(names.digestsName(this.#folder, mark));
   }
 
+  removeDigests(mark: names.MarkName): Promise<void> {
+    return this.#store.remove(names.digestsName(this.#folder, mark));
+  }
+
   /** Removes the database digests and clock jump records whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
     for (const folder of ['digests', 'jumps']) {
@@ -324,11 +456,22 @@ export class Timeline {
    * an incorrect restore, and are removed later.
    */
   async removeAll(): Promise<void> {
+    await this.#store.remove(`${this.#folder}/timeline-copy`);
     await this.#store.remove(`${this.#folder}/timeline`);
+    await this.#removeBelow('damaged');
     await this.#removeBelow('snapshots');
     for (const id of await this.idsOfParts()) await this.removeParts(id);
     for await (const piece of this.log(0 as Index)) await this.removeLog(piece);
     await this.removeMarksBefore(names.fenceIndex);
+  }
+
+  async #setAside(name: string, nowMs: number): Promise<boolean> {
+    const object = await this.#store.get(name);
+    if (object === undefined) return false;
+    const flatName = name.slice(this.#folder.length + 1).replaceAll('/', '-');
+    await this.#store.put(`${this.#folder}/damaged/${nowMs}-${flatName}`, object.bytes);
+    await this.#store.remove(name);
+    return true;
   }
 
   async #named<T>(folder: string, parse: (name: string) => T | undefined): Promise<T[]> {
@@ -358,7 +501,8 @@ export class Timeline {
 
   async #read(name: string): Promise<Buffer> {
     const object = await this.#store.get(name);
-    if (object === undefined) throw new Failure(`${name} is missing in the archive`);
+    if (object === undefined) throw new MissingObject(`${name} is missing in the archive`);
+    this.onRead?.(object.bytes);
     return unpack(name, object.bytes, this.#key);
   }
 }

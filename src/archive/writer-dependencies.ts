@@ -2,7 +2,7 @@ import type { Index, Instant } from '../base/ids.ts';
 import type { BufferSizes } from './buffer-sizes.ts';
 import type { DigestUploadDependencies } from './digest-upload.ts';
 import type { LogSource } from './log-source.ts';
-import type { TimelineCause } from './timeline.ts';
+import type { TimelineStart } from './timeline.ts';
 import type { LeaseDependencies } from './writer-lease.ts';
 
 export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
@@ -16,7 +16,19 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
   /** Checks whether all members support archive format 2. */
   readonly membersKnowFormat: () => Promise<boolean>;
   /** Called when this server starts a timeline other than the first. */
-  readonly onTimeline: (number: number, cause: TimelineCause) => void;
+  readonly onTimeline: (number: number, start: TimelineStart) => void;
+  /** Called when an object turns out to be missing or corrupt. */
+  readonly onDamage: (what: string) => void;
+  /**
+   * The `createdMs` of the archive that this server has last seen at this location, or 0 if that
+   * archive had none. Undefined if the server has never seen one there.
+   */
+  readonly knownCreatedMs: number | undefined;
+  /** Stores `knownCreatedMs` for the server's next start. */
+  readonly rememberArchive: (createdMs: number) => Promise<void>;
+  /** The longest interval between two verifications, each of which reads every object. */
+  readonly verifyIntervalMs: number;
+  readonly verifyBytesPerSecond: number;
   /** When this server started. */
   readonly startedAt: Instant;
   /** The target delay until a new entry is archived, assuming a responsive store. */

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
-import { decodeHolder, encodeHolder, type Holder } from './holder.ts';
+import { type ArchiveHealth, decodeHolder, encodeHolder, type Holder } from './holder.ts';
 import { firstTimeline, type TimelineName, writerName } from './names.ts';
 
 /** The interval at which the writer renews the lease and the other servers poll it. */
@@ -23,6 +23,11 @@ const gapDelayMs = leaderDelayMs + 2 * renewalMs;
  * lease.
  */
 const outsiderGraceMs = 15_000;
+/**
+ * A recovered cluster that finds the original still writing the archive is probably a copy. It
+ * waits this long for the lease, so that it does not take over while the original restarts.
+ */
+const copyDelayMs = 600_000;
 /** A renewal usually takes less than this. */
 const renewalSlackMs = 1000;
 /**
@@ -66,7 +71,7 @@ export interface Outsider {
 export interface LeaseDependencies {
   readonly archive: Archive;
   /** The identity under which this server appears in the lease. */
-  readonly self: { readonly server: string; readonly address: string };
+  readonly self: Pick<Holder, 'server' | 'address' | 'cluster'>;
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
@@ -90,6 +95,8 @@ export class WriterLease {
    * published with the next renewal.
    */
   begun: TimelineName | undefined;
+  /** Set by the writer and published like `proof`. */
+  health: ArchiveHealth = {};
   readonly #deps: LeaseDependencies;
   readonly #run = randomBytes(8).toString('hex');
   #renewal = 0;
@@ -103,6 +110,10 @@ export class WriterLease {
   /** When the store last accepted a renewal from this server. */
   #confirmedAt = Number.NEGATIVE_INFINITY as Instant;
   #holder: Holder | undefined;
+  #acquiredAt = Number.NEGATIVE_INFINITY as Instant;
+  /** Whether this server has seen a member of its own cluster hold the lease. */
+  #hasSeenOwnCluster = false;
+  #isCopy = false;
   /** Set while a non-member holds the lease. `since` is when this server first saw that. */
   #outsider: (Outsider & { readonly since: Instant }) | undefined;
 
@@ -129,6 +140,26 @@ export class WriterLease {
    */
   get assumedReachableUntil(): Instant {
     return (this.#confirmedAt + renewalMs + renewalSlackMs) as Instant;
+  }
+
+  /**
+   * Whether this server has held the lease for so long that any previous holder has noticed. If two
+   * servers claim this, they are not looking at the same lease object.
+   */
+  get isUndisputed(): boolean {
+    const isCurrent = this.held && this.#deps.clock.now() < this.assumedReachableUntil;
+    return isCurrent && this.#confirmedAt - this.#acquiredAt >= 2 * renewalMs;
+  }
+
+  /** Whether this cluster has only ever seen the archive being written by another, live cluster. */
+  get isCopy(): boolean {
+    return this.#isCopy && !this.#hasSeenOwnCluster;
+  }
+
+  /** Whether the lease was last held by a cluster that a recovery has separated from this one. */
+  get #isForeign(): boolean {
+    const [own, theirs] = [this.#deps.self.cluster, this.#holder?.cluster];
+    return own !== undefined && theirs !== undefined && own !== theirs;
   }
 
   /** The last known contents of the lease object. */
@@ -176,6 +207,7 @@ export class WriterLease {
     this.#ownTag = undefined;
     this.#holder = holder;
     if (this.#seen === undefined || this.#seen.tag !== found?.tag) {
+      await this.#inherit(holder);
       this.#seen = { tag: found?.tag, at: clock.now() };
       this.#noteOutsider(applicant, holder);
       this.proof = this.hasTwin ? undefined : this.#proofIn(holder);
@@ -185,7 +217,10 @@ export class WriterLease {
     if (!applicant.canWrite || unchangedMs < this.#waitMs(applicant)) return;
     const freeForMs = holder?.released === false ? unchangedMs - expiryMs : unchangedMs;
     if (freeForMs < gapDelayMs && !applicant.alone && (await applicant.mayLeaveGap())) return;
-    if (await this.#write(applicant, found?.tag, false)) this.#leaseNumber++;
+    if (!(await this.#write(applicant, found?.tag, false))) return;
+    this.#leaseNumber++;
+    this.#acquiredAt = clock.now();
+    this.#hasSeenOwnCluster = true;
   }
 
   /** Releases the lease, so that another server can take over. */
@@ -195,10 +230,20 @@ export class WriterLease {
     this.#ownTag = undefined;
   }
 
+  /** Takes note of a lease object that has changed since this server last read it. */
+  async #inherit(holder: Holder | undefined): Promise<void> {
+    const { archive, wallClockMs } = this.#deps;
+    const isNew = holder === undefined && (await archive.isEmpty());
+    this.health = isNew ? { createdMs: wallClockMs() } : { ...holder?.health };
+    if (!this.#isForeign) this.#hasSeenOwnCluster ||= holder !== undefined;
+    else if (this.#seen !== undefined && holder?.released === false) this.#isCopy = true;
+  }
+
   #noteOutsider({ canWrite, members }: Applicant, holder: Holder | undefined): void {
     // Treat the lease holder as a non-member only if this server is in contact with the leader
     // (`canWrite`). Otherwise, this server's member list may be missing new members.
-    if (!canWrite || holder === undefined || holder.released || members.includes(holder.server)) {
+    const isMember = !this.#isForeign && members.includes(holder?.server ?? '');
+    if (!canWrite || holder === undefined || holder.released || isMember) {
       this.#outsider = undefined;
       return;
     }
@@ -237,8 +282,9 @@ export class WriterLease {
   #waitMs({ alone, leads }: Applicant): number {
     const holder = this.#holder;
     const delayMs = leads && !alone ? leaderDelayMs : 0;
+    if (this.isCopy) return copyDelayMs;
     if (holder === undefined || holder.released) return delayMs;
-    if (this.hasTwin) return expiryMs;
+    if (this.hasTwin || this.#isForeign) return expiryMs;
     if (holder.leads && !leads) return 0;
     // This server itself held the lease before it restarted.
     if (holder.server === this.#deps.self.server) return 0;
@@ -266,6 +312,7 @@ export class WriterLease {
       ageMs,
       end: proof && { timeline: proof.timeline, index: proof.index },
       begun: this.begun,
+      health: { ...this.health },
     };
     const name = writerName(archive.cluster);
     const tag = await archive.store.replace(name, encodeHolder(holder), expected);

@@ -3,7 +3,7 @@ import type { Index, Instant } from '../base/ids.ts';
 import { DigestUpload } from './digest-upload.ts';
 import { type CollectorPace, LogCollector, type PackedPiece } from './log-collector.ts';
 import { PieceMerger } from './piece-merger.ts';
-import { SnapshotUpload } from './snapshot-upload.ts';
+import { SnapshotUpload, type UploadProgress } from './snapshot-upload.ts';
 import type { TenurePlan } from './tenure-plan.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
@@ -13,6 +13,9 @@ import type { Proof } from './writer-lease.ts';
  * response until the archive has reached that index. This is the maximum length of that queue.
  */
 const maxHeard = 600;
+/** Pieces are merged at the latest after this long, or after this fraction of the retention period. */
+const maxMergeDelayMs = 3_600_000;
+const mergePartOfKeep = 1 / 4;
 
 /**
  * The leader's response to a request for its latest index. Every write acknowledged before
@@ -63,6 +66,7 @@ export class WritingTenure {
   ): Promise<WritingTenure> {
     const tenure = new WritingTenure(deps, pace, plan, await SnapshotUpload.begin(deps, plan));
     if (plan.start !== undefined) await tenure.#skipToSnapshot();
+    tenure.#collector.snapshotTimeMs = tenure.#snapshots.timeMs;
     return tenure;
   }
 
@@ -95,6 +99,28 @@ export class WritingTenure {
     return this.#snapshots.problem;
   }
 
+  /** The progress of the snapshot that is being uploaded, if any. */
+  get upload(): UploadProgress | undefined {
+    return this.#snapshots.progress;
+  }
+
+  /** The entry that a restore must be able to reach. Undefined while the timeline is incomplete. */
+  get restorableIndex(): Index | undefined {
+    return this.#isPublished && this.#snapshots.complete && this.#stored > 0
+      ? this.#stored
+      : undefined;
+  }
+
+  /**
+   * Returns true once a snapshot has been uploaded that holds every entry archived before `since`.
+   * Until then, requests one.
+   */
+  ensureSnapshot(since: Instant): boolean {
+    if (this.#snapshots.coversUntil >= since) return true;
+    this.#snapshots.request();
+    return false;
+  }
+
   /** Whether the timeline is visible to restores. */
   get isPublished(): boolean {
     return this.#isPublished;
@@ -104,7 +130,7 @@ export class WritingTenure {
    * Whether this server can add nothing more to the timeline, so that a new one must be started.
    */
   get isExhausted(): boolean {
-    if (!this.#hasGap || this.#waiting.length > 0 || this.#snapshots.isUploading) return false;
+    if (!this.#hasGap || this.#waiting.length > 0 || this.upload !== undefined) return false;
     return this.#isPublished || !this.#snapshots.complete;
   }
 
@@ -133,7 +159,7 @@ export class WritingTenure {
   async collect(last: boolean): Promise<void> {
     do {
       if (this.#isOver || this.#hasGap || this.#waitingBytes >= this.#deps.sizes.queueBytes) return;
-      const piece = await this.#collector.collect(last);
+      const piece = await this.#collector.collect(last || this.#snapshots.isWaitingForLog);
       if (piece === 'gap') {
         // In archive format 1, a timeline has no running hash that missing entries would break, so
         // it can simply continue after the gap. In format 2, the gap ends the timeline.
@@ -183,7 +209,7 @@ export class WritingTenure {
   /** Uploads a snapshot if one is due. */
   async keepSnapshots(): Promise<void> {
     if (this.#isOver) return;
-    await this.#snapshots.keep();
+    if (await this.#snapshots.keep()) this.#digests.renew();
     this.#advance();
   }
 
@@ -194,7 +220,9 @@ export class WritingTenure {
 
   /** Merges small pieces that have been uploaded. */
   async merge(): Promise<void> {
-    if (!this.#isOver) await this.#merger.merge();
+    const { keepMs, wallClockMs } = this.#deps;
+    const delayMs = Math.min(maxMergeDelayMs, keepMs * mergePartOfKeep);
+    if (!this.#isOver) await this.#merger.merge(wallClockMs() - delayMs);
   }
 
   /** Aborts any snapshot upload, because the server is shutting down. */

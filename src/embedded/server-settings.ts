@@ -290,6 +290,24 @@ export interface ServerSettings {
    */
   readonly backupKeep?: number | string;
   /**
+   * Maximum amount of old log that each server retains until it has been archived.
+   * It bridges storage outages and takeovers. A server never retains more than remains free on its disk. Beyond that, the archive gets a gap.
+   * Default: `4GiB`
+   */
+  readonly backupMaxLog?: number | string;
+  /**
+   * Longest interval between verifications, which read the whole archive back.
+   * A quarter of `--backup-keep` applies if that is shorter.
+   * Default: `7 days`
+   */
+  readonly backupVerifyInterval?: number | string;
+  /**
+   * Maximum amount of data that a verification reads per second.
+   * Each object counts as at least 64 KiB.
+   * Default: `4MiB`
+   */
+  readonly backupVerifyRate?: number | string;
+  /**
    * File that contains the encryption key of the archive, as 64 hexadecimal digits.
    * Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it.
    * Default: none; the archive is not encrypted

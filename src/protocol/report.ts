@@ -106,6 +106,8 @@ export interface MemberReport {
   readonly hasSetAside?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
+  /** Whether the member is certain that it is the only writer of the archive that it sees. */
+  readonly writesArchive?: boolean | undefined;
   /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
 }
@@ -170,13 +172,14 @@ export function readReport(text: string): Report {
 }
 
 function memberReportOf(value: unknown): MemberReport {
-  const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable } =
+  const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
+    ...(writesArchive === true && { writesArchive }),
     ...(hasSetAside === true && { hasSetAside }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),

@@ -58,6 +58,7 @@ const checkedDumpSchema = extensionSchema + 2;
 const pageSchema = extensionSchema + 1;
 const settingsSchema = extensionSchema + 2;
 const changesSchema = extensionSchema + 4;
+const backupSchema = extensionSchema + 5;
 
 /**
  * The fields that dqlited appends to CONNECT. Older versions send only the cluster name, or the
@@ -351,6 +352,12 @@ export const requestTable = {
     },
   },
   ...pageRequestTable,
+  backupSnapshot: {
+    type: 18,
+    schemas: [backupSchema],
+    doc: 'Asks for a snapshot in the backup archive. The format is 0, as in INQUIRE. The response is a `report` with the progress, and the client repeats the request until that says `done`: see `src/protocol/backup.ts`.',
+    fields: { format: uint64, id: text, acknowledges: uint64, forwarded: uint64 },
+  },
   weight: {
     type: 19,
     schemas: [0],

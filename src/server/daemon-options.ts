@@ -140,7 +140,7 @@ export function raftThreadOptions(
       disk: config.diskBackend,
       trailingEntries: config.snapshotTrailing,
       trailingBytes: config.maxLogSize,
-      isArchived: config.backupTo !== undefined,
+      maxUnarchivedBytes: config.backupTo === undefined ? 0 : config.backupMaxLog,
       checkpointFromBytes: Math.min(checkpointFromBytes, memory / 4),
       earlyCheckpoints: earlyCheckpoints(config),
       nonResidentFromBytes: memory / 2,

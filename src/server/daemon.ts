@@ -116,6 +116,7 @@ export class Daemon {
       machine,
       dial,
       signal: this.#stopping.signal,
+      backupSnapshot: (request) => this.#operations.backupSnapshot(request),
       feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal) =>
         this.#operations.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
@@ -171,7 +172,7 @@ export class Daemon {
       settings,
       slowStatements,
       memoryGuard: this.#memoryGuard,
-      archive: () => this.#archive?.status,
+      archive: () => this.#archive,
     });
     this.#operations = operations;
     this.#frontEnds = new FrontEnds(deps, {
@@ -249,7 +250,9 @@ export class Daemon {
     scrub.start();
     await this.#entry.enter(signal);
     await place.untilSettled();
-    this.#archive = startArchive({
+    this.#archive = await startArchive({
+      directory: this.#resources.directory.path,
+      clusterName: (await this.#resources.directory.founding())?.cluster,
       machine,
       config,
       identity,

@@ -148,6 +148,7 @@ const noCluster: ClusterView = {
   newestEntry: never,
   memberLogs: never,
   feedPiece: never,
+  backupSnapshot: never,
   serverAt: never,
   isConnected: never,
   report: never,

@@ -4,6 +4,7 @@ import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';
+import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
 import type { Condition } from '../operations/observe/condition-table.ts';
 import { type Health, healthOf } from '../operations/observe/health.ts';
@@ -26,12 +27,13 @@ import { RecentOverview } from '../operations/observe/recent-overview.ts';
 import type { LogEntry } from '../operations/observe/server-log.ts';
 import { sharedSettings } from '../operations/observe/shared-settings.ts';
 import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
-import type { ArchiveStatus, Status } from '../operations/observe/status.ts';
+import type { ArchiveContents, Status } from '../operations/observe/status.ts';
 import {
   reasonForNoLeader,
   serverStatuses,
   toleratedFailures,
 } from '../operations/observe/status-report.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
@@ -46,6 +48,7 @@ import type {
 } from '../security/certificates/invitations.ts';
 import { asideFolders } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
+import { requestSnapshot } from './backup-snapshot.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -71,7 +74,7 @@ interface ObservedModules {
   readonly subscriptions: Subscriptions;
   readonly memoryGuard: MemoryGuard | undefined;
   /** Returns undefined if the cluster has no archive. */
-  readonly archive: () => ArchiveStatus | undefined;
+  readonly archive: () => ArchiveThread | undefined;
 }
 
 /** Implements `Operations` by collecting state from the server's modules. */
@@ -105,7 +108,8 @@ export class ServerOperations implements Operations {
     if (report.member === undefined) return report;
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
     const settings = sharedSettings(this.#deps.config);
-    return { ...report, member: { ...report.member, conditions, settings } };
+    const writesArchive = this.#modules.archive()?.status.isSoleWriter;
+    return { ...report, member: { ...report.member, conditions, settings, writesArchive } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {
@@ -118,7 +122,7 @@ export class ServerOperations implements Operations {
       space: freeSpaceOf(directory.path),
       damagedPlaces:
         (this.#deps.wasDamaged ? 1 : 0) + this.#modules.replication.scrub.status.damaged,
-      archive: this.#modules.archive(),
+      archive: this.#modules.archive()?.status,
       certificateEnds: this.#certificateEnds(),
       hasSetAside,
       awaitsAdmission: this.#modules.replication.place.isUnadmittedVoter,
@@ -297,6 +301,21 @@ export class ServerOperations implements Operations {
     return { ended };
   }
 
+  async backups(): Promise<ArchiveContents> {
+    return this.#modules.archive()?.contents() ?? { ranges: [] };
+  }
+
+  backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress> {
+    const { archive, replication, resources } = this.#modules;
+    return requestSnapshot(request, {
+      isEnabled: this.#deps.config.backupTo !== undefined,
+      archive: archive(),
+      address: resources.identity.address,
+      members: replication.raft.consensus.latest.configuration.servers,
+      dial: resources.dial,
+    });
+  }
+
   async slowStatements(): Promise<readonly SlowText[]> {
     return this.#modules.slowStatements.list();
   }
@@ -398,7 +417,7 @@ export class ServerOperations implements Operations {
       commitIndex: node.raft?.commitIndex ?? 0,
       appliedIndex: machine.appliedIndex,
       snapshotIndex: node.raft?.snapshotIndex ?? 0,
-      archive: archive(),
+      archive: archive()?.status,
       scrub: scrub.status,
       connections: listener.connectionCount,
       databases: [...machine.visibleReplicas().keys()].map(textOfName),

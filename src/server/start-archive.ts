@@ -15,6 +15,7 @@ import { knownArchiveFormat } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
+import { readKnownArchive, writeKnownArchive } from '../storage/directory/known-archive.ts';
 import { garbageBytes } from './daemon-options.ts';
 
 /** The timeout for asking a member which archive format it supports. */
@@ -25,6 +26,10 @@ export interface ArchiveDependencies {
   readonly identity: Identity;
   /** The name of the cluster's directory in the archive. See `archiveNameOf`. */
   readonly cluster: string;
+  /** The cluster's current name, which differs from `cluster` after a recovery. */
+  readonly clusterName: string | undefined;
+  /** The data directory. */
+  readonly directory: string;
   /** The port for reading the committed log. Undefined if there is no archive. */
   readonly log: MessagePort | undefined;
   readonly consensus: Pick<Consensus, 'latest'>;
@@ -48,19 +53,22 @@ export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChan
 }
 
 /** Starts the archive thread. Returns undefined if there is no archive. */
-export function startArchive(deps: ArchiveDependencies): ArchiveThread | undefined {
+export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveThread | undefined> {
   const data = threadData(deps);
   if (data === undefined) return undefined;
+  const location = `${data.place.to.replace(/\/+$/, '')}/${data.cluster}`;
+  const knownCreatedMs = await readKnownArchive(deps.directory, location);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
   const questions = new NewestEntryQuestions(deps);
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
   const answers = {
     newestEntry: async () => (await questions.ask()).index,
+    rememberArchive: (createdMs: number) => writeKnownArchive(deps.directory, location, createdMs),
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
-  return new ArchiveThread(data, answers, nodeClock, deps.logger);
+  return new ArchiveThread({ ...data, knownCreatedMs }, answers, nodeClock, deps.logger);
 }
 
 /**
@@ -83,10 +91,11 @@ async function membersKnowFormat({
 /** Builds the archive thread's startup data. Returns undefined if there is no archive. */
 function threadData({
   cluster,
+  clusterName,
   config,
   identity,
   log,
-}: ArchiveDependencies): ArchiveThreadData | undefined {
+}: ArchiveDependencies): Omit<ArchiveThreadData, 'knownCreatedMs'> | undefined {
   const { backupEndpoint, backupInterval, backupKeep, backupKeyFile, backupRegion, backupTo } =
     config;
   if (backupTo === undefined || log === undefined) return undefined;
@@ -100,7 +109,9 @@ function threadData({
       environment: process.env,
     },
     cluster,
-    self: { server: String(identity.id), address: identity.address },
+    self: { server: String(identity.id), address: identity.address, cluster: clusterName },
+    verifyIntervalMs: config.backupVerifyInterval,
+    verifyBytesPerSecond: config.backupVerifyRate,
     startedAt: (nodeClock.now() - performance.now()) as Instant,
     intervalMs: backupInterval,
     keepMs: backupKeep,

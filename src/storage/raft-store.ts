@@ -125,6 +125,11 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return this.#snapshots.write(snapshot);
   }
 
+  /** Reports that the archive needs no entry before `index` (see `maxUnarchivedBytes`). */
+  retainForArchive(index: Index): void {
+    this.#snapshots.retainForArchive(index);
+  }
+
   openSnapshot(meta: SnapshotMeta): Promise<SnapshotData> {
     return this.#snapshots.open(meta);
   }

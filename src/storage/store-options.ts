@@ -20,10 +20,10 @@ export interface DiskRaftStoreOptions {
    */
   readonly trailingBytes?: number;
   /**
-   * Whether the log is copied to an archive. A start from a snapshot then loads all retained
-   * entries, because the archive may still need them.
+   * The maximum size of the old log that is retained because it has not been archived yet. None is
+   * retained by default.
    */
-  readonly isArchived?: boolean;
+  readonly maxUnarchivedBytes?: number;
   /**
    * Makes `load` repair a corrupt log that it would otherwise reject, moving the corrupt segments
    * aside. This may lose acknowledged writes.

@@ -21,7 +21,8 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
   const random = seededRandom(first);
   for (const kind of kinds) {
     const count = steps.filter((step) => step === kind).length;
-    for (const when of ['before', 'after'] as const) {
+    // A read changes nothing, so dying after it is the same as dying before it.
+    for (const when of /^(get|list)/.test(kind) ? ['before'] : ['before', 'after']) {
       const chosen = random.int(1, count);
       let at = 0;
       const deathAt = (step: Step) => (step === kind && ++at === chosen ? when : undefined);

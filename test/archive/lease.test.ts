@@ -9,7 +9,12 @@ import { seededRandom } from '../../src/base/random.ts';
 import { takeTurns } from '../sim/turns.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
-import { SimulatedDatabases, SimulatedLog, SimulatedMember } from './simulated-cluster.ts';
+import {
+  SimulatedDatabases,
+  SimulatedLog,
+  SimulatedMember,
+  writerDefaults,
+} from './simulated-cluster.ts';
 
 /**
  * Creates one simulated bucket and a `start` function. Each server that `start` creates is a leader
@@ -31,6 +36,7 @@ function world() {
     source.members = members as ServerId[];
     const client = { isAlive: true };
     const writer = new ArchiveWriter({
+      ...writerDefaults,
       sizes: bufferSizes(),
       archive: new Archive(bucket.seenBy(client), 'cluster', undefined),
       source,

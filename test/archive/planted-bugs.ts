@@ -61,7 +61,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     file: 'src/archive/expiry.ts',
     patches: [
       {
-        find: 'if (piece.last >= oldest.index) break;',
+        find: 'if (piece.last > oldest.index) break;',
         replace: 'if (piece.last > (snapshots.at(-1)?.index ?? 0)) break;',
       },
     ],

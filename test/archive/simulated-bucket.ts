@@ -44,6 +44,8 @@ export class SimulatedBucket {
    * response arrives.
    */
   deathAt: (step: Step) => 'before' | 'after' | undefined = () => undefined;
+  /** The requests so far. A listing counts once, because real pages are much longer than these. */
+  readonly requests: Step[] = [];
   readonly weather: Weather = { slowMs: 50, failures: 0, full: false };
   readonly #clock: Clock;
   readonly #random: Random;
@@ -60,7 +62,10 @@ export class SimulatedBucket {
 
   seenBy(client: BucketClient): ObjectStore {
     const { objects } = this;
-    const ask = <T>(step: Step, work: () => T): Promise<T> => this.#ask(client, step, work);
+    const ask = <T>(step: Step, work: () => T): Promise<T> => {
+      if (!step.startsWith('list')) this.requests.push(step);
+      return this.#ask(client, step, work);
+    };
     const tagAt = (name: string): string | undefined => tagOf(objects.get(name));
     const replace = async (name: string, bytes: Buffer, expected: string | undefined) => {
       const get = (): Promise<string | undefined> => ask(stepOf('get', name), () => tagAt(name));
@@ -94,6 +99,7 @@ export class SimulatedBucket {
     folder: string,
     after: string,
   ): AsyncGenerator<string> {
+    this.requests.push(stepOf('list', `${folder}/`));
     const prefix = folder === '' ? '' : `${folder}/`;
     const page = (from: string): string[] => {
       const names = [...this.objects.keys()]

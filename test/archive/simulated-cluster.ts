@@ -10,6 +10,15 @@ import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 /** The simulated wall-clock time at which the simulated monotonic clock reads 0. */
 export const wallStartMs = Date.UTC(2026, 11, 1);
 
+/** The dependencies of an archive writer that most tests do not care about. */
+export const writerDefaults = {
+  onDamage() {},
+  knownCreatedMs: undefined,
+  async rememberArchive() {},
+  verifyIntervalMs: 7 * 24 * 3_600_000,
+  verifyBytesPerSecond: 4 * 1024 ** 2,
+};
+
 /** A transaction of the simulated cluster. */
 export interface Write {
   readonly index: Index;
@@ -194,6 +203,13 @@ export class SimulatedMember implements LogSource {
   takeSnapshot(): void {
     this.#snapshotIndex = this.#commitIndex;
   }
+
+  wantSnapshot(): void {
+    this.takeSnapshot();
+  }
+
+  /** Retains nothing beyond `trailing`, so that the tests also cover gaps. */
+  retainFrom(): void {}
 
   async read(from: Index, maxBytes: number): ReturnType<LogSource['read']> {
     await this.#log.pause(0, 3);

@@ -8,7 +8,13 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { takeTurns } from '../sim/turns.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { type BucketClient, SimulatedBucket, type Step } from './simulated-bucket.ts';
-import { SimulatedLog, SimulatedMember, type Write, wallStartMs } from './simulated-cluster.ts';
+import {
+  SimulatedLog,
+  SimulatedMember,
+  type Write,
+  wallStartMs,
+  writerDefaults,
+} from './simulated-cluster.ts';
 import { type Findings, RestoreCheck } from './simulated-restores.ts';
 
 const minute = 60_000;
@@ -302,6 +308,7 @@ export class SimulatedWorld {
     const life: Life = Object.assign(self, {
       frozenUntil: 0,
       writer: new ArchiveWriter({
+        ...writerDefaults,
         sizes: bufferSizes(),
         archive: new Archive(store, 'cluster', undefined),
         source: member,

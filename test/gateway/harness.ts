@@ -168,6 +168,7 @@ export class Harness {
       cluster: {
         findLeader: async () => this.leaderOfVoters,
         memberLogs: async () => this.memberLogs,
+        backupSnapshot: async () => ({ state: 'refused' }),
         feedPiece: async () => noPiece('lacking'),
         newestEntry: () => this.askLeader(),
         report: plainReport,

@@ -16,13 +16,10 @@ t.test('a start from a snapshot reads a bounded part of the log before it', asyn
   await first.close();
   const opened = t.capture(disk, 'openForReading', disk.openForReading);
 
-  const restart = async (isArchived: boolean) => {
-    const store = storeOn(disk, '/data', { ...options, isArchived });
-    const { entries } = await store.load();
-    await store.close();
-    const readsOldest = opened().some(({ args }) => args[0].includes('0000000000000001-'));
-    return { from: entries[0].index, to: entries.at(-1).index, readsOldest };
-  };
-  t.strictSame(await restart(false), { from: 31, to: 60, readsOldest: false });
-  t.strictSame(await restart(true), { from: 1, to: 60, readsOldest: true }, 'for the archive');
+  const store = storeOn(disk, '/data', options);
+  const { entries } = await store.load();
+  t.strictSame([entries[0].index, entries.at(-1).index], [31, 60]);
+  t.notOk(opened().some(({ args }) => args[0].includes('0000000000000001-')));
+  t.equal((await store.readEntries(1, 1))[0].index, 1, 'the archive can still read the rest');
+  await store.close();
 });

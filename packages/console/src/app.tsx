@@ -5,6 +5,7 @@ import { getJson, type Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
 import { useLive } from './live.ts';
 import { Activity } from './pages/activity.tsx';
+import { Backups } from './pages/backups.tsx';
 import { Databases } from './pages/databases.tsx';
 import { Members } from './pages/members.tsx';
 import { Overview } from './pages/overview.tsx';
@@ -19,6 +20,7 @@ const pages: { readonly [name: string]: { title: string; page: ComponentType<Pag
   sql: { title: 'SQL', page: Sql },
   activity: { title: 'Activity', page: Activity },
   members: { title: 'Members', page: Members },
+  backups: { title: 'Backups', page: Backups },
   server: { title: 'Server', page: Server },
 };
 

@@ -1,10 +1,8 @@
 import type { Command } from 'commander';
 import { findArchives } from '../../archive/find-archive.ts';
-import { holderOf } from '../../archive/holder.ts';
 import { numberOf, textOf } from '../../archive/names.ts';
-import { periodsOf } from '../../archive/periods.ts';
-import { extentOf } from '../../archive/restore-plan.ts';
-import { timelineCauses } from '../../archive/timeline.ts';
+import { restorableRanges } from '../../archive/periods.ts';
+import { reasonFor } from '../../archive/timeline.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import type { Verification } from '../../operations/offline/verification.ts';
@@ -12,17 +10,18 @@ import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../ar
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
+import { addSnapshotCommand } from './backup-snapshot.ts';
 
 interface VerifyOptions extends ArchiveOptions {
   readonly all?: boolean;
   readonly timeline?: number;
 }
 
-/** Adds `dqlited backup list` and `dqlited backup verify`. */
+/** Adds `dqlited backup` and its subcommands. */
 export function addBackupCommands(program: Command, terminal: Terminal): void {
   const backup = program
     .command('backup')
-    .description('inspect and verify the archive of a cluster');
+    .description('inspect and verify the archive of a cluster, or add a snapshot');
   const list = backup
     .command('list')
     .description('list the time ranges available for point-in-time restore')
@@ -53,6 +52,7 @@ Example:
       for (const line of verificationLines(found)) say(terminal, line);
     }
   });
+  addSnapshotCommand(backup, terminal);
 }
 
 async function printPeriods(
@@ -66,26 +66,14 @@ async function printPeriods(
   const rows = [];
   const remarks = [];
   for (const archive of archives) {
-    const holder = await holderOf(archive);
-    const timelines = await archive.timelines();
-    for (const one of timelines) {
+    for (const { cause, fromMs, snapshots, timeline, untilMs } of await restorableRanges(archive)) {
+      const [from, until] = [textOf(fromMs), textOf(untilMs)];
+      rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause });
+    }
+    for (const one of await archive.timelines()) {
       const [timeline, start] = [numberOf(one.name), await one.start()];
-      const { completeMs } = await extentOf(one, timelines, holder);
-      for (const { fromMs, snapshots, untilMs } of await periodsOf(one, completeMs)) {
-        const [from, until] = [textOf(fromMs), textOf(untilMs)];
-        rows.push({
-          cluster: archive.cluster,
-          from,
-          until,
-          snapshots,
-          timeline,
-          cause: start?.cause ?? 'first',
-        });
-      }
       if (start !== undefined && start.cause !== 'first') {
-        remarks.push(
-          `timeline ${timeline} began at ${textOf(start.beganMs)}: ${timelineCauses[start.cause]}`,
-        );
+        remarks.push(`timeline ${timeline} began at ${textOf(start.beganMs)}: ${reasonFor(start)}`);
       }
       for (const { fromMs, toMs } of await one.jumps()) {
         remarks.push(

@@ -10,9 +10,12 @@ import { parserOf } from '../shared-options.ts';
 
 interface RecoverOptions extends ConfirmOptions {
   readonly member?: readonly Server[];
+  readonly newArchive?: boolean;
   readonly dryRun?: boolean;
 }
 
+const archiveWarning =
+  ' Backups will continue in the same archive, so pass --new-archive if this is a copy of a running cluster.';
 const memberForm = 'ID=ADDRESS or ID=ADDRESS=ROLE';
 const parseId = parserOf(unsigned64(1n));
 const parseAddress = parserOf(memberAddress);
@@ -33,6 +36,10 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
       'a member of the new cluster (repeatable); the role defaults to voter. Without this option, this server is the only member',
       addMember,
     )
+    .option(
+      '--new-archive',
+      'start a separate backup archive; for a copy of a cluster that still runs',
+    )
     .option('--dry-run', 'show the changes without applying them')
     .addOption(yesOption('changing the membership'))
     .addHelpText(
@@ -52,14 +59,21 @@ Examples:
     .action(async (directory: string, options: RecoverOptions) => {
       const { recoverDataDirectory } = await import('../../operations/offline/recovery.ts');
       const dryRun = options.dryRun === true;
+      const { newArchive } = options;
       const asks = !dryRun && wouldAsk(terminal, options);
       if (asks) {
-        const plan = await recoverDataDirectory(directory, options.member, { dryRun: true });
+        const plan = await recoverDataDirectory(directory, options.member, {
+          dryRun: true,
+          newArchive,
+        });
         await print(terminal, recoveryText(plan));
-        const warning = 'This discards every write that only other servers have.';
+        const warning = `This discards every write that only other servers have.${plan.archive === undefined ? '' : archiveWarning}`;
         await confirm(terminal, options, { warning, declined: 'nothing was changed' });
       }
-      const recovery = await recoverDataDirectory(directory, options.member, { dryRun });
+      const recovery = await recoverDataDirectory(directory, options.member, {
+        dryRun,
+        newArchive,
+      });
       if (!asks) await print(terminal, recoveryText(recovery));
       for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
     });

@@ -19,7 +19,8 @@ import { NewestEntryQuestions } from './newest-entry.ts';
 /** The timeout for asking a server to identify itself. */
 const REPORT_TIMEOUT_MS = 2000;
 
-export interface ClusterViewDependencies extends Pick<ClusterView, 'feedPiece' | 'report'> {
+export interface ClusterViewDependencies
+  extends Pick<ClusterView, 'backupSnapshot' | 'feedPiece' | 'report'> {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
@@ -42,6 +43,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   return {
     report,
     currentAt: () => age.currentAt,
+    backupSnapshot: deps.backupSnapshot,
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {

@@ -4,11 +4,13 @@ import type { CommittedRange } from '../../raft/committed-log.ts';
 import type { Driver } from '../../raft/driver.ts';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import { Channel } from '../../threads/channel.ts';
 import { Parcel } from '../../threads/parcel.ts';
 import { type Remote, service } from '../../threads/remote.ts';
 import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, packEntries, unpackEntries } from './packed-entries.ts';
+import { RetainedLog } from './retained-log.ts';
 
 /**
  * The calls that the Raft thread serves for readers of its log. The methods of the same names in
@@ -17,6 +19,8 @@ import { type PackedEntries, packEntries, unpackEntries } from './packed-entries
 interface LogService {
   read(from: Index, maxBytes: number): Promise<Parcel<PackedRange>>;
   openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly data: LentSnapshot } | undefined>;
+  wantSnapshot(): void;
+  retainFrom(index: Index): void;
 }
 
 type PackedRange = Omit<CommittedRange, 'entries'> & {
@@ -29,14 +33,16 @@ const logService = service<LogService>('log');
  * Lets another thread read the committed log and the snapshots until the port is closed. This costs
  * nothing while there are no requests.
  */
-export function serveLog(port: MessagePort, driver: Driver): void {
+export function serveLog(port: MessagePort, driver: Driver, store: DiskRaftStore): void {
+  const retained = new RetainedLog(driver, store);
   const channel = new Channel(port, nodeClock);
   port.on('close', () => channel.close(new Error('the reader of the log has ended')));
   channel.serve(logService, {
     async read(from, maxBytes) {
       const range = await driver.committed(from, maxBytes);
       if (range === undefined) throw new Error('this server is still loading its log');
-      const applied = range.entries?.map((entry) => ({ entry, ticket: undefined }));
+      const entries = range.entries ?? (await retained.read(from, maxBytes));
+      const applied = entries?.map((entry) => ({ entry, ticket: undefined }));
       const packed = applied && packEntries(applied);
       return new Parcel(
         { ...range, entries: packed?.value },
@@ -44,6 +50,8 @@ export function serveLog(port: MessagePort, driver: Driver): void {
         packed?.moves,
       );
     },
+    wantSnapshot: () => driver.wantSnapshot(),
+    retainFrom: (index) => store.retainForArchive(index),
     async openSnapshot() {
       const snapshot = await driver.openSnapshot();
       return snapshot && { meta: snapshot.meta, data: lendSnapshot(channel, snapshot.data) };
@@ -68,6 +76,16 @@ export class RemoteLog {
   async read(from: Index, maxBytes: number): Promise<CommittedRange> {
     const { entries, ...range } = await this.#log.call('read', from, maxBytes);
     return { ...range, entries: entries && unpackEntries(entries).map(({ entry }) => entry) };
+  }
+
+  /** Requests a snapshot ahead of schedule. */
+  wantSnapshot(): void {
+    this.#log.tell('wantSnapshot');
+  }
+
+  /** Reports that the reader has no more use for the entries before `index`. */
+  retainFrom(index: Index): void {
+    this.#log.tell('retainFrom', index);
   }
 
   /**

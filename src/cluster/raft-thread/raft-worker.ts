@@ -119,7 +119,7 @@ class RaftWorker implements RaftThreadService {
     channel.serve(services.node, end);
     channel.serve(services.raftThread, this);
     this.#logPort = data.log;
-    if (data.log !== undefined) serveLog(data.log, this.#node.driver);
+    if (data.log !== undefined) serveLog(data.log, this.#node.driver, store);
     const { mainThreadLimitMs: limitMs } = data;
     if (limitMs === undefined) return;
     this.#watch = new MainThreadWatch({

@@ -93,6 +93,7 @@ function readingRoutes(operations: Operations): readonly Route[] {
     read('/api/slow-statements', 'login', async (identity) =>
       (await operations.slowStatements()).filter(({ database }) => sees(identity, database)),
     ),
+    read('/api/backups', 'login', () => operations.backups()),
     read('/api/log', 'admin', () => operations.log()),
     read('/api/settings', 'admin', () => operations.settings()),
   ];
@@ -103,6 +104,15 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
   return [
     ...publicRoutes(operations),
     ...readingRoutes(operations),
+    {
+      method: 'PUT',
+      path: '/api/backups/snapshots/:id',
+      needs: 'admin',
+      handle: async (exchange) => {
+        const id = encodeURIComponent(exchange.names.id ?? '');
+        exchange.json(await operations.backupSnapshot({ id, acknowledges: false }));
+      },
+    },
     {
       method: 'POST',
       path: '/api/sessions/:id/kill',

@@ -198,6 +198,7 @@ const needs: {
   changeSetting: 'cluster',
   // This request needs cluster permission because it can propose the creation of a new cluster.
   inquire: 'cluster',
+  backupSnapshot: 'cluster',
   connect: 'raft',
   actFor: 'raft',
   actForToken: 'raft',

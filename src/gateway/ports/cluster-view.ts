@@ -1,4 +1,5 @@
 import type { Instant, ServerId } from '../../base/ids.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -51,6 +52,8 @@ export interface ClusterView {
    * @param proposal the new cluster that the other server proposes to create
    */
   report(proposal: Founding | undefined): Promise<Report>;
+  /** Passes a request for a snapshot to the server that writes the archive. */
+  backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
   /** Returns the change feed records that another server has requested. */
   feedPiece(request: RequestOf<'changes'>): Promise<ResponseOf<'changes'>>;
 }

@@ -4,14 +4,19 @@ import type { BufferSizes } from '../../archive/buffer-sizes.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { service } from '../../threads/remote.ts';
+import type { ArchiveContents } from '../observe/status.ts';
 
 /** The startup data of the archive thread. */
 export interface ArchiveThreadData {
   readonly place: ArchivePlace;
   /** The name of the cluster. */
   readonly cluster: string;
-  readonly self: { readonly server: string; readonly address: string };
+  readonly self: ArchiveWriterDependencies['self'];
+  readonly knownCreatedMs: number | undefined;
+  readonly verifyIntervalMs: number;
+  readonly verifyBytesPerSecond: number;
   readonly startedAt: Instant;
   readonly intervalMs: number;
   readonly keepMs: number;
@@ -29,17 +34,25 @@ export interface ArchiveThreadData {
  */
 export type Questions = Pick<
   ArchiveWriterDependencies,
-  'newestEntry' | 'membersKnowFormat' | 'digestDatabases'
+  'newestEntry' | 'membersKnowFormat' | 'digestDatabases' | 'rememberArchive'
 >;
 
 /** The calls that the archive thread makes to the main thread. */
 interface MainThreadService extends Questions {
   progress(progress: ArchiveProgress): void;
+  damage(what: string): void;
   timeline(timeline: number, because: string, isAlarming: boolean): void;
+}
+
+/** The calls that the main thread makes to the archive thread. */
+interface ArchiveService {
+  snapshot(request: SnapshotRequest): SnapshotProgress | undefined;
+  contents(): Promise<ArchiveContents>;
+  stop(): Promise<void>;
 }
 
 /** The services that the two threads expose to each other. */
 export const services = {
   mainThread: service<MainThreadService>('mainThread'),
-  archive: service<{ stop(): Promise<void> }>('archive'),
+  archive: service<ArchiveService>('archive'),
 };

@@ -2,8 +2,10 @@ import { Worker } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { Channel } from '../../threads/channel.ts';
-import type { ArchiveStatus } from '../observe/status.ts';
+import { lossConditions } from '../observe/archive-conditions.ts';
+import type { ArchiveContents, ArchiveStatus } from '../observe/status.ts';
 import { type ArchiveThreadData, type Questions, services } from './archive-messages.ts';
 
 /**
@@ -24,8 +26,10 @@ const lagMs = 60_000;
 const checkMs = 1000;
 /** How long shutdown waits for the rest of the log to be archived. */
 const stopMs = 5000;
+/** A listing of the archive is reused for this multiple of the time that it took. */
+const listingReuseRatio = 30;
 
-/** Runs the archive thread, and warns when the archive lags. */
+/** Runs the archive thread, and warns when the archive lags or has been lost. */
 export class ArchiveThread {
   readonly #data: ArchiveThreadData;
   readonly #clock: Clock;
@@ -38,7 +42,12 @@ export class ArchiveThread {
     completeAt: undefined,
     timeline: undefined,
     problem: undefined,
+    health: {},
+    hasVanished: false,
+    isSoleWriter: false,
   };
+  #listing: { readonly contents: Promise<ArchiveContents>; staleAt: number } | undefined;
+  #loggedLosses: readonly string[] = [];
   #warned = false;
   #timer: Timer | undefined;
 
@@ -58,6 +67,7 @@ export class ArchiveThread {
       progress: (progress) => {
         this.#progress = progress;
       },
+      damage: (what) => logger.warn({ to: data.place.to, what }, 'the archive is damaged'),
       timeline(timeline, because, isAlarming) {
         const fields = { to: data.place.to, timeline, because };
         logger[isAlarming ? 'warn' : 'info'](fields, 'the archive begins a new timeline');
@@ -72,11 +82,60 @@ export class ArchiveThread {
   }
 
   get status(): ArchiveStatus {
-    const { completeAt, problem, timeline, writer } = this.#progress;
+    const { completeAt, hasVanished, health, problem, timeline, writer } = this.#progress;
     const since = this.#clock.now() - (completeAt ?? this.#startedAt);
-    const ageMs = completeAt === undefined ? undefined : Math.max(0, Math.ceil(since));
+    const damage = health.damage?.what;
+    const ageMs =
+      completeAt === undefined || damage !== undefined ? undefined : Math.max(0, Math.ceil(since));
     const lags = since > Math.max(lagMs, 10 * this.#data.intervalMs);
-    return { to: this.#data.place.to, writer, ageMs, timeline, lags, problem };
+    return {
+      to: this.#data.place.to,
+      writer,
+      ageMs,
+      timeline,
+      lags,
+      problem,
+      damage,
+      hasVanished,
+      verifiedAgeMs: ageOf(health.verifiedMs),
+      damagedAgeMs: ageOf(health.damagedMs),
+      hasUnencrypted: health.hasUnencrypted === true,
+      predecessor: health.createdMs === undefined ? undefined : health.predecessor,
+      isSoleWriter: this.#progress.isSoleWriter,
+    };
+  }
+
+  /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */
+  snapshot(request: SnapshotRequest): Promise<SnapshotProgress | undefined> {
+    if (this.#listing !== undefined && Number.isFinite(this.#listing.staleAt))
+      this.#listing = undefined;
+    return this.#channel.remote(services.archive).call('snapshot', request);
+  }
+
+  /** Lists the archive, or returns a recent listing. */
+  contents(): Promise<ArchiveContents> {
+    const beganAt = this.#clock.now();
+    if (this.#listing !== undefined && beganAt < this.#listing.staleAt)
+      return this.#listing.contents;
+    const contents = this.#channel
+      .remote(services.archive)
+      .call('contents')
+      .then(
+        (found) => {
+          listing.staleAt = beganAt + listingReuseRatio * (this.#clock.now() - beganAt);
+          return found;
+        },
+        (error: Error) => {
+          listing.staleAt = beganAt;
+          return { ranges: [], problem: error.message };
+        },
+      );
+    const listing: { contents: Promise<ArchiveContents>; staleAt: number } = {
+      contents,
+      staleAt: Number.POSITIVE_INFINITY,
+    };
+    this.#listing = listing;
+    return contents;
   }
 
   /**
@@ -105,6 +164,15 @@ export class ArchiveThread {
       if (mustWarn) this.#logger.warn({ to, ageMs, writer, problem }, 'the archive lags behind');
       else this.#logger.info({ to, writer }, 'the archive is up to date again');
     }
+    const losses = lossConditions(this.#data.self.address, this.status);
+    for (const { cause, name, next } of losses) {
+      if (!this.#loggedLosses.includes(name)) this.#logger.warn({ to, next }, cause);
+    }
+    this.#loggedLosses = losses.map(({ name }) => name);
     this.#timer = this.#clock.after(checkMs, () => this.#watch());
   }
+}
+
+function ageOf(timeMs: number | undefined): number | undefined {
+  return timeMs === undefined ? undefined : Math.max(0, Date.now() - timeMs);
 }

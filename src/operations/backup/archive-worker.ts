@@ -1,8 +1,9 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Archive } from '../../archive/archive.ts';
 import { ArchiveWriter } from '../../archive/archive-writer.ts';
+import { restorableRanges } from '../../archive/periods.ts';
 import { openPlace, readKey } from '../../archive/place.ts';
-import { timelineCauses } from '../../archive/timeline.ts';
+import { reasonFor } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/log-feed.ts';
 import { system } from '../../native/system.ts';
@@ -29,19 +30,33 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   const store = await openPlace(data.place);
   const channel = new Channel(port, nodeClock);
   const main = channel.remote(services.mainThread);
+  const archive = new Archive(store, data.cluster, readKey(data.place.keyFile));
   const writer = new ArchiveWriter({
     ...data,
     newestEntry: () => main.call('newestEntry'),
     membersKnowFormat: () => main.call('membersKnowFormat'),
     digestDatabases: () => main.call('digestDatabases'),
-    onTimeline: (timeline, cause) =>
-      main.tell('timeline', timeline, timelineCauses[cause], cause !== 'upgrade'),
-    archive: new Archive(store, data.cluster, readKey(data.place.keyFile)),
+    rememberArchive: (createdMs) => main.call('rememberArchive', createdMs),
+    onTimeline: (timeline, start) =>
+      main.tell('timeline', timeline, reasonFor(start), start.cause !== 'upgrade'),
+    onDamage: (what) => main.tell('damage', what),
+    archive,
     source: new RemoteLog(data.log),
     clock: nodeClock,
     wallClockMs: () => Date.now(),
   });
-  channel.serve(services.archive, { stop: () => writer.stop() });
+  channel.serve(services.archive, {
+    snapshot(request) {
+      const progress = writer.snapshot(request);
+      main.tell('progress', writer.progress);
+      return progress;
+    },
+    contents: async () => ({
+      ranges: await restorableRanges(archive),
+      sizeBytes: await store.sizeOf(archive.cluster),
+    }),
+    stop: () => writer.stop(),
+  });
   setInterval(() => main.tell('progress', writer.progress), progressMs);
 }
 

@@ -25,6 +25,8 @@ const questions: { readonly [Q in Question]: true } = {
   databases: true,
   sessions: true,
   kill: true,
+  backups: true,
+  backupSnapshot: true,
   slowStatements: true,
   log: true,
   settings: true,

@@ -1,5 +1,6 @@
 import type { DatabaseUse } from '../../gateway/ports/request-times.ts';
 import type { Interruption, SessionStatus } from '../../gateway/ports/session-status.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import type { InvitationMade, InvitationRequest } from '../../security/certificates/invitations.ts';
 import type { ClusterOverview } from './cluster-overview.ts';
 import type { Health } from './health.ts';
@@ -8,7 +9,7 @@ import type { Load } from './load.ts';
 import type { LoadSample } from './load-history.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
-import type { Status } from './status.ts';
+import type { ArchiveContents, Status } from './status.ts';
 
 /**
  * The operator's interface to a running server. The CLI calls it over the control socket, and the
@@ -38,6 +39,10 @@ export interface Operations {
    * `by` is the operator's name for the audit trail.
    */
   kill(id: number, by?: string): Promise<{ readonly ended: Killed }>;
+  /** Lists what the archive holds, which is nothing if backups are off. */
+  backups(): Promise<ArchiveContents>;
+  /** Starts or polls a request for a snapshot in the archive, whichever server writes it. */
+  backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
   slowStatements(): Promise<readonly SlowText[]>;
   /** Returns the most recent log lines, newest first. */
   log(): Promise<readonly LogEntry[]>;

@@ -3,6 +3,7 @@ import type { Report } from '../../protocol/report.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
 import { majority } from '../../raft/quorum.ts';
 import { adviceFor } from './advice.ts';
+import { differingArchives } from './archive-conditions.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 import { byUrgency, type Condition, condition } from './condition-table.ts';
 import { dataSetAside, expiredElsewhere } from './own-conditions.ts';
@@ -50,6 +51,9 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
     ...members.flatMap((member) => conditionsOf(member, deps)),
     ...conditionsOfUnlisted(deps),
     ...splitConditions(deps),
+    ...differingArchives(
+      servers.flatMap(({ address, id }) => (reports.get(id)?.member?.writesArchive ? address : [])),
+    ),
   ];
   const isFull = ({ address }: MemberOverview): boolean =>
     ofMembers.some((one) => one.name === 'disk_full' && one.address === address);

@@ -1,3 +1,4 @@
+import { archiveConditions } from './archive-conditions.ts';
 import { type Condition, type ConditionName, condition } from './condition-table.ts';
 import type { ArchiveStatus } from './status.ts';
 
@@ -72,7 +73,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
     ...damageConditions(facts),
     ...admissionConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
-    ...archiveConditions(facts),
+    ...archiveConditions(facts.address, facts.archive),
   ];
 }
 
@@ -153,17 +154,4 @@ function damageConditions({ address, damagedPlaces }: OwnFacts): Condition[] {
   const cause = `its files have been found corrupt in ${places} since it started`;
   const next = `replace the disk of ${address}: its log says which files were damaged, and whether they were repaired`;
   return [condition('disk_damaged', { address, cause, next })];
-}
-
-function archiveConditions({ address, archive }: OwnFacts): Condition[] {
-  if (archive === undefined) return [];
-  const { ageMs, lags, problem, to, writer } = archive;
-  const next = `the newest writes are not backed up: \`dqlited check backup ${to}\` on ${writer ?? address} diagnoses the problem`;
-  const age =
-    ageMs === undefined ? 'has not been written yet' : `is ${Math.round(ageMs / 1000)} s old`;
-  const failing = { address, cause: `it cannot use the archive: ${problem}`, next };
-  return [
-    ...(problem === undefined ? [] : [condition('archive_failing', failing)]),
-    ...(lags ? [condition('archive_lagging', { address, cause: `the archive ${age}`, next })] : []),
-  ];
 }

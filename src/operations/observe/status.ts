@@ -97,7 +97,7 @@ export type ArchiveStatus = {
   readonly writer: string | undefined;
   /**
    * Every write acknowledged more than this many milliseconds ago is in the archive. Undefined if
-   * not yet known.
+   * not yet known, and while the archive is damaged.
    */
   readonly ageMs: number | undefined;
   /** The number of the current timeline. Undefined if not yet known. */
@@ -108,6 +108,37 @@ export type ArchiveStatus = {
   readonly lags: boolean;
   /** Why this server cannot use the archive. Undefined if it can. */
   readonly problem: string | undefined;
+  /**
+   * The time since the start of the last verification that read every object back and left the
+   * archive restorable. Releases before 0.4.0 omit this field and the following ones.
+   */
+  readonly verifiedAgeMs?: number | undefined;
+  /** What is wrong with the current timeline, until a new snapshot has replaced it. */
+  readonly damage?: string | undefined;
+  /** The time since an object was last found missing or corrupt. */
+  readonly damagedAgeMs?: number | undefined;
+  /** Whether the archive that this server has seen at this location before is gone. */
+  readonly hasVanished?: boolean;
+  /** Whether the archive holds objects from before it had a key. */
+  readonly hasUnencrypted?: boolean;
+  /** The name of an earlier cluster whose archive this cluster found when it started empty. */
+  readonly predecessor?: string | undefined;
+  /** Whether this server is certain that it is the only writer of the archive that it sees. */
+  readonly isSoleWriter?: boolean;
+};
+
+/** What the cluster's archive holds. */
+export type ArchiveContents = {
+  /** The time ranges that can be restored, oldest first. */
+  readonly ranges: readonly {
+    readonly timeline: number;
+    readonly fromMs: number;
+    readonly untilMs: number;
+    readonly snapshots: number;
+  }[];
+  readonly sizeBytes?: number;
+  /** Why the archive could not be listed. */
+  readonly problem?: string;
 };
 
 /** The results of scrubbing this server's files. */

@@ -62,13 +62,14 @@ const MAX_CONFIGURATION_BYTES = 4056;
 export async function recoverDataDirectory(
   path: string,
   members: readonly Server[] | undefined,
-  options: { readonly dryRun: boolean },
+  options: { readonly dryRun: boolean; readonly newArchive?: boolean | undefined },
 ): Promise<Recovery> {
   if (members !== undefined) checkMembers(members);
   await mustExist(path);
   const directory = await DataDirectory.open(path);
   try {
-    const recovery = await plan(directory, members);
+    const planned = await plan(directory, members);
+    const recovery = options.newArchive ? { ...planned, archive: undefined } : planned;
     if (!options.dryRun) await applyRecovery(directory, recovery);
     return recovery;
   } finally {

@@ -1,4 +1,4 @@
-import { anyText, archivePlace, duration, path } from './setting-kinds.ts';
+import { anyText, archivePlace, duration, path, size } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const second = 1000;
@@ -28,6 +28,27 @@ export const backupSettings = {
     fallback: 30 * day,
     group: 'backup',
     doc: 'How far back databases can be restored; older parts of the archive are deleted',
+  }),
+  backupMaxLog: setting({
+    kind: size(0, 1024 ** 4),
+    fallback: 4 * 1024 ** 3,
+    group: 'backup',
+    doc: 'Maximum amount of old log that each server retains until it has been archived',
+    note: 'It bridges storage outages and takeovers. A server never retains more than remains free on its disk. Beyond that, the archive gets a gap.',
+  }),
+  backupVerifyInterval: setting({
+    kind: duration(second, 365 * day),
+    fallback: 7 * day,
+    group: 'backup',
+    doc: 'Longest interval between verifications, which read the whole archive back',
+    note: 'A quarter of `--backup-keep` applies if that is shorter.',
+  }),
+  backupVerifyRate: setting({
+    kind: size(64 * 1024, 64 * 1024 ** 3),
+    fallback: 4 * 1024 ** 2,
+    group: 'backup',
+    doc: 'Maximum amount of data that a verification reads per second',
+    note: 'Each object counts as at least 64 KiB.',
   }),
   backupKeyFile: optional({
     kind: path('FILE'),

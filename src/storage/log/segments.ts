@@ -206,6 +206,19 @@ export class Segments {
     }
   }
 
+  /**
+   * Returns the last entry that may be removed if the entries from `first` to `last` are to stay,
+   * or the newest of them that fit in `maxBytes`.
+   */
+  async lastBefore(first: Index, last: Index, maxBytes: number): Promise<Index> {
+    let bytes = 0;
+    for (const segment of this.#closed.filter((one) => one.last <= last).reverse()) {
+      bytes += await this.#sizeOf(segment);
+      if (segment.last < first || bytes > maxBytes) return segment.last;
+    }
+    return 0 as Index;
+  }
+
   /** Returns the total size of the closed segments that contain entries after `index`. */
   async bytesAfter(index: Index): Promise<number> {
     let bytes = 0;

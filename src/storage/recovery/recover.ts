@@ -122,7 +122,7 @@ async function scanFromSnapshot(
 ): Promise<Scan> {
   const { disk, directory, autoRecovery, clock, logger } = store;
   const { trailingBytes: retainedBytes = Number.POSITIVE_INFINITY } = store;
-  const trailingBytes = store.isArchived ? retainedBytes : Math.min(retainedBytes, mostBytesBefore);
+  const trailingBytes = Math.min(retainedBytes, mostBytesBefore);
   const options = { ...optionsOf(store), trailingBytes };
   let found = await scan(options);
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;

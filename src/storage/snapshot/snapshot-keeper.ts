@@ -59,6 +59,10 @@ export class SnapshotKeeper {
    * disk fills up.
    */
   #neededFrom: Index | undefined;
+  /** The oldest entry that the archive needs. After a restart, that may be any entry. */
+  #unarchivedFrom = 0 as Index;
+  /** Whether segments are being retained only for the archive. */
+  #holdsUnarchived = false;
   #started = false;
   #stopped = false;
 
@@ -79,6 +83,7 @@ export class SnapshotKeeper {
     const whole = snapshots.filter(({ damage }) => !damage).map(({ id }) => id);
     this.#files = new SnapshotFiles(disk, directory, whole);
     this.#started = true;
+    this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
     if (meta === undefined || fromCheckpoint) return;
     const data = await this.#files.open(meta);
     try {
@@ -165,15 +170,23 @@ export class SnapshotKeeper {
   /**
    * Frees disk space for the log when the disk is full. Removes the checkpoint unless it is in use,
    * any partially received snapshot, and the log segments that were only being kept for a lagging
-   * follower.
+   * follower or the archive.
    */
   freeSpace(): void {
     const { checkpoint, queue } = this.#deps;
     queue.watch(checkpoint.dropUnneeded()).catch(() => {});
     void this.#arriving.drop();
-    if (this.#neededFrom === undefined) return;
+    if (this.#neededFrom === undefined && !this.#holdsUnarchived) return;
     this.#neededFrom = undefined;
     queue.watch(this.#publishing.run(() => this.#removeOldLog())).catch(() => {});
+  }
+
+  /** Removes the segments before `index` that were retained only for the archive. */
+  retainForArchive(index: Index): void {
+    const hasAdvanced = index > this.#unarchivedFrom;
+    this.#unarchivedFrom = index;
+    if (!hasAdvanced || !this.#holdsUnarchived || this.#stopped) return;
+    this.#deps.queue.watch(this.#publishing.run(() => this.#removeOldLog())).catch(() => {});
   }
 
   /**
@@ -299,7 +312,7 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Removes the log segments that neither recovery nor lagging followers need any longer.
+   * Removes the log segments that are of no more use to recovery, followers or the archive.
    * @param newest the last index of the newest snapshot
    */
   async #removeOldLog(newest = this.#files.newest?.index ?? 0): Promise<void> {
@@ -307,9 +320,26 @@ export class SnapshotKeeper {
     // Two snapshots are retained. Keep the log from the older one onward, because if the newer one
     // turns out to be corrupt, recovery loads the older one and replays that log.
     const older = this.#files.oldest?.index ?? newest;
-    const disposable = Math.min(older, this.#neededFrom ?? older) as Index;
+    const disposable = await this.#sparingUnarchived(
+      Math.min(older, this.#neededFrom ?? older) as Index,
+    );
     const old = Math.min(newest - trailingEntries, disposable) as Index;
     await log().removeCovered(old, disposable, trailingBytes);
+  }
+
+  /** Lowers `disposable`, the last entry that may be removed, so that unarchived entries stay. */
+  async #sparingUnarchived(disposable: Index): Promise<Index> {
+    const { directory, disk, log, maxUnarchivedBytes = 0, space } = this.#deps;
+    this.#holdsUnarchived =
+      maxUnarchivedBytes > 0 && this.#unarchivedFrom <= disposable && !space.lacking;
+    if (!this.#holdsUnarchived) return disposable;
+    // Retain no more than remains free, so that an outage of the archive cannot fill the disk.
+    const freeBytes = (await disk.freeBytes?.(directory)) ?? maxUnarchivedBytes;
+    return log().lastBefore(
+      this.#unarchivedFrom,
+      disposable,
+      Math.min(maxUnarchivedBytes, freeBytes),
+    );
   }
 
   /**

@@ -2,6 +2,7 @@ import type { LogEntry } from '../api.ts';
 import { Chart } from '../components/chart.tsx';
 import { ClusterPicture } from '../components/cluster-picture.tsx';
 import { Conditions } from '../components/conditions.tsx';
+import { Figure } from '../components/figure.tsx';
 import { bytes, clock, details, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { stateOf } from '../state.ts';
@@ -90,15 +91,6 @@ export function Overview({ live }: PageProps) {
         <h2>Recent events</h2>
         <Events />
       </section>
-    </div>
-  );
-}
-
-function Figure({ name, value }: { name: string; value: string }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{value}</dd>
     </div>
   );
 }

@@ -1,0 +1,28 @@
+import type { Dial } from '../../packages/client/src/socket.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
+import { askServer, isUnknownRequest } from './cluster.ts';
+
+/** Asks a server to have a snapshot uploaded to the archive, or how far that has come. */
+export async function pollSnapshot(
+  address: string,
+  { acknowledges, id, isForwarded = false }: SnapshotRequest,
+  signal: AbortSignal,
+  dial: Dial,
+): Promise<SnapshotProgress> {
+  const request = {
+    kind: 'backupSnapshot',
+    format: 0n,
+    id,
+    acknowledges: BigInt(acknowledges),
+    forwarded: BigInt(isForwarded),
+  } as const;
+  try {
+    return JSON.parse((await askServer(address, request, 'report', signal, dial)).report);
+  } catch (error) {
+    if (!isUnknownRequest(error)) throw error;
+    return {
+      state: 'refused',
+      problem: `${address} cannot take a snapshot on request: upgrade it to dqlited 0.4.0 or later`,
+    };
+  }
+}

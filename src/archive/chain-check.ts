@@ -1,0 +1,37 @@
+import type { Index } from '../base/ids.ts';
+import { firstTimeline } from './names.ts';
+import { spanAfter, spansOf } from './periods.ts';
+import type { TenurePlan } from './tenure-plan.ts';
+import { listingsToConfirm } from './timeline.ts';
+
+/**
+ * Checks, from listings and manifests alone, that the log of a timeline leads from its snapshots to
+ * entry `last`. Returns a description of the break, or undefined if there is none.
+ */
+export async function findBreak(plan: TenurePlan, last: Index): Promise<string | undefined> {
+  const { timeline } = plan;
+  if (timeline.name !== firstTimeline && !(await timeline.isPublished())) {
+    return 'the record of the timeline is missing';
+  }
+  const newest = (await timeline.snapshots()).at(-1);
+  if (newest !== undefined && !(await timeline.hasAllParts(newest))) {
+    return `the snapshot at log entry ${newest.index} is incomplete`;
+  }
+  let reached = -1;
+  for (let listings = 0; listings < listingsToConfirm; listings++) {
+    const index = await reachableIndex(plan);
+    if (index >= last) return undefined;
+    if (index !== reached) listings = 0;
+    reached = index;
+  }
+  return reached === 0 ? 'its oldest objects are missing' : `log entry ${reached + 1} is missing`;
+}
+
+async function reachableIndex({ chain, timeline }: TenurePlan): Promise<number> {
+  const snapshots = await timeline.snapshots();
+  const spans = await spansOf(timeline);
+  const oldest = spans[0]?.first === 1 ? undefined : snapshots[0];
+  // Format 1 allows gaps before the newest snapshot.
+  const start = (chain === undefined ? snapshots.at(-1) : oldest)?.index ?? 0;
+  return spanAfter(spans, start)?.last ?? start;
+}

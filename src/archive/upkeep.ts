@@ -1,0 +1,205 @@
+import type { Clock } from '../base/clock.ts';
+import { findBreak } from './chain-check.ts';
+import { removeExpired } from './expiry.ts';
+import { findPredecessor } from './predecessor.ts';
+import { ReadBack } from './read-back.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
+import type { WriterLease } from './writer-lease.ts';
+import type { WritingTenure } from './writing-tenure.ts';
+
+/**
+ * The interval between checks, and between verifications, starts at this value and then doubles. A
+ * fault in a new setup thus shows quickly, while a settled one costs few requests.
+ */
+const firstIntervalMs = 30_000;
+const maxCheckIntervalMs = 3_600_000;
+const checkPartOfKeep = 1 / 10;
+const verifyPartOfKeep = 1 / 4;
+/** A task is repeated ahead of its regular interval only after this multiple of its duration. */
+const restRatio = 100;
+/** A verification that takes less than this is also worth repeating on demand. */
+const quickMs = 10_000;
+const firstRetryMs = 1000;
+/** This many consecutive failures are reported as a problem. */
+const failuresToReport = 3;
+
+/** Decides when a costly task runs: at once, and then at growing intervals. */
+class Schedule {
+  /** When the last successful run began. */
+  succeededAt = Number.NEGATIVE_INFINITY;
+  /** How long that run took. */
+  durationMs = Number.POSITIVE_INFINITY;
+  problem: string | undefined;
+  readonly #clock: Clock;
+  readonly #maxIntervalMs: number;
+  readonly #createdAt: number;
+  #dueAt = Number.NEGATIVE_INFINITY;
+  #wantedAt = Number.NEGATIVE_INFINITY;
+  #failures = 0;
+
+  constructor(clock: Clock, maxIntervalMs: number) {
+    this.#clock = clock;
+    this.#maxIntervalMs = maxIntervalMs;
+    this.#createdAt = clock.now();
+  }
+
+  /** Returns true if a run that began at or after `since` has succeeded. If not, makes one due. */
+  ensure(since: number): boolean {
+    this.#wantedAt = Math.max(this.#wantedAt, since);
+    return this.succeededAt >= since;
+  }
+
+  /** @param task resolves to false if it has to be repeated */
+  async runIfDue(task: () => Promise<boolean>): Promise<void> {
+    const beganAt = this.#clock.now();
+    const isWanted = this.#wantedAt > this.succeededAt && this.#failures === 0;
+    if (beganAt < this.#dueAt && !isWanted) return;
+    let intervalMs = 0;
+    try {
+      if (await task()) {
+        this.succeededAt = beganAt;
+        this.durationMs = this.#clock.now() - beganAt;
+        intervalMs = Math.max(
+          firstIntervalMs,
+          beganAt - this.#createdAt,
+          restRatio * this.durationMs,
+        );
+      }
+      this.#failures = 0;
+      this.problem = undefined;
+    } catch (error) {
+      intervalMs = firstRetryMs * 2 ** this.#failures++;
+      if (this.#failures >= failuresToReport) this.problem = (error as Error).message;
+    }
+    this.#dueAt = this.#clock.now() + Math.min(intervalMs, this.#maxIntervalMs);
+  }
+}
+
+/** The services that `Upkeep` needs from the archive writer. */
+export interface UpkeepHost {
+  readonly lease: WriterLease;
+  tenure(): WritingTenure | undefined;
+  /** Stops writing a timeline. If `damage` is given, a new timeline replaces it. */
+  abandon(tenure: WritingTenure, damage?: string): void;
+  /** Returns the wall-clock time, disregarding forward jumps. */
+  cautiousNowMs(): number;
+}
+
+/**
+ * Looks after the stored objects during one period of holding the lease. A *check* is frequent and
+ * cheap: it lists the current timeline to find missing objects, and removes expired ones. A
+ * *verification* reads every object back, and counts once a later check has passed.
+ */
+export class Upkeep {
+  readonly leaseNumber: number | undefined;
+  readonly #deps: ArchiveWriterDependencies;
+  readonly #host: UpkeepHost;
+  readonly #checks: Schedule;
+  readonly #verifications: Schedule;
+  /** When the last verification began, on the wall clock. */
+  #readMs: number | undefined;
+
+  constructor(deps: ArchiveWriterDependencies, host: UpkeepHost) {
+    const { clock, keepMs, verifyIntervalMs } = deps;
+    this.leaseNumber = host.lease.leaseNumber;
+    this.#deps = deps;
+    this.#host = host;
+    this.#checks = new Schedule(clock, Math.min(maxCheckIntervalMs, keepMs * checkPartOfKeep));
+    this.#verifications = new Schedule(
+      clock,
+      Math.min(verifyIntervalMs, keepMs * verifyPartOfKeep),
+    );
+  }
+
+  /** Why checks or verifications keep failing, if they do. */
+  get problem(): string | undefined {
+    return this.#checks.problem ?? this.#verifications.problem;
+  }
+
+  /** Returns true if a check has passed since the given instant. If not, makes one due. */
+  ensureChecked(since: number): boolean {
+    return this.#checks.ensure(since);
+  }
+
+  /** Like `ensureChecked` for a verification, but waives it unless it is quick. */
+  ensureVerifiedIfQuick(since: number): boolean {
+    const { durationMs } = this.#verifications;
+    if (this.#deps.clock.now() - since > quickMs) return true;
+    return (
+      Number.isFinite(durationMs) && (durationMs > quickMs || this.#verifications.ensure(since))
+    );
+  }
+
+  /** Runs a check if one is due. */
+  async check(): Promise<void> {
+    if (this.#isReady()) await this.#checks.runIfDue(() => this.#check());
+  }
+
+  /** Runs a verification if one is due. */
+  async verify(): Promise<void> {
+    if (this.#isReady()) await this.#verifications.runIfDue(() => this.#verify());
+  }
+
+  #isReady(): boolean {
+    const isReachable = this.#deps.clock.now() < this.#host.lease.assumedReachableUntil;
+    return isReachable && this.#host.tenure()?.restorableIndex !== undefined;
+  }
+
+  async #check(): Promise<boolean> {
+    const { archive, keepMs, wallClockMs } = this.#deps;
+    const { health } = this.#host.lease;
+    const [tenure, readMs] = [this.#host.tenure(), this.#readMs];
+    const last = tenure?.restorableIndex;
+    if (tenure === undefined || last === undefined) return false;
+    const { name } = tenure.plan.timeline;
+    for (const timeline of await archive.laterTimelines())
+      await timeline.repairStart(wallClockMs());
+    // If the store ignores conditional writes, two servers may have started timelines concurrently.
+    const isOvertaken = (await archive.newestTimeline()).name > name;
+    const damage = isOvertaken ? undefined : await findBreak(tenure.plan, last);
+    if (isOvertaken || damage !== undefined) this.#host.abandon(tenure, damage);
+    if (tenure !== this.#host.tenure()) return false;
+    health.damage = undefined;
+    health.verifiedMs = readMs ?? health.verifiedMs;
+    const nowMs = this.#host.cautiousNowMs();
+    await removeExpired(archive, name, nowMs - keepMs, nowMs);
+    if (health.createdMs !== undefined && health.createdMs < nowMs - keepMs)
+      health.createdMs = undefined;
+    if (health.createdMs !== undefined) {
+      // The credentials may be restricted to this cluster's own directory.
+      health.predecessor = await findPredecessor(this.#deps, health.createdMs).catch(
+        () => health.predecessor,
+      );
+    }
+    return true;
+  }
+
+  async #verify(): Promise<boolean> {
+    const { archive, clock, onDamage, wallClockMs } = this.#deps;
+    const { lease } = this.#host;
+    const { health } = lease;
+    const beganMs = wallClockMs();
+    let hasUnencrypted = false;
+    for (const timeline of await archive.laterTimelines()) await timeline.repairStart(beganMs);
+    for (const timeline of (await archive.timelines()).reverse()) {
+      await new ReadBack(this.#deps, timeline, {
+        throwIfCancelled: () => {
+          if (lease.leaseNumber !== this.leaseNumber) throw new Error('the lease has ended');
+        },
+        setAside: (what) => {
+          onDamage(what);
+          health.damagedMs = wallClockMs();
+          this.ensureChecked(clock.now());
+        },
+        unencrypted: () => {
+          hasUnencrypted = archive.hasKey;
+          health.hasUnencrypted = hasUnencrypted;
+        },
+      }).run();
+    }
+    health.hasUnencrypted = hasUnencrypted;
+    this.#readMs = beganMs;
+    this.ensureChecked(clock.now());
+    return true;
+  }
+}

@@ -1,0 +1,107 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { pollSnapshot } from '../../admin/backup.ts';
+import { Cluster } from '../../admin/cluster.ts';
+import { isUncertain } from '../../admin/leader-access.ts';
+import { Failure } from '../../base/errors.ts';
+import type { SnapshotProgress } from '../../protocol/backup.ts';
+import { ProgressBar } from '../output/progress.ts';
+import { say, type Terminal } from '../output/terminal.ts';
+import { parsePath, type ServersOptions, withServers } from '../shared-options.ts';
+
+interface SnapshotOptions extends ServersOptions {
+  readonly acknowledge?: boolean;
+}
+
+/** Long enough for another server to take over the archive. */
+const TIMEOUT_MS = 60_000;
+const POLL_MS = 250;
+const POLL_TIMEOUT_MS = 5000;
+
+/** Adds `dqlited backup snapshot`. */
+export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
+  const command = backup
+    .command('snapshot')
+    .description('upload a snapshot of all databases to the archive')
+    .option(
+      '--acknowledge',
+      'accept a new archive: ends the warning about a vanished or earlier one',
+    )
+    .option(
+      '--data-dir <DIR>',
+      'the data directory of a local server, instead of --servers',
+      parsePath,
+    )
+    .addHelpText(
+      'after',
+      `
+Returns once the archive can restore every write acknowledged so far without any earlier object. The cluster does
+the upload, so this machine needs no access to the archive. --timeout limits how long a problem may hold it up.
+
+Example:
+  dqlited backup snapshot --servers 10.0.0.1:9001`,
+    );
+  withServers(command, TIMEOUT_MS).action(async (options: SnapshotOptions) => {
+    const { problem } = await takeSnapshot(options, terminal);
+    say(
+      terminal,
+      'the snapshot is in the archive, with every write acknowledged before this command',
+    );
+    if (problem !== undefined) say(terminal, `warning: ${problem}`);
+  });
+}
+
+async function takeSnapshot(
+  options: SnapshotOptions,
+  terminal: Terminal,
+): Promise<SnapshotProgress> {
+  const bar = new ProgressBar(terminal, 'snapshot');
+  const poll = await pollerFor(options);
+  let healthyAt = performance.now();
+  let said: string | undefined;
+  try {
+    for (; ; await sleep(POLL_MS)) {
+      const progress = await poll();
+      const { doneBytes, problem, state, totalBytes } = progress;
+      if (state === 'done') return progress;
+      if (problem === undefined) healthyAt = performance.now();
+      if (state === 'refused' || performance.now() - healthyAt > options.timeout) {
+        throw new Failure(`the snapshot is not in the archive: ${problem}`);
+      }
+      const step = problem === undefined ? 'uploading a snapshot' : `waiting: ${problem}`;
+      if (step !== said) {
+        bar.end();
+        say(terminal, step);
+      }
+      said = step;
+      if (doneBytes !== undefined) bar.show(doneBytes, totalBytes);
+    }
+  } finally {
+    bar.end();
+  }
+}
+
+/** Returns a function that polls one request through whichever server is the leader. */
+async function pollerFor({
+  acknowledge = false,
+  dial,
+  servers,
+  timeout,
+}: SnapshotOptions): Promise<() => Promise<SnapshotProgress>> {
+  const request = { id: randomUUID(), acknowledges: acknowledge };
+  const { members } = await new Cluster(servers, dial).members(AbortSignal.timeout(timeout));
+  const cluster = new Cluster(
+    [...new Set([...servers, ...members.map(({ address }) => address)])],
+    dial,
+  );
+  return async () => {
+    const leader = await cluster.leader(AbortSignal.timeout(timeout));
+    return pollSnapshot(leader, request, AbortSignal.timeout(POLL_TIMEOUT_MS), dial).catch(
+      (error: Error) => {
+        if (!isUncertain(error)) throw error;
+        return { state: 'waiting', problem: error.message };
+      },
+    );
+  };
+}

@@ -1,0 +1,22 @@
+/** Only this many characters of a request's id count. */
+export const maxSnapshotIdLength = 64;
+
+/** An operator's request for a snapshot in the archive. It is repeated until it is done. */
+export interface SnapshotRequest {
+  /** Chosen by the client, and the same in every repetition. */
+  readonly id: string;
+  /** Accepts that the archive is new, so that the servers stop warning about an earlier one. */
+  readonly acknowledges: boolean;
+  /** Set by a server that passes the request on to the archive's writer. */
+  readonly isForwarded?: boolean;
+}
+
+/** The response to a `SnapshotRequest`, which is sent as JSON. */
+export type SnapshotProgress = {
+  readonly state: 'waiting' | 'uploading' | 'done' | 'refused';
+  /** The uncompressed size of what has been uploaded, and of the whole snapshot. */
+  readonly doneBytes?: number;
+  readonly totalBytes?: number;
+  /** What is holding up the request, why it was refused, or what remains wrong once it is done. */
+  readonly problem?: string | undefined;
+};

@@ -1,0 +1,139 @@
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { openPlace } from '../../src/archive/place.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { numberSetting } from '../support/settings.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
+import { until } from '../support/until.ts';
+import { damaged, pickObject } from './random-damage.ts';
+import { directoryPlace, restoredFiles, sqlite3 } from './restored.ts';
+import { S3Server, versitygw } from './s3-server.ts';
+
+t.setTimeout(3_600_000);
+t.jobs = 2;
+
+const seed = numberSetting('DAMAGE_SEED', 1);
+const rounds = numberSetting('DAMAGE_ROUNDS', { short: 1, full: 2, nightly: 15 });
+
+async function namesIn(store, directory = '') {
+  const names = [];
+  for await (const name of store.list(directory.slice(0, -1))) {
+    names.push(
+      ...(name.endsWith('/') ? await namesIn(store, directory + name) : [directory + name]),
+    );
+  }
+  return names;
+}
+
+/** Inserts the numbers from 1 on, one at a time, and returns the growing list of their times. */
+async function startWriting(t, servers) {
+  const database = await connect({ servers, database: 'app' });
+  await database.exec('CREATE TABLE t (n INTEGER PRIMARY KEY)');
+  const writes = [];
+  let isOver = false;
+  const insert = () =>
+    database.exec(`INSERT OR IGNORE INTO t VALUES (${writes.length})`).then(
+      () => true,
+      () => isOver,
+    );
+  void (async () => {
+    while (!isOver) {
+      const write = { beganMs: Date.now(), acknowledgedMs: Number.POSITIVE_INFINITY };
+      writes.push(write);
+      await until(insert, () => 'a write succeeds');
+      write.acknowledgedMs = Date.now();
+      await new Promise((resolve) => setTimeout(resolve, 300));
+    }
+  })();
+  t.teardown(() => {
+    isOver = true;
+    database.close();
+  });
+  return writes;
+}
+
+async function damageRepeatedly(t, place) {
+  t.comment(`DAMAGE_SEED=${seed}`);
+  const random = seededRandom(seed);
+  const access = place.endpoint ? ['--backup-endpoint', place.endpoint] : [];
+  const cluster = await steadyCluster(t, 3, [
+    '--backup-to',
+    place.to,
+    ...access,
+    '--backup-verify-interval',
+    '5s',
+  ]);
+  const store = await openPlace(place);
+  const writes = await startWriting(t, cluster.addresses);
+  const countBefore = (field, timeMs) => writes.filter((write) => write[field] < timeMs).length;
+  const check = async (beforeMs, fromMs = beforeMs) => {
+    const path = (await restoredFiles(t, place, beforeMs)).get('app');
+    const [count, max] = sqlite3(path, 'SELECT count(*), max(n) FROM t').split('|').map(Number);
+    // The processes' clocks are rounded separately, and may differ by a millisecond.
+    const [least, most] = [
+      countBefore('acknowledgedMs', fromMs - 1),
+      countBefore('beganMs', (beforeMs ?? Date.now()) + 1),
+    ];
+    t.ok(count === max && least <= count && count <= most, `${count} rows, of ${least} to ${most}`);
+  };
+  const verified = async (node) => {
+    const sinceMs = Date.now();
+    const seen = {};
+    await until(
+      async () => {
+        const askedMs = Date.now();
+        seen.archive = (await cluster.status(node)).archive;
+        return (
+          askedMs - seen.archive?.verifiedAgeMs > sinceMs && askedMs - seen.archive.ageMs > sinceMs
+        );
+      },
+      () => `the archive is verified: ${JSON.stringify(seen)}`,
+      3,
+    );
+    return cluster.at(seen.archive.writer);
+  };
+
+  let writer = await verified(cluster.nodes[0]);
+  for (let round = 0; round < rounds; round++) {
+    const names = (await namesIn(store)).filter((name) => !name.includes('/damaged/'));
+    for (let count = random.int(1, 3); count > 0; count--) {
+      const name = pickObject(random, names);
+      const bytes = damaged(random, (await store.get(name))?.bytes);
+      t.comment(`${bytes ? 'corrupting' : 'deleting'} ${name}`);
+      await (bytes ? store.put(name, bytes) : store.remove(name));
+    }
+    const [victim, damagedMs] = [round % 2 === 1 ? writer : undefined, Date.now()];
+    await victim?.process.kill();
+    writer = await verified(cluster.nodes.find((node) => node !== victim));
+    await check(undefined, damagedMs);
+    const list = await dqlited(
+      ['backup', 'list', '--json', '--from', place.to, ...access],
+      place.environment,
+    );
+    for (const range of JSON.parse(list.out)) {
+      const [fromMs, untilMs] = [range.from, range.until].map(Date.parse);
+      const times = [fromMs, Math.floor((fromMs + untilMs) / 2), untilMs];
+      for (const timeMs of times.filter((one) => one > writes[0].beganMs)) await check(timeMs);
+    }
+    if (victim) await cluster.start(victim);
+  }
+}
+
+t.test('a directory heals while writes and takeovers continue', async (t) => {
+  await damageRepeatedly(t, directoryPlace(await temporaryDirectory(t)));
+});
+
+t.test(
+  'a bucket heals while writes and takeovers continue',
+  { skip: versitygw.missing ?? false },
+  async (t) => {
+    const { place } = await S3Server.start(t);
+    const store = await openPlace({ ...place, to: 's3://bucket/sizes' });
+    await store.put('a/b', Buffer.alloc(3));
+    await store.put('a/c/d', Buffer.alloc(40));
+    t.equal(await store.sizeOf('a'), 43);
+    await damageRepeatedly(t, place);
+  },
+);

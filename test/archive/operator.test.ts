@@ -1,0 +1,160 @@
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { chromium } from 'playwright-core';
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { askControl } from '../../src/operations/observe/control.ts';
+import { browserProgram } from '../interop/tools.ts';
+import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
+import { until } from '../support/until.ts';
+import { directoryPlace, restoredFiles, sqlite3 } from './restored.ts';
+
+t.setTimeout(600_000);
+t.jobs = 2;
+
+async function site(t, count, flags = []) {
+  const to = join(await temporaryDirectory(t), 'archive');
+  const cluster = await steadyCluster(t, count, ['--backup-to', to, ...flags]);
+  const [node] = cluster.nodes;
+  const database = await connect({ servers: cluster.addresses, database: 'app' });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE t (v)');
+  return {
+    to,
+    cluster,
+    node,
+    async write(rows) {
+      for (let row = 0; row < rows; row++) await database.exec('INSERT INTO t VALUES (1)');
+    },
+    snapshot: (...more) => dqlited(['backup', 'snapshot', '--servers', node.address, ...more]),
+    objects: (pattern) =>
+      readdirSync(to, { recursive: true })
+        .filter((name) => pattern.test(name))
+        .sort()
+        .map((name) => join(to, name)),
+    async rows(beforeMs) {
+      const files = await restoredFiles(t, directoryPlace(to), beforeMs);
+      return Number(sqlite3(files.get('app'), 'SELECT count(*) FROM t'));
+    },
+  };
+}
+
+function untilConditions({ directory }, expected) {
+  let names = [];
+  return until(
+    async () => {
+      const { conditions } = await askControl(directory, 'overview', 30_000);
+      names = conditions.map(({ name }) => name).filter((name) => name.startsWith('archive_'));
+      return names.join() === expected.join();
+    },
+    () => `the conditions are [${expected}], not [${names}]`,
+  );
+}
+
+t.test('a cluster of three', async (t) => {
+  const { cluster, node, objects, rows, snapshot, to, write } = await site(t, 3);
+  await t.test(
+    '`backup snapshot` needs no earlier object, with or without new writes',
+    async (t) => {
+      for (const count of [5, 0]) {
+        await write(count);
+        const earlier = objects(/(log|snapshots|digests|parts\/\w+)\/0/);
+        t.match(await snapshot(), { code: 0, err: /uploading.*is in the archive/s });
+        for (const path of earlier) rmSync(path, { force: true });
+        t.equal(await rows(), 5);
+      }
+      await untilConditions(node, []);
+    },
+  );
+  await t.test(
+    'the console takes a snapshot',
+    { skip: browserProgram().missing ?? false },
+    async (t) => {
+      const browser = await chromium.launch({
+        executablePath: '/usr/bin/chromium',
+        args: ['--no-sandbox'],
+      });
+      t.teardown(() => browser.close());
+      const page = await browser.newPage();
+      page.setDefaultTimeout(120_000);
+      await page.goto(`http://${node.address}/#/backups`);
+      const before = objects(/snapshots\/0/).length;
+      await page.getByRole('button', { name: 'Take a snapshot' }).click();
+      await page.getByText('The snapshot is in the archive.').waitFor();
+      await page.getByLabel('Restorable ranges').waitFor();
+      t.ok(objects(/snapshots\/0/).length > before);
+      t.match(
+        await page.locator('.figures').innerText(),
+        /Last verified\s+.* ago.*Size\s+[\d.]+ kB/s,
+      );
+    },
+  );
+  await t.test('a member with storage of its own is reported', async (t) => {
+    await node.process.stop();
+    await cluster.start(node, ['--backup-to', `${to}-local`]);
+    await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
+  });
+});
+
+t.test('damage, an unmounted share and lost data directories', async (t) => {
+  const { cluster, node, objects, rows, snapshot, to, write } = await site(t, 1);
+  await write(3);
+  await snapshot();
+  const [piece] = objects(/log\/0/);
+  writeFileSync(piece, readFileSync(piece).subarray(0, -9));
+  t.match(await snapshot(), { code: 0 });
+  t.match(await builtDqlited(['backup', 'verify', '--from', to]), { code: 0 });
+  t.match(
+    (await dqlited(['status', '--data-dir', node.directory])).out,
+    /verified \S+ ago, damage last found/,
+  );
+
+  await node.process.stop();
+  renameSync(to, `${to}-unmounted`);
+  mkdirSync(to);
+  await cluster.start(node);
+  await untilConditions(node, ['archive_vanished']);
+  t.match(await snapshot(), { code: 0, err: /warning: the archive that was in .* is gone/ });
+  t.equal(await rows(), 3);
+  await snapshot('--acknowledge');
+  await untilConditions(node, []);
+
+  await node.process.kill();
+  rmSync(node.directory, { recursive: true });
+  await cluster.start(node);
+  await untilConditions(node, ['archive_predecessor']);
+  await snapshot('--acknowledge');
+  await untilConditions(node, []);
+});
+
+t.test('an outage leaves no gap, even across a restart, up to --backup-max-log', async (t) => {
+  const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
+  const { cluster, node, rows, snapshot, to, write } = await site(t, 1, flags);
+  const outage = async (more) => {
+    await node.process.stop();
+    renameSync(to, `${to}-away`);
+    writeFileSync(to, 'not a directory');
+    await cluster.start(node, more);
+    await write(20);
+    const momentMs = Date.now() + 2;
+    t.match(await snapshot('--timeout', '2s'), { code: 1, err: /ENOTDIR/ });
+    await write(200);
+    await node.process.kill();
+    rmSync(to);
+    renameSync(`${to}-away`, to);
+    await cluster.start(node, more);
+    await snapshot();
+    return momentMs;
+  };
+  await snapshot();
+  t.equal(await rows(await outage([])), 20);
+  await until(
+    () => !readdirSync(node.directory).some((name) => name.startsWith('0000000000000001-')),
+    () => 'the archived log is removed',
+  );
+  await t.rejects(rows(await outage(['--backup-max-log', '64KiB'])), /missing the writes between/);
+  t.equal(await rows(), 440);
+});

@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { Archive } from '../../src/archive/archive.ts';
+import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
+import { restorableRanges } from '../../src/archive/periods.ts';
+import { restore } from '../../src/archive/restore.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { takeTurns } from '../sim/turns.ts';
+import { VirtualClock } from '../sim/virtual-clock.ts';
+import { hurriedClock } from '../support/hurried-clock.ts';
+import { reader, SimulatedBucket } from './simulated-bucket.ts';
+import {
+  pagesAfter,
+  SimulatedDatabases,
+  SimulatedLog,
+  SimulatedMember,
+  writerDefaults,
+} from './simulated-cluster.ts';
+
+/** Archive writers on one simulated bucket, for tests that script what happens to them. */
+export class SimulatedSite {
+  readonly servers = [];
+  /** The settings of the servers that are started from now on. */
+  readonly settings;
+  readonly random;
+  readonly bucket;
+  readonly log;
+  readonly #timers = new VirtualClock();
+  #skippedMs = 0;
+  readonly clock = {
+    now: () => this.#timers.now() + this.#skippedMs,
+    after: (delayMs, run) => this.#timers.after(delayMs, run),
+    nextTurn: (run) => this.#timers.nextTurn(run),
+  };
+
+  constructor(settings = {}, seed = 1) {
+    this.settings = { keepMs: 30 * 86_400_000, ...settings };
+    this.random = seededRandom(seed);
+    this.bucket = new SimulatedBucket(this.clock, this.random, true);
+    this.log = new SimulatedLog(this.clock, this.random);
+  }
+
+  /** Starts a server, or kills and restarts it. */
+  start(id = 0, { name = 'cluster', log = this.log, trailing = 100_000, ...more } = {}) {
+    const before = this.servers[id];
+    if (before) before.isAlive = false;
+    const source = before?.source ?? new SimulatedMember(log, this.clock, trailing);
+    source.isLeader = true;
+    const server = { isAlive: true, source, knownCreatedMs: before?.knownCreatedMs };
+    server.writer = new ArchiveWriter({
+      ...writerDefaults,
+      sizes: bufferSizes(),
+      archive: new Archive(this.bucket.seenBy(server), name, this.settings.key),
+      source,
+      newestEntry: async () => log.entries.length,
+      self: { server: String(id), address: `server ${id}`, cluster: name },
+      clock: {
+        ...this.clock,
+        after: (ms, run) => this.clock.after(ms, () => server.isAlive && run()),
+      },
+      wallClockMs: () => log.wallMs,
+      startedAt: this.clock.now(),
+      membersKnowFormat: async () => true,
+      digestDatabases: () => source.digestDatabases(),
+      onTimeline() {},
+      knownCreatedMs: server.knownCreatedMs,
+      rememberArchive: async (createdMs) => {
+        server.knownCreatedMs = createdMs;
+      },
+      intervalMs: 1000,
+      latencyMs: 50,
+      ...this.settings,
+      ...more,
+    });
+    this.servers[id] = server;
+    return server;
+  }
+
+  run(forMs) {
+    const untilMs = this.#timers.now() + forMs;
+    return takeTurns(() => this.#timers.runNext(untilMs));
+  }
+
+  /** Lets time pass without running the timers that would fire in between. */
+  skip(ms) {
+    this.#skippedMs += ms;
+  }
+
+  async until(isDone, what) {
+    for (let waitedMs = 0; !isDone(); waitedMs += 250) {
+      assert(
+        waitedMs < 300_000,
+        `${what}: ${JSON.stringify(this.servers.map(({ writer }) => writer.progress))}`,
+      );
+      await this.run(250);
+    }
+  }
+
+  /** Commits entries, two seconds apart. */
+  async write(count) {
+    for (let i = 0; i < count; i++) await Promise.all([this.log.grow(), this.run(2000)]);
+  }
+
+  /** Waits for a verification that begins after this call. */
+  verified() {
+    const sinceMs = this.log.wallMs;
+    const isVerified = ({ isAlive, writer }) =>
+      isAlive && writer.progress.health.verifiedMs > sinceMs;
+    return this.until(() => this.servers.some(isVerified), 'the archive is verified');
+  }
+
+  names(pattern) {
+    return [...this.bucket.objects.keys()].filter((name) => pattern.test(name)).sort();
+  }
+
+  /** Returns a copy of the archive, which can be read while the simulation stands still. */
+  copy() {
+    const bucket = new SimulatedBucket(hurriedClock, seededRandom(1), true);
+    for (const [name, bytes] of this.bucket.objects) bucket.objects.set(name, bytes);
+    return new Archive(bucket.seenBy(reader), 'cluster', this.settings.key);
+  }
+
+  /** Restores, and asserts that the result is a state that the cluster had. Returns its index. */
+  async restore(target = {}) {
+    const databases = new SimulatedDatabases();
+    const { index } = await restore(this.copy(), target, databases, hurriedClock);
+    assert.deepEqual(databases.pages, pagesAfter(this.log.entries, index));
+    const wrong = this.log.writes.find((write) =>
+      write.index <= index
+        ? write.beganMs >= target.beforeMs
+        : write.acknowledgedMs < target.beforeMs,
+    );
+    assert.equal(wrong, undefined);
+    return index;
+  }
+
+  /** Restores both ends of every listed range, and a time in between. Returns the ranges. */
+  async restoreRanges() {
+    const ranges = await restorableRanges(this.copy());
+    for (const { fromMs, untilMs } of ranges) {
+      for (const beforeMs of [fromMs, Math.floor((fromMs + untilMs) / 2), untilMs]) {
+        await this.restore({ beforeMs }).catch((error) =>
+          assert.fail(`${beforeMs} in ${JSON.stringify(ranges)}: ${error.message}`),
+        );
+      }
+    }
+    return ranges;
+  }
+}
