@@ -480,7 +480,8 @@ export class SqliteConnection implements CoreConnection {
   onProgress(shouldStop: StopCheck | undefined): void {
     const hadHandler = this.shouldStop !== undefined;
     this.shouldStop = shouldStop;
-    this.file.shouldStop = shouldStop;
+    this.file.shouldStop =
+      shouldStop && (() => !this.core.checks.isReloadingSchema && shouldStop());
     const hasHandler = shouldStop !== undefined;
     if (hadHandler !== hasHandler) this.core.watchProgress(this, hasHandler);
   }

@@ -102,3 +102,25 @@ t.test('an integrity check never reports a stop as damage', async (t) => {
     t.equal(await a.query('PRAGMA integrity_check'), 'ok');
   }
 });
+
+for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+  for (const end of ['COMMIT', 'SAVEPOINT s; COMMIT']) {
+    t.test(`${end} moves if FTS5 merges its index, after ${begin}`, async (t) => {
+      const { a, b, seen } = await open({ limits: { budgetMs: 3 } });
+      await a.exec(`CREATE VIRTUAL TABLE f USING fts5(v);
+        INSERT INTO f (f, rank) VALUES ('automerge', 0), ('crisismerge', 2), ('pgsz', 32);
+        INSERT INTO f SELECT value FROM generate_series(1, 20000)`);
+      await a.exec(`${begin}; INSERT INTO u VALUES (1); INSERT INTO f SELECT 'new' FROM t`);
+      // Let a millisecond pass at each reading of the clock.
+      const { clock } = a.harness;
+      const now = clock.now.bind(clock);
+      let readings = 0;
+      clock.now = () => now() + readings++;
+      seen.moves = 0;
+      t.match(await a.exec(end), /^result/);
+      t.equal(seen.moves, 1);
+      t.equal(await b.query("SELECT f.rowid, u.v FROM f('new'), u"), '20001|1');
+      t.equal(await b.query('PRAGMA integrity_check'), 'ok');
+    });
+  }
+}

@@ -23,3 +23,12 @@ for (const statement of ['PRAGMA optimize=0x10002', 'SELECT * FROM pragma_optimi
     }
   });
 }
+
+t.test('a query that commits before its first row gets its response', async (t) => {
+  const harness = new Harness();
+  const [a, b] = [await harness.open(), await harness.open()];
+  await a.exec('CREATE TABLE t (v); CREATE INDEX i ON t (v); INSERT INTO t VALUES (0)');
+  t.equal(await a.query('SELECT count(*) FROM t CROSS JOIN pragma_optimize(0x10002)'), '0');
+  t.equal(await b.exec('INSERT INTO t VALUES (1)'), 'result 2 1');
+  t.equal(await b.query('SELECT idx FROM sqlite_stat1'), 'i');
+});

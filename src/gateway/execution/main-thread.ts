@@ -1,6 +1,6 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { transactionControlOf } from '../../base/sql-kinds.ts';
+import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
@@ -17,6 +17,13 @@ import type { ExecutionContext } from './context.ts';
  * of parameters would block the main thread for at least 20 ms.
  */
 const mostValueBytesHere = 512 * 1024;
+
+/**
+ * COMMIT and savepoints make virtual tables write out their changes, and FTS5 may then merge its
+ * whole index. They get this much more time than other statements, because they are rarely long and
+ * moving one means replaying its transaction.
+ */
+const flushMs = 50;
 
 /** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
@@ -96,7 +103,8 @@ export class MainThread {
   start(runsOn: Connection, statement: Statement, mayFault: boolean): void {
     const { record, running, transaction } = this.#context;
     const canMove = this.canMove(statement);
-    running.start(canMove);
+    if (statement.controls && this.#flushes(statement)) running.start(true, flushMs);
+    else running.start(canMove);
     runsOn.confined = canMove;
     // Do not stop a write at a page fault inside an explicit transaction, because SQLite would roll
     // back the whole transaction.
@@ -153,6 +161,15 @@ export class MainThread {
   }
 
   /**
+   * Called before a read waits. Even a read can commit, through `pragma_optimize`, and both its
+   * response and all later writes depend on that transaction being proposed.
+   */
+  pause(runsOn: Connection): void {
+    if (runsOn === this.#context.connection) this.#context.commits.proposeCaptured(false);
+    this.suspend(runsOn);
+  }
+
+  /**
    * Resets the statement for reuse, and proposes any transaction that it committed to Raft. Must be
    * called after every attempt on the session's own connection, including failed ones.
    */
@@ -190,6 +207,13 @@ export class MainThread {
     tally.rowsSent += rows.rowCount;
     rows.end(end, record.digestFor(end));
     return end;
+  }
+
+  /** Returns true if a control statement may flush writes, and an SQL thread could take it over. */
+  #flushes({ sql }: Statement): boolean {
+    const { sqlThreads, transaction } = this.#context;
+    if (sqlThreads === undefined || transaction.state.kind !== 'local') return false;
+    return transaction.replay.hasWritten && firstKeyword(sql) !== 'ROLLBACK';
   }
 
   #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {

@@ -133,7 +133,7 @@ export class StreamedReads {
       while (end === 'part') {
         if (requester.answers.writer.length >= sliceBytes) {
           if (reader !== undefined) reader.paused = true;
-          this.#mainThread.suspend(runsOn);
+          this.#mainThread.pause(runsOn);
           yield* requester.sendSlice('interrupted');
           if (requester.input.interrupted) break;
           // The statement uses the clock or the random number generator, and other sessions
@@ -207,7 +207,7 @@ export class StreamedReads {
     const runsOn = this.#connectionOf(read);
     let more: boolean | undefined = read.more;
     while (more !== undefined && !conditions.mayAnswer) {
-      this.#mainThread.suspend(runsOn);
+      this.#mainThread.pause(runsOn);
       yield* conditions.untilMet();
       if (!statement.volatile) break;
       // Restart the statement, because it uses the clock or the random number generator, and

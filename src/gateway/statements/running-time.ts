@@ -92,11 +92,11 @@ export class RunningTime {
 
   /**
    * Starts timing a statement that is starting or resuming. `canMove` says whether an SQL thread
-   * could take it over.
+   * could take it over, and `extraMs` is added to its time budget.
    */
-  start(canMove = false): void {
+  start(canMove = false, extraMs = 0): void {
     const now = this.#clock.now();
-    if (canMove) this.#budgetMs = this.#budget.at(now);
+    if (canMove) this.#budgetMs = this.#budget.at(now) + extraMs;
     this.#budgetUntil = canMove ? ((now + this.#budgetMs) as Instant) : never;
     this.#calls = 0;
     this.#usedMs = 0;

@@ -1,8 +1,9 @@
+import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import type { StopCheck } from '../engine.ts';
 
 /** How many allocations, and how many calls to the authorizer, lead to a check of the budget. */
 export const allocationsPerCheck = 128;
-const actionsPerCheck = 32;
+const actionsPerCheck = 16;
 
 /**
  * How long the main thread may compile a statement. The time between two checks only counts up to
@@ -11,10 +12,15 @@ const actionsPerCheck = 32;
 const briefMs = 20;
 const longestGapMs = 5;
 /**
- * The same for a few definitions in the schema. It is generous, because every statement has to run
- * on an SQL thread if the main thread cannot load the schema.
+ * The same for loading the schema. It is generous, because every statement has to run on an SQL
+ * thread if the main thread cannot load the schema.
  */
-const definitionsMs = 100;
+const schemaMs = 1000;
+/**
+ * SQLite resolves a list of column names to its end, whatever the callbacks return. If it goes on
+ * for this long after a refusal, the engine is abandoned, since the process would soon be killed.
+ */
+const ignoredRefusalMs = 1000;
 
 /**
  * The maximum number of allocations for compiling a statement on the main thread. It applies only
@@ -27,6 +33,12 @@ export const briefAllocations = 100_000;
  */
 export const maxAllocations = 2_000_000;
 const allocationsPerByte = 4;
+
+/**
+ * After a failed allocation, SQLite may still read a long literal once for each term that it has
+ * built. On the main thread, this limits the allocations times the largest earlier block.
+ */
+const maxPendingWork = 100_000_000;
 
 /** Why the budget refused an allocation. */
 export type CompileRefusal = 'stopped' | 'exhausted';
@@ -51,14 +63,21 @@ export class CompileBudget {
   #isBrief = false;
   #actions = 0;
   #usedMs = 0;
+  #largestBytes = 0;
+  #pendingWork = 0;
+  #ignoredMs = 0;
   #checkedAt: number | undefined;
   readonly #now: (() => number) | undefined;
-  readonly #isLoadingSchema: () => boolean;
+  /** Returns the database whose schema SQLite is loading, if it is. */
+  readonly #loading: () => PagedDatabase | undefined;
+  #loadingMs = 0;
+  /** The cookie of each schema that took too long to load, so that the next attempt is short. */
+  readonly #hugeSchemas = new WeakMap<PagedDatabase, number>();
 
   /** @param now see `EngineLimits.now` */
-  constructor(now: (() => number) | undefined, isLoadingSchema: () => boolean) {
+  constructor(now: (() => number) | undefined, loading: () => PagedDatabase | undefined) {
     this.#now = now;
-    this.#isLoadingSchema = isLoadingSchema;
+    this.#loading = loading;
   }
 
   /**
@@ -69,6 +88,11 @@ export class CompileBudget {
   begin(shouldStop: StopCheck | undefined, allocations: number, textBytes: number): void {
     this.#shouldStop = shouldStop;
     this.restart();
+    this.#actions = 0;
+    this.#loadingMs = 0;
+    this.#largestBytes = 0;
+    this.#ignoredMs = 0;
+    this.#checkedAt = undefined;
     this.#isBrief = allocations === briefAllocations;
     this.#limit = allocations + allocationsPerByte * textBytes;
     this.#outlastsProgress = false;
@@ -87,9 +111,9 @@ export class CompileBudget {
   }
 
   /**
-   * Called when a schema change makes SQLite recompile a running statement. There is no way to
-   * detect the end of that compilation, so no allocation limit applies. The budget then serves only
-   * to move the statement to an SQL thread if compiling takes long.
+   * Called when SQLite compiles during a step, after a schema change or for a virtual table. The end
+   * of such a compilation cannot always be detected, so no allocation limit applies. The budget only
+   * moves the statement to an SQL thread if compiling takes long.
    */
   beginAgain(shouldStop: StopCheck | undefined): void {
     if (this.#shouldStop === undefined) this.begin(shouldStop, Number.POSITIVE_INFINITY, 0);
@@ -101,9 +125,8 @@ export class CompileBudget {
    */
   restart(): void {
     this.#allocations = 0;
-    this.#actions = 0;
     this.#usedMs = 0;
-    this.#checkedAt = undefined;
+    this.#pendingWork = 0;
   }
 
   /**
@@ -118,24 +141,45 @@ export class CompileBudget {
     this.#shouldStop = undefined;
   }
 
+  /** Records a large allocation, which may hold a literal. */
+  noteBlock(sizeBytes: number): void {
+    this.#largestBytes = Math.max(this.#largestBytes, sizeBytes);
+  }
+
   /** Called by the authorizer. Returns true if the compilation must fail. */
   refusesAction(): boolean {
-    return ++this.#actions % actionsPerCheck === 0 && this.refuses(0);
+    const isDue = ++this.#actions % actionsPerCheck === 0 || this.#refusal !== undefined;
+    return isDue && this.refuses(0);
   }
 
   /** Counts more allocations, checks the time, and returns true if the compilation must fail. */
   refuses(allocations: number): boolean {
     if (this.#shouldStop === undefined) return false;
-    const now = this.#now?.() ?? 0;
-    this.#usedMs += Math.min(now - (this.#checkedAt ?? now), longestGapMs);
-    this.#checkedAt = now;
-    this.#allocations += allocations;
-    const isLate =
-      this.#usedMs > briefMs && (this.#usedMs > definitionsMs || !this.#isLoadingSchema());
+    const loading = this.#loading();
+    if (loading === undefined) {
+      this.#allocations += allocations;
+      this.#pendingWork += allocations * this.#largestBytes;
+    }
+    const isLate = this.#now !== undefined && this.#isLate(this.#now(), loading);
     if (this.#allocations <= briefAllocations && !isLate) return false;
     if (this.#allocations > this.#limit || (isLate && this.#isBrief)) this.#refusal = 'exhausted';
     else if (this.#shouldStop(true)) this.#refusal = 'stopped';
     return this.#refusal !== undefined;
+  }
+
+  #isLate(now: number, database: PagedDatabase | undefined): boolean {
+    const ms = Math.min(now - (this.#checkedAt ?? now), longestGapMs);
+    this.#checkedAt = now;
+    if (database !== undefined) {
+      this.#loadingMs += ms;
+      if (this.#loadingMs > schemaMs) this.#hugeSchemas.set(database, database.schemaCookie);
+      return this.#loadingMs > briefMs && this.#hugeSchemas.get(database) === database.schemaCookie;
+    }
+    this.#usedMs += ms;
+    if (this.#refusal !== undefined) this.#ignoredMs += ms;
+    if (this.#ignoredMs > ignoredRefusalMs)
+      throw new Error('SQLite does not stop compiling a statement');
+    return this.#usedMs > briefMs || this.#pendingWork > maxPendingWork;
   }
 
   takeRefusal(): CompileRefusal | undefined {

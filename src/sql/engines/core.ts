@@ -144,7 +144,7 @@ export class SqliteCore {
     this.#makeConnection = makeConnection;
     this.build = build;
     this.limits = limits;
-    this.compileBudget = new CompileBudget(limits.now, () => this.checks.isLoadingSchema);
+    this.compileBudget = new CompileBudget(limits.now, () => this.checks.loadingSchema?.database);
     this.checks = new StopChecks(this, this.#connections);
     this.meter = new WorkMeter(build, limits, this.checks.callbacks);
     this.counts = new ConnectionCounts(build);

@@ -12,7 +12,7 @@ const recompilations = 5;
 export class StopChecks {
   /** The `sqlite3 *` during `sqlite3_prepare`, and otherwise 0. */
   compiling = 0;
-  /** The VM steps that the last `sqlite3_prepare` has spent on loading the schema. */
+  /** The VM steps that the last call into SQLite has spent on loading the schema. */
   schemaSteps = 0;
   /** The connection and `sqlite3_stmt *` that are being stepped. */
   connection: CoreConnection | undefined;
@@ -34,15 +34,25 @@ export class StopChecks {
       return connection !== undefined && core.mustStop(connection, isLong);
     };
     this.callbacks = {
-      progress: (pointer) => this.#stopsCompiling(pointer) || mustStop(pointer, false),
+      progress: (pointer) => {
+        const loading = this.loadingSchema;
+        if (loading === undefined) return this.#stopsCompiling() || mustStop(pointer, false);
+        return this.#stopsLoading(loading) || (this.isCompiling && mustStop(pointer, false));
+      },
       stopsCall: mustStop,
       exceedsCompileBudget: () => core.compileBudget.refuses(allocationsPerCheck),
-      refusesAllocation: (sizeBytes, isOverdue, inUnknownCall) =>
-        this.isCompiling || this.#isRecompiling()
-          ? isOverdue && core.compileBudget.refuses(0)
-          : this.connection?.confinement.refuses(sizeBytes, isOverdue, inUnknownCall) === true,
+      refusesAllocation: (sizeBytes, isOverdue, inUnknownCall) => {
+        const { connection } = this;
+        if (this.loadingSchema !== undefined) core.compileBudget.beginAgain(connection?.shouldStop);
+        else if (!(this.isCompiling || this.#isRecompiling())) {
+          return connection?.confinement.refuses(sizeBytes, isOverdue, inUnknownCall) === true;
+        } else if (sizeBytes > this.programBytes && !this.#allocatesCache())
+          core.compileBudget.noteBlock(sizeBytes);
+        return isOverdue && core.compileBudget.refuses(0);
+      },
       grows: (sizeBytes) => {
-        if (!(this.isCompiling || this.#isRecompiling())) return;
+        if (!(this.isCompiling || this.#isRecompiling()) || this.loadingSchema !== undefined)
+          return;
         this.programBytes = Math.max(this.programBytes, sizeBytes);
         this.connection?.confinement.admitProgram(sizeBytes);
       },
@@ -53,8 +63,25 @@ export class StopChecks {
     return this.compiling !== 0;
   }
 
-  get isLoadingSchema(): boolean {
-    return this.isCompiling && this.#core.isRunning(this.compiling);
+  /** The connection whose schema SQLite is loading, if it is. */
+  get loadingSchema(): CoreConnection | undefined {
+    const core = this.#core;
+    const connection = this.#current();
+    if (connection === undefined) return undefined;
+    const mayLoad =
+      this.isCompiling ||
+      (connection.confined &&
+        !connection.file.hasCommitted &&
+        core.build.api.sqlite3_stmt_busy(this.statement) === 0);
+    return mayLoad && this.#runsNewStatement(connection) ? connection : undefined;
+  }
+
+  /**
+   * True during a load at the start of a step. It is exempt from the statement's short time budget,
+   * since a large schema would otherwise never be loaded.
+   */
+  get isReloadingSchema(): boolean {
+    return !this.isCompiling && this.loadingSchema !== undefined;
   }
 
   /** Sets the statement that is being stepped. Steps nest, so the caller restores the outer one. */
@@ -62,6 +89,7 @@ export class StopChecks {
     this.connection = connection;
     this.statement = statement;
     this.#recompiledBefore = undefined;
+    this.schemaSteps = 0;
     this.#core.meter.expectValuesOf(connection?.confinement.largestBytes ?? 0);
   }
 
@@ -77,13 +105,41 @@ export class StopChecks {
     return compileBudget.refusesAction();
   }
 
-  #stopsCompiling(connection: number): boolean {
+  /**
+   * SQLite lists the newest statements first. During a load, these are the query of the schema and
+   * the definition that is being parsed. The rest of the list may be long.
+   */
+  #runsNewStatement({ pointer }: CoreConnection): boolean {
+    const { api } = this.#core.build;
+    const newest = api.sqlite3_next_stmt(pointer, 0);
+    return (
+      api.sqlite3_stmt_busy(newest) !== 0 ||
+      api.sqlite3_stmt_busy(api.sqlite3_next_stmt(pointer, newest)) !== 0
+    );
+  }
+
+  #current(): CoreConnection | undefined {
+    return this.isCompiling ? this.#core.connectionAt(this.compiling) : this.connection;
+  }
+
+  /** SQLite allocates its page cache in one block, between taking a lock and starting to read. */
+  #allocatesCache(): boolean {
+    const connection = this.#current();
+    return connection?.idle === false && connection.transactionState('main') === 'none';
+  }
+
+  #stopsLoading(connection: CoreConnection): boolean {
     const core = this.#core;
-    if (this.isLoadingSchema) {
-      core.compileBudget.restart();
-      this.schemaSteps += core.limits.stepsPerCheck;
-      return core.isSchemaEndless(core.connectionAt(connection));
-    }
+    core.compileBudget.restart();
+    this.schemaSteps += core.limits.stepsPerCheck;
+    if (this.isCompiling) return core.isSchemaEndless(connection);
+    core.compileBudget.beginAgain(connection.shouldStop);
+    const isLong = core.compileBudget.refuses(0) || core.isSchemaEndless(connection);
+    return isLong && core.mustStop(connection, true);
+  }
+
+  #stopsCompiling(): boolean {
+    const core = this.#core;
     if (this.isCompiling || this.#isRecompiling()) return core.compileBudget.refuses(0);
     core.compileBudget.progressed();
     return false;
