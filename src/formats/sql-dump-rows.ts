@@ -33,7 +33,7 @@ export function selectionOf(column: string): string {
  */
 export class RowDumper {
   readonly #write: (piece: string | Buffer) => Promise<void>;
-  #hasPiecesTable = false;
+  #pieceCount = 0;
 
   constructor(write: (piece: string | Buffer) => Promise<void>) {
     this.#write = write;
@@ -47,9 +47,9 @@ export class RowDumper {
     const expressions: string[] = [];
     let bytesLeft = MAX_LITERAL_BYTES;
     let usesPieces = false;
-    for (const [column, cell] of row.map(cellOf).entries()) {
+    for (const cell of row.map(cellOf)) {
       const isLong = cell.type !== 'literal' && 2 * cell.bytes.length > Math.max(0, bytesLeft);
-      const expression = isLong ? await this.#writePieces(column, cell) : literalOf(cell);
+      const expression = isLong ? await this.#writePieces(cell) : literalOf(cell);
       expressions.push(expression);
       bytesLeft -= expression.length;
       usesPieces ||= isLong;
@@ -60,20 +60,29 @@ export class RowDumper {
 
   /** Call this after the last row of the dump. */
   async end(): Promise<void> {
-    if (this.#hasPiecesTable) await this.#write(`DROP TABLE ${PIECES};\n`);
+    if (this.#pieceCount > 0) await this.#write(`DROP TABLE ${PIECES};\n`);
   }
 
   /** Returns the expression that joins the pieces. */
-  async #writePieces(column: number, { bytes, type }: Cell): Promise<string> {
-    if (!this.#hasPiecesTable) await this.#write(`CREATE TABLE ${PIECES}(col, piece);\n`);
-    this.#hasPiecesTable = true;
+  async #writePieces({ bytes, type }: Cell): Promise<string> {
+    const first = this.#pieceCount + 1;
+    if (first === 1) await this.#write(`CREATE TABLE ${PIECES}(id INTEGER PRIMARY KEY, piece);\n`);
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
       const hex = hexOf(bytes.subarray(at, at + PIECE_BYTES));
-      await this.#write(`INSERT INTO ${PIECES} VALUES(${column},${hex});\n`);
+      await this.#write(`INSERT INTO ${PIECES} VALUES(${++this.#pieceCount},${hex});\n`);
     }
-    const pieces = `SELECT piece FROM ${PIECES} WHERE col=${column} ORDER BY rowid`;
-    return `(SELECT CAST(group_concat(piece,'') AS ${type.toUpperCase()}) FROM (${pieces}))`;
+    return `CAST(${concatenationOf(first, this.#pieceCount)} AS ${type.toUpperCase()})`;
   }
+}
+
+/**
+ * Joins a range of pieces in a balanced tree, because a chain would take quadratic memory.
+ * `group_concat` is no alternative: in older versions of SQLite, its result ends at the first NUL.
+ */
+function concatenationOf(first: number, last: number): string {
+  if (first === last) return `(SELECT piece FROM ${PIECES} WHERE id=${first})`;
+  const middle = Math.floor((first + last) / 2);
+  return `(${concatenationOf(first, middle)}||${concatenationOf(middle + 1, last)})`;
 }
 
 function cellOf(value: Value): Cell {

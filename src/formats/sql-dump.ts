@@ -93,14 +93,15 @@ async function violatesChecks(
 
 /**
  * Returns the schema entries to dump. Tables come first, so that their rows are loaded without
- * updating indexes or firing triggers.
+ * updating indexes or firing triggers. Of the query planner's statistics, only sqlite_stat1 is
+ * included, because the servers, like most builds of SQLite, cannot create the other tables.
  */
 async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<SchemaEntry[]> {
   const isWanted = (column: string): string => isOneOf(column, tables);
   const entries: SchemaEntry[] = [];
   await source.query(
     `SELECT type, name, sql, type = 'table' AND rootpage = 0 FROM sqlite_schema AS entry
-     WHERE sql NOT NULL AND (${isWanted('tbl_name')}
+     WHERE sql NOT NULL AND name NOT GLOB 'sqlite_stat[2-9]' AND (${isWanted('tbl_name')}
        OR name = 'sqlite_sequence'
        OR EXISTS (SELECT 1 FROM sqlite_schema AS owner WHERE type = 'table' AND rootpage = 0 AND ${isWanted('name')}
          AND substr(entry.name, 1, length(owner.name) + 1) = owner.name || '_'))
