@@ -31,6 +31,8 @@ const longFiles = [
   'cli/database',
   'cli/database-settings',
   'cli/dump',
+  'cli/sql-dump',
+  'cli/confirm',
   'cli/many-databases',
   'cli/moving-data',
   'cli/demo',

@@ -8,6 +8,7 @@ import { PageClient } from '../../src/run/page-client.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 
@@ -37,7 +38,7 @@ const rowsOf = async (name) =>
 const allRows = /^n\s+8\s*$/;
 
 sqlite(good, 'CREATE TABLE t (a); INSERT INTO t SELECT zeroblob(3000) FROM generate_series(1, 8)');
-await run('import', 'healthy', good);
+await run('import', 'healthy', good, '--skip-check');
 
 const setSchema = (sql) => `PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = '${sql}'`;
 function withSchema(sql) {
@@ -79,10 +80,10 @@ const damaged = {
 };
 
 for (const [name, bytes] of Object.entries(damaged)) {
-  t.test(name, async (t) => {
+  t.test(name, ['typo', 'header', 'endless'].includes(name) ? {} : nightlyOnly, async (t) => {
     const isSame = (copy) => Buffer.from(copy).subarray(100).equals(bytes.subarray(100));
     const download = async (of) => (await http(`v1/namespaces/${of}/file`)).arrayBuffer();
-    await run('import', name, good);
+    await run('import', name, good, '--skip-check');
     await run('database', 'set', name, 'changes', 'on');
     writeFileSync(scratch, bytes);
     t.match(await run('import', name, scratch, '--skip-check'), { code: 0 });
@@ -128,7 +129,7 @@ for (const [name, bytes] of Object.entries(damaged)) {
     );
     t.match(await run(...restore, '--as', `${name}2`), { code: 0, err: /warning: .*integrity/ });
     t.ok(isSame(await download(`${name}2`)), 'restore');
-    t.match(await run('import', `${name}2`, good), { code: 0 });
+    t.match(await run('import', `${name}2`, good, '--skip-check'), { code: 0 });
     t.match(await rowsOf(`${name}2`), allRows, 'replace');
     t.match(await run('database', 'drop', name, '--yes'), { code: 0 });
     t.equal((await http(`v1/namespaces/${name}/file`)).status, 404, 'drop');
@@ -136,11 +137,11 @@ for (const [name, bytes] of Object.entries(damaged)) {
 }
 
 t.test('writable_schema repairs a typo, from the shell and over HTTP', async (t) => {
-  await run('import', 'app', good);
+  await run('import', 'app', good, '--skip-check');
   for (const send of [(sql) => run('sql', 'app', sql), (sql) => text('app', sql)]) {
     await send(setSchema('CREATE TABLE t (a,)'));
     t.match(await run('sql', 'app', 'DELETE FROM t'), { err: /malformed database schema/ });
-    t.comment(await send(setSchema('CREATE TABLE t (a)')));
+    await send(setSchema('CREATE TABLE t (a)'));
     t.match(await rowsOf('app'), allRows);
   }
 });

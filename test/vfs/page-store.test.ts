@@ -5,11 +5,28 @@ import { MainFile } from '../../src/vfs/files/main-file.ts';
 import { lockLevel, resultCode } from '../../src/vfs/files/sqlite-codes.ts';
 import { TemporaryFile } from '../../src/vfs/files/temporary-file.ts';
 import { TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
-import { claimedPageCount, emptyDatabasePage, presentToSqlite } from '../../src/vfs/page-one.ts';
+import {
+  claimedPageCount,
+  emptyDatabasePage,
+  freePages,
+  presentToSqlite,
+} from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
+
+t.test(
+  'a freelist with a cycle and a wrong length is followed no further than the file',
+  async (t) => {
+    const pages = [emptyDatabasePage(), Buffer.alloc(4096)];
+    pages[0].writeUInt32BE(2, 28);
+    pages[0].writeUInt32BE(2, 32);
+    pages[0].writeUInt32BE(100_000, 36);
+    pages[1].writeUInt32BE(2, 0);
+    t.equal([...freePages((number) => pages[number - 1])].length, 2);
+  },
+);
 
 t.test('pages come from slabs of 1 MiB and are recycled', (t) => {
   const slabs = new BufferPool();
