@@ -269,7 +269,8 @@ export class ConcurrentTransaction {
       connection.setCounts(counts);
     }
     if (failure === undefined) return 'repeated';
-    if (failure.code === 'notRepeated') throw this.conflict(present?.table);
+    // SQLite reports some stops as ordinary errors, which must not count as a different result.
+    if (failure.code === 'notRepeated' && !running.overBudget) throw this.conflict(present?.table);
     // The replay may still succeed on an SQL thread, where it has more time, can block on disk
     // reads, and is subject to different limits.
     if (canMove) return 'needsThread';

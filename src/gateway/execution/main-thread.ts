@@ -7,7 +7,7 @@ import { Writer } from '../../protocol/words.ts';
 import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
-import { exceedsConfinement } from '../../sql/sqlite-failures.ts';
+import { exceedsConfinement, isFailedConstraint } from '../../sql/sqlite-failures.ts';
 import type { Attempt, OwnCall, PageFaultAttempt, Reserved, TooLongAttempt } from './attempt.ts';
 import { textOf, withoutRows } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
@@ -145,6 +145,9 @@ export class MainThread {
   ): PageFaultAttempt | TooLongAttempt | undefined {
     const { record, running, transaction } = this.#context;
     const slot = runsOn.takeFaultedSlot();
+    // SQLite can do without some allocations, so a statement may reach a violation after a stop.
+    // It must not run again, because ON CONFLICT FAIL may have committed part of it.
+    if (slot === 0 && isFailedConstraint(error)) return undefined;
     const isTooLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
     if (slot === 0 && !isTooLong) return undefined;
     const stopped = record.stopped({ sql: statement.sql, ...parameters });
