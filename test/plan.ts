@@ -50,6 +50,8 @@ const longFiles = [
   'client/exactly-once',
   'client/failover',
   'client/promises',
+  'gateway/bounded-work',
+  'gateway/stopped-in-step',
   'gateway/moved-suites',
   'gateway/same-answers',
   'live/cluster',
