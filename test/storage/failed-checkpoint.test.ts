@@ -1,5 +1,6 @@
 import t from 'tap';
 import { encodeFrames } from '../../src/protocol/commands.ts';
+import { hurriedClock } from '../support/hurried-clock.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { directory, page, Server, text } from './quick-server.ts';
@@ -7,6 +8,9 @@ import { directory, page, Server, text } from './quick-server.ts';
 t.test(
   'a failed checkpoint releases the writers, and is retried without a new entry',
   async (t) => {
+    // Suppress the timeout that would release the writers in any case.
+    const { after } = hurriedClock;
+    t.capture(hurriedClock, 'after', (ms, run) => after(ms, ms < 30_000 ? run : () => {}));
     let freeBytes = () => Number.POSITIVE_INFINITY;
     const disk = Object.assign(new MemoryDisk([directory]), { freeBytes: async () => freeBytes() });
     const server = new Server(disk, 0, 0, 100);
