@@ -38,7 +38,7 @@ const imports = {
   archive: 'protocol raft storage vfs replica',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
-  'runtime/sockets': 'native',
+  'runtime/sockets': 'native runtime/process',
   'security/certificates': '',
   'operations/settings': 'security/certificates',
   'runtime/process': 'native',

@@ -3,6 +3,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { applyPatch } from '../../src/base/row-patch.ts';
+import { NODE_WARNING } from '../../src/runtime/process/node-warnings.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { StoppableClock } from '../security/stoppable-clock.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -405,5 +406,5 @@ t.test('a subscription ends with the right to read, and others of the query go o
 
 t.test('the server has logged no error', async (t) => {
   t.strictSame(errorLines(server), []);
-  t.notMatch(server.log(), /Warning/);
+  t.notMatch(server.log(), NODE_WARNING);
 });
