@@ -33,7 +33,7 @@ const infinities: ReadonlyMap<string, NumberValue> = new Map([
   ['-Inf', { type: 'float', value: Number.NEGATIVE_INFINITY }],
 ]);
 const ipAddress = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$/;
-const threeDigitList = /^\d{3}(?:,\d{3})*$/;
+const threeDigitList = /^\d{3}(?:,\d{3}){2,}$/;
 const currency = /^\s*(?:\p{Sc}|[A-Z]{3})|(?:\p{Sc}|%|[A-Z]{3})\s*$/gu;
 
 /** How a file writes its numbers. */
@@ -85,16 +85,15 @@ export class CsvColumn {
   /** Whether a cell has a nonzero fraction if its point is a decimal point. */
   hasFractions = false;
   #paddedAmbiguous: string | undefined;
-  /** The first cell such as 101,102,103 or 10.100.200.100. */
-  #firstList: string | undefined;
   /** The first cell that is neither a number nor an identifier made of digits, such as 007. */
   #firstText: string | undefined;
   /** Counts of the non-empty cells, in total and by kind. */
-  readonly #counts = { all: 0, numbers: 0, blobs: 0, negatives: 0, bareNegatives: 0, lists: 0 };
+  readonly #counts = { all: 0, numbers: 0, blobs: 0, negatives: 0, bareNegatives: 0 };
   readonly #rounded = new Tally();
   /** Amounts such as (8.50) that were read as negative. */
   readonly #negated = new Tally();
   readonly #addresses = new Tally();
+  readonly #lists = new Tally();
   #zeros = new TrailingZeros();
   readonly #expectation: Expectation;
   /**
@@ -196,13 +195,6 @@ export class CsvColumn {
     return !(this.#isNumeric || this.#isTextual) && negatives > 0 && bareNegatives === negatives;
   }
 
-  /** A cell that may be a list or an IP address, if nothing shows that the column holds numbers. */
-  get possibleList(): string | undefined {
-    return !this.#isNumeric && this.#counts.lists === this.#counts.all
-      ? this.#firstList
-      : undefined;
-  }
-
   /** Whether a later cell could change how the cells seen so far are read. */
   get needsFullScan(): boolean {
     const isOpen = this.ambiguous !== undefined && this.hasNumbersWith('.');
@@ -219,6 +211,10 @@ export class CsvColumn {
       ...this.#addresses.warnings(
         (values) =>
           `${name} may hold IP addresses: the points were read as thousands marks in ${values} (a TEXT column keeps them)`,
+      ),
+      ...this.#lists.warnings(
+        (values) =>
+          `${name} may hold lists, which were read as numbers: ${values} (--thousands none keeps them as text)`,
       ),
       ...this.#negated.warnings(
         (values) =>
@@ -245,6 +241,7 @@ export class CsvColumn {
     this.#rounded.reset();
     this.#negated.reset();
     this.#addresses.reset();
+    this.#lists.reset();
     this.#zeros = new TrailingZeros();
   }
 
@@ -341,6 +338,7 @@ export class CsvColumn {
       if (number !== undefined && (isNumeric || fits(type, number))) {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
         if (!isNumeric && ipAddress.test(cell)) this.#addresses.add(shown(cell), line);
+        if (!isNumeric && threeDigitList.test(cell)) this.#lists.add(shown(cell), line);
         if (isAccountingNegative(cell)) {
           if (!isNumeric && this.#counts.negatives === 0) throw new MisleadingSample();
           this.#negated.add(shown(cell), line);
@@ -358,10 +356,6 @@ export class CsvColumn {
     if (isAccountingNegative(cell)) {
       counts.negatives++;
       if (isBareNegative(cell)) counts.bareNegatives++;
-    }
-    if (counts.lists === counts.all - 1 && (threeDigitList.test(cell) || ipAddress.test(cell))) {
-      counts.lists++;
-      if (cell.split(/[.,]/).length > 2) this.#firstList ??= cell;
     }
   }
 

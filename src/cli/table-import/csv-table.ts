@@ -4,7 +4,7 @@ import { type CellReader, CsvColumn } from './csv-column.ts';
 import { describeDelimiter, detectLayout } from './csv-layout.ts';
 import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
-import { decimalMarkOf, decimalMarkWarnings, refuseLists } from './decimal-mark.ts';
+import { decimalMarkOf, decimalMarkWarnings } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import {
   distinctNames,
@@ -63,7 +63,6 @@ export async function csvTable(
   let mark: DecimalMark | undefined;
   try {
     mark = decimalMarkOf(source.name, columns, layout.delimiter, options);
-    refuseLists(source.name, columns, mark ?? '.', options);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
   } catch (error) {

@@ -63,30 +63,6 @@ export function decimalMarkOf(
 }
 
 /**
- * Rejects a column such as 101,102,103 that would be stored as numbers, although each of its cells
- * may be a list or an IP address.
- */
-export function refuseLists(
-  file: string,
-  columns: readonly CsvColumn[],
-  mark: DecimalMark,
-  { decimal, thousands }: TableOptions,
-): void {
-  if (decimal !== undefined || thousands !== undefined) return;
-  const separator = mark === '.' ? ',' : '.';
-  const numeric = columns.filter((column) => column.hasNumbersWith(mark));
-  const cell = numeric.map(({ possibleList }) => possibleList).find(Boolean);
-  const showsThousands = numeric.some(
-    (column) =>
-      !column.possibleList && (column.ambiguous ?? column.proofOf(mark))?.includes(separator),
-  );
-  if (cell === undefined || showsThousands) return;
-  throw new UsageError(
-    `${file} has ${shown(cell)}, which may be one number or ${mark === '.' ? 'a list' : 'an IP address'}: say which with --thousands ${separator} or --thousands none`,
-  );
-}
-
-/**
  * Returns a warning if the decimal mark defaulted to a point even though a column suggests that the
  * point is a thousands separator.
  */

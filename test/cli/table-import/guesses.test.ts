@@ -413,7 +413,7 @@ t.test('lost trailing zeros are reported with decimal commas, too', async (t) =>
 });
 
 t.test('IP addresses that are read as numbers get a warning', async (t) => {
-  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n', { decimal: ',' });
+  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n');
   t.match(said, /may hold IP addresses.*2 values, first "192.168.100.200" in line 2/);
 });
 

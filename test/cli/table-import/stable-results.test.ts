@@ -80,10 +80,10 @@ t.test('only the column whose constraint rejects converted values stays as writt
   t.match((await into('a\nY\nno\n', "a BOOL CHECK (a IN ('Y', 'N'))")).error, /line 3: CHECK/);
 });
 
-t.test('lists and IP addresses are not taken for numbers without a flag', async (t) => {
+t.test('lists and IP addresses that are read as numbers are reported', async (t) => {
   const rooms = 'id,rooms\n1,"101,102,103"\n2,"201,202"\n';
-  t.match((await load(rooms)).error, /a list: .*--thousands , or --thousands none/);
+  t.match((await load(rooms)).said, /may hold lists.*--thousands none/);
   t.equal((await load(rooms, { thousands: 'none' })).rows[0][1], '101,102,103');
-  t.equal((await load(rooms, { thousands: ',' })).rows[0][1], 101102103n);
-  t.match((await load('ip;v\n10.100.200.100;2,5\n')).error, /an IP address/);
+  t.equal((await load(rooms)).rows[0][1], 101102103n);
+  t.match((await load('ip;v\n10.100.200.100;2,5\n')).said, /may hold IP addresses/);
 });
