@@ -89,6 +89,15 @@ groups:
           summary: The disk on {{ $labels.instance }} will be full within a day
           description: At the current rate, the projected free space in 24 hours is {{ $value | humanize1024 }}B. Free up space or enlarge the disk.
 
+      - alert: DqlitedAwaitingAdmission
+        expr: dqlited_condition{name="awaiting_admission"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The server on {{ $labels.instance }} has lost data and does not vote yet
+          description: Keep the other voters running until it has caught up.
+
       - alert: DqlitedDiskDamage
         expr: max without (name) (dqlited_condition{name="disk_damaged"} == 1) or increase(dqlited_disk_damage_total[1d]) > 0
         labels:

@@ -104,6 +104,8 @@ export interface MemberReport {
    * directory because they diverged from the rest of the cluster.
    */
   readonly hasSetAside?: boolean | undefined;
+  /** Whether the member withholds its vote because it may have lost state. */
+  readonly awaitsAdmission?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
@@ -181,6 +183,7 @@ function memberReportOf(value: unknown): MemberReport {
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
     ...(writesArchive === true && { writesArchive }),
     ...(hasSetAside === true && { hasSetAside }),
+    ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),
   };

@@ -92,8 +92,8 @@ const IGNORED_INTERVAL_MS = 10_000;
 export class Driver implements TransportEvents {
   readonly #deps: DriverDependencies;
   readonly #suspensions: SuspensionMeter;
-  /** An applied entry that `onApplied` will report once it is durable. */
-  #unreported: EntryName | undefined;
+  /** Applied entries that `onApplied` will report once they are durable, oldest first. */
+  readonly #unreported: EntryName[] = [];
   #raft: Raft | undefined;
   readonly #inbox: Event[] = [];
   #stepping = false;
@@ -333,11 +333,11 @@ export class Driver implements TransportEvents {
     if (newest !== undefined) {
       for (const { entry } of apply) this.#appliedBytes += entry.data.length;
       machine.apply(apply);
-      this.#unreported = newest.entry;
+      this.#unreported.push(newest.entry);
     }
-    if (this.#unreported !== undefined && this.#unreported.index <= raft.durableIndex) {
-      this.#deps.onApplied?.(this.#unreported);
-      this.#unreported = undefined;
+    while (this.#unreported[0] !== undefined && this.#unreported[0].index <= raft.durableIndex) {
+      this.#deps.onApplied?.(this.#unreported[0]);
+      this.#unreported.shift();
     }
     if (!hearsFirst) for (const settlement of effects.settle) onSettle(settlement);
     if (effects.takeSnapshot !== undefined) {

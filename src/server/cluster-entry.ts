@@ -81,7 +81,7 @@ export class ClusterEntry {
     const { config, directory, identity, raft, version } = this.#deps;
     const { id, address } = identity;
     const founding = this.#founding;
-    const { configuration, leader, state } = raft.consensus.latest;
+    const { awaitsAdmission, configuration, leader, state } = raft.consensus.latest;
     const node = await raft.status().catch(() => undefined);
     // Followers don't normally connect to each other, so the absence of a connection means nothing.
     // Report a member as unreachable only if an attempt to connect to it has failed.
@@ -94,7 +94,13 @@ export class ClusterEntry {
     const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
     const lag = log && log.clusterCommit - log.commitIndex;
     const hasSetAside = (await asideFolders(directory.path)).some(({ isDamaged }) => !isDamaged);
-    const member = { state, lag, unreachable: members.map((one) => one.address), hasSetAside };
+    const member = {
+      state,
+      lag,
+      unreachable: members.map((one) => one.address),
+      hasSetAside,
+      awaitsAdmission,
+    };
     const cluster = founding?.cluster;
     const isWitness = config.witness;
     return { version, id, address, isWitness, state: 'member', cluster, founding, leader, member };

@@ -6,8 +6,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/raft/raft.ts',
     patches: [
       {
-        find: '      now,\n      vote,\n',
-        replace: '      now,\n      vote: { term: vote.term, votedFor: undefined },\n',
+        find: '      vote,\n      state',
+        replace: '      vote: { term: vote.term, votedFor: undefined },\n      state',
       },
     ],
     why: 'the server votes twice in one term',

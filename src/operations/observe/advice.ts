@@ -21,7 +21,7 @@ export function adviceFor(
   }
   const voters = members.filter(({ role }) => role === 'voter');
   const isDown = (member: MemberOverview): boolean => !member.answers && !mayRun(member);
-  const missing = voters.filter(isDown);
+  const missing = voters.filter((member) => isDown(member) || member.awaitsAdmission);
   const lacking = majority(voters.length) - (voters.length - missing.length);
   const isElecting =
     lacking <= 0 && leader === undefined && voters.length > 0 && !voters.some(mayRun);
@@ -69,7 +69,9 @@ function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>):
 
 /** @param lacking how many of the missing voters must return to restore the quorum */
 function adviceForMajority(missing: readonly MemberOverview[], lacking: number): string {
-  const withData = missing.filter(({ isEmpty }) => !isEmpty).map(({ address }) => address);
+  const withData = missing
+    .filter(({ awaitsAdmission, isEmpty }) => !isEmpty && !awaitsAdmission)
+    .map(({ address }) => address);
   if (withData.length < lacking) {
     return 'nothing can be written, because too many voters have lost their data: `dqlited recover --help` explains how to continue with the others';
   }

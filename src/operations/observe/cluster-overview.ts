@@ -9,6 +9,8 @@ export type MemberOverview = {
   readonly isWitness?: true;
   /** Set if the member has moved files aside because they diverged from the cluster's data. */
   readonly hasSetAside?: true;
+  /** Set if the member is a voter that has lost state, and does not vote yet. */
+  readonly awaitsAdmission?: true;
   /**
    * The Raft state, such as `leader` or `follower`. Undefined if the member doesn't respond or is a
    * C server.

@@ -57,7 +57,9 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   ];
   const isFull = ({ address }: MemberOverview): boolean =>
     ofMembers.some((one) => one.name === 'disk_full' && one.address === address);
-  const working = voters.filter((one) => one.answers && one.problem === undefined && !isFull(one));
+  const working = voters.filter(
+    (one) => one.answers && one.problem === undefined && !isFull(one) && !one.awaitsAdmission,
+  );
   // Besides a quorum, the cluster needs at least one surviving member that can serve clients, which
   // a witness cannot. Standbys count as such members, because they would be promoted to voter.
   const serving = members.filter(
@@ -160,6 +162,7 @@ function memberOf(
     address,
     role,
     ...(report?.isWitness && { isWitness: true }),
+    ...(role === 'voter' && report?.member?.awaitsAdmission && { awaitsAdmission: true }),
     ...(report?.member?.hasSetAside && { hasSetAside: true }),
     answers: report !== undefined,
     isEmpty: empty.has(id),

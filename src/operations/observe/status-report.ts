@@ -49,7 +49,7 @@ export function reasonForNoLeader(
   if (transition.leader !== undefined) return undefined;
   if (raft === undefined) return 'this server is still loading its log';
   if (transition.awaitsAdmission) {
-    return `this server is not a member yet, or has lost data, and does not vote until a leader admits it: start the other voters, or if it is new, run \`dqlited cluster add ${self} ADDRESS\` on a member`;
+    return `this server is not a member yet, or has lost data, and does not vote until a leader admits it: start the other voters, and run \`dqlited status\` there; if it is new, run \`dqlited cluster add ${self} ADDRESS\` on a member`;
   }
   const { servers } = raft.configuration;
   const member = servers.find(({ id }) => id === self);

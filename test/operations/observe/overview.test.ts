@@ -25,6 +25,11 @@ function log(id: number, problem = ''): MemberLog {
   return { id: BigInt(id), lastIndex: 9, lag: 0, answeredMs: 0, followedMs: 4000, problem };
 }
 
+const unadmitted = {
+  leader: undefined,
+  member: { state: 'follower', unreachable: [], awaitsAdmission: true },
+};
+
 const cases: readonly {
   readonly name: string;
   readonly reports: readonly [bigint, Report][];
@@ -80,6 +85,12 @@ const cases: readonly {
     empty: [1n],
     survives: undefined,
     advice: [/^nothing can be written: start 10\.0\.0\.3:9001, keeping the existing data/],
+  },
+  {
+    name: 'a majority that awaits admission calls for recovery',
+    reports: [report(1, { leader: undefined }), report(2, unadmitted), report(3, unadmitted)],
+    survives: undefined,
+    advice: [/too many voters have lost their data: `dqlited recover --help`/],
   },
   {
     name: 'when too many data are lost, the rest is recovered',
