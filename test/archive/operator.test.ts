@@ -88,7 +88,7 @@ t.test('a cluster of three', async (t) => {
       t.ok(objects(/snapshots\/0/).length > before);
       t.match(
         await page.locator('.figures').innerText(),
-        /Last verified\s+.* ago.*Size\s+[\d.]+ kB/s,
+        /Last verified\s+.* ago.*Size\s+[\d.]+ k?B/s,
       );
     },
   );

@@ -20,7 +20,7 @@ export type Mood = 'works' | 'gone' | 'slow' | 'refusing' | 'full';
 const slowMs = 2000;
 const environment = {
   AWS_ACCESS_KEY_ID: 'user',
-  AWS_SECRET_ACCESS_KEY: 'secret',
+  AWS_SECRET_ACCESS_KEY: 'secret-key',
   AWS_EC2_METADATA_DISABLED: 'true',
 };
 

@@ -161,7 +161,8 @@ export class SnapshotKeeper {
         ? data
         : await space.retryWhileFull(() => this.#files.write(data.chunks()));
     await space.retryWhileFull(() => this.#publish(meta, stored));
-    await log().restart((meta.index + 1) as Index);
+    // The removal of archived segments can start at any time, and must not run concurrently.
+    await this.#publishing.run(() => log().restart((meta.index + 1) as Index));
     const received = stored.checkpoint;
     stored.checkpoint = undefined;
     if (received !== undefined) await checkpoint.take(received);

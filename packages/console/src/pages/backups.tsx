@@ -85,11 +85,14 @@ function Summary({
     <>
       <p>
         The archive is in <code>{to}</code>, and {writer ?? 'no server'} is writing it.
+        {damagedAgeMs !== undefined && ` Damage was last found ${time(damagedAgeMs)} ago.`}
       </p>
       <dl class="figures">
-        <Figure name="Complete up to" value={ago(ageMs, 'unknown')} />
-        <Figure name="Last verified" value={ago(verifiedAgeMs, 'not yet')} />
-        <Figure name="Damage found" value={ago(damagedAgeMs, 'none')} />
+        <Figure name="Lag" value={time(ageMs)} />
+        <Figure
+          name="Last verified"
+          value={verifiedAgeMs === undefined ? 'not yet' : `${time(verifiedAgeMs)} ago`}
+        />
         <Figure name="Size" value={sizeBytes === undefined ? '–' : bytes(sizeBytes)} />
       </dl>
     </>
@@ -129,10 +132,6 @@ function useSnapshot(onDone: () => void) {
   }, [id]);
   const start = (): void => setId(crypto.getRandomValues(new Uint32Array(3)).join('-'));
   return { isRunning: id !== undefined, progress, start };
-}
-
-function ago(ageMs: number | undefined, otherwise: string): string {
-  return ageMs === undefined ? otherwise : `${time(ageMs)} ago`;
 }
 
 /** Formats a time so that it can be passed to `dqlited restore --at`. */
