@@ -60,7 +60,7 @@ interface SnapshotManifest {
 }
 
 /** The reasons for starting a timeline. */
-export const timelineCauses = {
+const timelineCauses = {
   first: 'the archive was empty',
   upgrade: 'all members support the format with digests',
   gap: 'the previous timeline is missing entries that the archiving server could not supply',
