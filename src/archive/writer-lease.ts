@@ -157,7 +157,7 @@ export class WriterLease {
   }
 
   /** Whether the lease was last held by a cluster that a recovery has separated from this one. */
-  get #isForeign(): boolean {
+  #isForeign(): boolean {
     const [own, theirs] = [this.#deps.self.cluster, this.#holder?.cluster];
     return own !== undefined && theirs !== undefined && own !== theirs;
   }
@@ -235,14 +235,14 @@ export class WriterLease {
     const { archive, wallClockMs } = this.#deps;
     const isNew = holder === undefined && (await archive.isEmpty());
     this.health = isNew ? { createdMs: wallClockMs() } : { ...holder?.health };
-    if (!this.#isForeign) this.#hasSeenOwnCluster ||= holder !== undefined;
+    if (!this.#isForeign()) this.#hasSeenOwnCluster ||= holder !== undefined;
     else if (this.#seen !== undefined && holder?.released === false) this.#isCopy = true;
   }
 
   #noteOutsider({ canWrite, members }: Applicant, holder: Holder | undefined): void {
     // Treat the lease holder as a non-member only if this server is in contact with the leader
     // (`canWrite`). Otherwise, this server's member list may be missing new members.
-    const isMember = !this.#isForeign && members.includes(holder?.server ?? '');
+    const isMember = !this.#isForeign() && members.includes(holder?.server ?? '');
     if (!canWrite || holder === undefined || holder.released || isMember) {
       this.#outsider = undefined;
       return;
@@ -284,7 +284,7 @@ export class WriterLease {
     const delayMs = leads && !alone ? leaderDelayMs : 0;
     if (this.isCopy) return copyDelayMs;
     if (holder === undefined || holder.released) return delayMs;
-    if (this.hasTwin || this.#isForeign) return expiryMs;
+    if (this.hasTwin || this.#isForeign()) return expiryMs;
     if (holder.leads && !leads) return 0;
     // This server itself held the lease before it restarted.
     if (holder.server === this.#deps.self.server) return 0;
