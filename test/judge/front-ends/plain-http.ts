@@ -3,11 +3,27 @@ import { plain, type Statement, type Value } from '../statements.ts';
 import { type FrontEnd, failureOfHttp, type Seen, type Told, textOf } from '../told.ts';
 import { type Place, post } from './place.ts';
 
-/**
- * The server does not wrap an HTTP request in a single transaction if it contains one of these
- * statements.
- */
-const apart = /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|PRAGMA)\b/i;
+const [begin, commit] = [plain('BEGIN'), plain('COMMIT')];
+
+/** Adds the transactions that the manual promises for a script. */
+function withTransactions(asked: readonly Statement[]): readonly Statement[] {
+  const parts: Statement[][] = [[]];
+  let outermost: string | undefined;
+  let foreignKeys = true;
+  for (const statement of asked) {
+    const { sql } = statement;
+    if (/^(BEGIN|COMMIT|END|ROLLBACK(?! TO))\b/i.test(sql)) return asked;
+    outermost ??= /^SAVEPOINT (\w+)/.exec(sql)?.[1];
+    if (sql === `RELEASE ${outermost}`) outermost = undefined;
+    const sets = outermost === undefined && sql.startsWith('PRAGMA foreign_keys =');
+    if (sets && /(ON|1)$/.test(sql) !== foreignKeys) {
+      foreignKeys = !foreignKeys;
+      parts.push([statement], []);
+    } else parts.at(-1)?.push(statement);
+  }
+  if (outermost !== undefined) return asked;
+  return parts.flatMap((part) => (part.length > 1 ? [begin, ...part, commit] : part));
+}
 
 type Result = Record<string, Value>[] | { rowsAffected: number; lastInsertId: number | null };
 
@@ -28,15 +44,13 @@ export class PlainHttpFrontEnd implements FrontEnd {
       '',
       asked.every(hasNoArgs) ? textOf(asked) : json,
     );
-    const isWrapped = asked.length > 1 && !asked.some(({ sql }) => apart.test(sql));
-    const statements = isWrapped ? [plain('BEGIN'), ...asked, plain('COMMIT')] : asked;
+    const statements = withTransactions(asked);
     if (!isWhole) return [{ statements, outcome: 'unknown', error: 'no whole answer' }];
     const answer = JSON.parse(body);
     if (status !== 200) return [{ statements, mustCommit: true, ...failureOfHttp(answer) }];
-    const seen = (asked.length === 1 ? [answer] : answer).map(seenOf);
-    return [
-      { statements, mustCommit: true, outcome: 'done', seen: isWrapped ? [{}, ...seen] : seen },
-    ];
+    const results = (asked.length === 1 ? [answer] : answer).map(seenOf);
+    const seen = statements.map((one) => (one === begin || one === commit ? {} : results.shift()));
+    return [{ statements, mustCommit: true, outcome: 'done', seen }];
   }
 
   async endSession(): Promise<void> {}
