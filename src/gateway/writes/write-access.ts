@@ -193,11 +193,11 @@ export class WriteAccess {
    * `PRAGMA busy_timeout` can only lengthen the wait. Values that suit a local file are often too
    * short for a lock that is held across network round trips.
    */
-  get #busyTimeoutMs(): number {
+  #busyTimeoutMs(): number {
     return Math.max(this.#deps.limits.busyTimeoutMs, this.#deps.connection.busyTimeoutMs);
   }
 
-  *#waitFor(lock: WriteLock, busyTimeoutMs = this.#busyTimeoutMs): Steps {
+  *#waitFor(lock: WriteLock, busyTimeoutMs = this.#busyTimeoutMs()): Steps {
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
     yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
   }
