@@ -52,6 +52,7 @@ const gateway = new Gateway({
   cluster: {
     findLeader: async () => undefined,
     memberLogs: async () => [],
+    backupSnapshot: async () => ({ state: 'refused' }),
     feedPiece: () => Promise.reject(new Error('this server has no feeds')),
     newestEntry: async () => machine.newestEntry,
     report: plainReport,

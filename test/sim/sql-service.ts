@@ -108,6 +108,7 @@ export class SqlService implements Service {
       cluster: {
         findLeader: async () => undefined,
         memberLogs: async () => [],
+        backupSnapshot: async () => ({ state: 'refused' }),
         feedPiece: () => Promise.reject(new Error('this server has no feeds')),
         newestEntry: this.#askLeader,
         report: plainReport,
