@@ -43,6 +43,7 @@ export function findCopy(
   for (const [age, [schema, candidate]] of candidates.entries()) {
     const table = describe(connection, String(schema), String(candidate), original.key);
     if (isChild(connection, table, original, keys)) continue;
+    if (isScratchCopy(table, original)) return table.name;
     if ((age === 0 && isDerived(table, original)) || holdsRows(connection, table, original))
       return table.name;
   }
@@ -80,6 +81,11 @@ function isChild(
   const isCopied = (column: string): boolean => has(otherColumns(original), column);
   const ownKeys = keys.filter(({ child, from }) => child === table.name && !from.some(isCopied));
   return countReferences(connection, ownKeys) > 0;
+}
+
+/** Returns true for a name such as `__new_users`, which marks a copy whatever it contains. */
+function isScratchCopy({ name }: Table, original: Table): boolean {
+  return name.startsWith('_') && name.toLowerCase().endsWith(`_${original.name.toLowerCase()}`);
 }
 
 /**

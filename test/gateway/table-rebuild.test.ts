@@ -72,6 +72,10 @@ const migrations = {
     `${copy('x')}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('x')}; ${swap('y', 'posts')}`,
     2,
   ],
+  'converted values in a scratch table that is not the newest': [
+    `${copy('__new_users', 'id, hex(name) FROM users')}; CREATE TABLE other (x); ${swap('__new_users')}`,
+    2,
+  ],
   'converted values in a table that is named after the original': [
     `${copy('_alembic_tmp_users', 'id, hex(name) FROM users')}; ${swap('_alembic_tmp_users')}`,
     2,
