@@ -1,5 +1,8 @@
 import type { Version } from '../vfs/versions/version.ts';
-import type { CoreConnection } from './engines/core.ts';
+import type { Connection } from './engine.ts';
+import type { SqliteBuild } from './engines/build.ts';
+import type { EngineLimits } from './engines/limits.ts';
+import type { WorkMeter } from './engines/work-meter.ts';
 
 /** SQLITE_LIMIT_LENGTH */
 const lengthLimit = 0;
@@ -20,6 +23,22 @@ const instructionBytes = 24;
  */
 const blockBytes = { usual: 2 * valueBytes.max, inUnknownCall: 16 * 1024 } as const;
 
+/** The parts of `SqliteCore` that a confinement uses. */
+export interface ConfiningCore {
+  readonly build: SqliteBuild;
+  readonly limits: EngineLimits;
+  readonly meter: WorkMeter;
+  readonly broken: boolean;
+  mustStop(connection: Connection, beforeLongStep: boolean): boolean;
+}
+
+/** The same for `CoreConnection`. */
+interface ConfinedConnection extends Connection {
+  readonly core: ConfiningCore;
+  readonly pointer: number;
+  readonly ignoresSchemaErrors: boolean;
+}
+
 /**
  * Limits the size of what a connection's statement handles on the main thread, so that SQLite's
  * work between two checks of the time is bounded. See `Connection.confined`.
@@ -30,11 +49,11 @@ export class Confinement {
   largestBytes = 0;
   /** True once SQLite has been told to stop the statement. */
   hasStopped = false;
-  readonly #connection: CoreConnection;
+  readonly #connection: ConfinedConnection;
   #limitBytes = 0;
   #lostSnapshot: Version | undefined;
 
-  constructor(connection: CoreConnection) {
+  constructor(connection: ConfinedConnection) {
     this.#connection = connection;
   }
 

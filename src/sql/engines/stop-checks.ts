@@ -1,9 +1,26 @@
-import { allocationsPerCheck } from './compile-budget.ts';
-import type { CoreConnection, SqliteCore } from './core.ts';
+import type { MainFile } from '../../vfs/files/main-file.ts';
+import type { Confinement, ConfiningCore } from '../confinement.ts';
+import type { Connection, StopCheck } from '../engine.ts';
+import { allocationsPerCheck, type CompileBudget } from './compile-budget.ts';
 import type { WorkChecks } from './work-meter.ts';
 
 /** SQLITE_STMTSTATUS_REPREPARE */
 const recompilations = 5;
+
+/** The parts of `CoreConnection` that the checks use. */
+interface CheckedConnection extends Connection {
+  readonly confinement: Confinement;
+  readonly file: MainFile;
+  readonly pointer: number;
+  readonly shouldStop: StopCheck | undefined;
+}
+
+/** The same for `SqliteCore`. */
+interface CheckedCore extends ConfiningCore {
+  readonly compileBudget: CompileBudget;
+  connectionAt(pointer: number): CheckedConnection;
+  isSchemaEndless(connection: CheckedConnection): boolean;
+}
 
 /**
  * Tracks what SQLite is doing, and passes each question of the `WorkMeter` to the limit that
@@ -15,7 +32,7 @@ export class StopChecks {
   /** The VM steps that the last call into SQLite has spent on loading the schema. */
   schemaSteps = 0;
   /** The connection and `sqlite3_stmt *` that are being stepped. */
-  connection: CoreConnection | undefined;
+  connection: CheckedConnection | undefined;
   statement = 0;
   /**
    * An upper bound on the size of the instruction arrays that the last call into SQLite compiled,
@@ -24,10 +41,10 @@ export class StopChecks {
   programBytes = 0;
   /** While SQLite recompiles `statement`, the number of times that it had done so before. */
   #recompiledBefore: number | undefined;
-  readonly #core: SqliteCore;
+  readonly #core: CheckedCore;
   readonly callbacks: WorkChecks;
 
-  constructor(core: SqliteCore, connections: ReadonlyMap<number, CoreConnection>) {
+  constructor(core: CheckedCore, connections: ReadonlyMap<number, CheckedConnection>) {
     this.#core = core;
     const mustStop = (pointer: number, isLong: boolean): boolean => {
       const connection = connections.get(pointer);
@@ -64,7 +81,7 @@ export class StopChecks {
   }
 
   /** The connection whose schema SQLite is loading, if it is. */
-  get loadingSchema(): CoreConnection | undefined {
+  get loadingSchema(): CheckedConnection | undefined {
     const core = this.#core;
     const connection = this.#current();
     if (connection === undefined) return undefined;
@@ -85,7 +102,7 @@ export class StopChecks {
   }
 
   /** Sets the statement that is being stepped. Steps nest, so the caller restores the outer one. */
-  track(connection: CoreConnection | undefined, statement: number): void {
+  track(connection: CheckedConnection | undefined, statement: number): void {
     this.connection = connection;
     this.statement = statement;
     this.#recompiledBefore = undefined;
@@ -94,7 +111,7 @@ export class StopChecks {
   }
 
   /** Called by the authorizer. Returns true if the compilation must fail. */
-  refusesAction(connection: CoreConnection | undefined): boolean {
+  refusesAction(connection: CheckedConnection | undefined): boolean {
     const { build, compileBudget } = this.#core;
     if (!this.isCompiling && connection?.file.hasCommitted === false) {
       compileBudget.beginAgain(connection.shouldStop);
@@ -109,7 +126,7 @@ export class StopChecks {
    * SQLite lists the newest statements first. During a load, these are the query of the schema and
    * the definition that is being parsed. The rest of the list may be long.
    */
-  #runsNewStatement({ pointer }: CoreConnection): boolean {
+  #runsNewStatement({ pointer }: CheckedConnection): boolean {
     const { api } = this.#core.build;
     const newest = api.sqlite3_next_stmt(pointer, 0);
     return (
@@ -118,7 +135,7 @@ export class StopChecks {
     );
   }
 
-  #current(): CoreConnection | undefined {
+  #current(): CheckedConnection | undefined {
     return this.isCompiling ? this.#core.connectionAt(this.compiling) : this.connection;
   }
 
@@ -128,7 +145,7 @@ export class StopChecks {
     return connection?.idle === false && connection.transactionState('main') === 'none';
   }
 
-  #stopsLoading(connection: CoreConnection): boolean {
+  #stopsLoading(connection: CheckedConnection): boolean {
     const core = this.#core;
     core.compileBudget.restart();
     this.schemaSteps += core.limits.stepsPerCheck;
