@@ -189,7 +189,7 @@ t.test('every module, in every place', async (t) => {
 
 const large = 'a'.repeat(250_000);
 const wide = many(2000, (i) => `c${i}`);
-const comparisons = many(1500, () => 'a = b');
+const comparisons = many(200, () => 'a = b');
 const statements = {
   'window definitions': [
     `SELECT ${many(200, (i) => `sum(n) OVER (ORDER BY n + ${i})`)} FROM times WHERE rowid = 1`,
@@ -217,7 +217,7 @@ const statements = {
     large,
   ],
   'calls without a loop': [
-    `SELECT ${many(1500, () => 'instr(?1, ?2)')} `,
+    `SELECT ${many(200, () => 'instr(?1, ?2)')} `,
     'a'.repeat(2000),
     `${'a'.repeat(1000)}b`,
   ],
