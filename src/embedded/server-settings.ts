@@ -382,7 +382,7 @@ export interface ServerSettings {
   readonly maxMessageSize?: number | string;
   /**
    * Total memory for the requests, prepared statements and unread responses of all clients.
-   * When it runs out, the client that holds the most gets an error or is disconnected.
+   * When it runs out, clients wait (with a memory limit) or the largest one is evicted.
    * Default: `512MiB`
    */
   readonly maxClientMemory?: number | string;

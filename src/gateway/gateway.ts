@@ -24,6 +24,11 @@ export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' |
    * holds the most memory is forced to free it. `heldBytes` is the amount that this client held.
    */
   readonly onClientMemoryFull: (heldBytes: number) => void;
+  /**
+   * The memory within which large requests and results take turns. Undefined if the server has no
+   * memory limit, in which case they don't wait. See `ClientMemory`.
+   */
+  readonly clientPacingBytes?: number | undefined;
   readonly trace?: Trace;
 }
 
@@ -50,6 +55,7 @@ export class Gateway implements LeadershipListener {
         clock,
         this.#sessions,
         onClientMemoryFull,
+        deps.clientPacingBytes,
       ),
     });
     this.#trace = deps.trace ?? noTrace;

@@ -3,6 +3,7 @@ import type { ClusterView } from '../gateway/ports/cluster-view.ts';
 import type { SessionLimits } from '../gateway/ports/limits.ts';
 import type { SlowStatements } from '../operations/observe/slow-statements.ts';
 import { rateLimited } from '../operations/observe/warnings.ts';
+import { clientPacingBytes } from '../operations/settings/config.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -25,11 +26,12 @@ export function createGateway(
   { cluster, limits, replication, resources, slowStatements, sql }: GatewayModules,
 ): Gateway {
   const { access, identity } = resources;
-  return new Gateway({
+  const gateway = new Gateway({
     machine: replication.machine,
     consensus: replication.raft.consensus,
     clock: nodeClock,
     limits,
+    clientPacingBytes: clientPacingBytes(config),
     engine: sql.engine,
     // Replacing the engine loses no data, because the database pages live in the `PageStore`, not
     // in SQLite.
@@ -65,4 +67,6 @@ export function createGateway(
     ),
     trace: replication.trace,
   });
+  sql.threads.delaysRead = () => gateway.shared.clientMemory.delaysRead();
+  return gateway;
 }

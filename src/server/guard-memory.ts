@@ -50,6 +50,8 @@ export function guardMemory(
       ),
     ),
   });
+  // A reservation only delays work, so it also applies to a cgroup's limit, which is not enforced.
+  queue.reserve ??= (bytes) => guard.reservations.reserve(bytes);
   threads.hasBacklog = () => guard.reservations.hasBacklog;
   return guard;
 }

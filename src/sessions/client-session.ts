@@ -112,6 +112,11 @@ export class ClientSession {
     return this.#sessions.maxStatementBytes;
   }
 
+  /** Whether other writers may be waiting for this client's next request. */
+  get idlesWithLock(): boolean {
+    return this.#session?.idlesWithLock === true;
+  }
+
   get opening(): SessionTarget {
     return this.#opening;
   }

@@ -31,3 +31,10 @@ export function beginsReadOnly(sql: string): boolean {
   const words = leadingTokens(sql, MAX_TOKENS_OF_BEGIN).slice(1);
   return words.filter((word) => word !== 'TRANSACTION').join() === 'READONLY';
 }
+
+/** Returns true if a statement may take the write lock for the rest of its transaction. */
+export function takesLock(sql: string): boolean {
+  if (firstKeyword(sql) !== 'BEGIN') return mayWrite(sql);
+  const [, mode] = leadingTokens(sql, 2);
+  return mode === 'IMMEDIATE' || mode === 'EXCLUSIVE';
+}

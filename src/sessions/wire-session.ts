@@ -12,6 +12,7 @@ import { inSlices } from '../runtime/slices/time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
 import { decodeLong, LONG_BYTES } from './long-values.ts';
 import { haveSameCounts, newState, type SessionState } from './session-state.ts';
+import { takesLock } from './statement-effects.ts';
 
 /** One batch of result rows. */
 export type Rows = ResponseOf<'describedRows'>['batch'];
@@ -71,6 +72,7 @@ export class WireSession implements LinkUser {
   #accepted = newest;
   #link: Link | undefined;
   #ended = false;
+  #hasLocked = false;
   /**
    * Whether the last statement failed and thereby ended a transaction. If so, the server would
    * reject a following COMMIT with that statement's error.
@@ -123,6 +125,11 @@ export class WireSession implements LinkUser {
   /** False once the session has been closed and must be replaced. */
   get usable(): boolean {
     return !this.#ended;
+  }
+
+  /** Whether the session is idle in a transaction that, judging by its SQL, has the write lock. */
+  get idlesWithLock(): boolean {
+    return this.#hasLocked && this.inTransaction && this.#statement === 'none';
   }
 
   /** Whether `adopt` can prepare this session for another client. */
@@ -210,6 +217,7 @@ export class WireSession implements LinkUser {
     const ran = this.#expect(response, 'ran');
     this.#hasJustFailed = false;
     this.#noteEnd(ran);
+    this.#hasLocked = this.inTransaction && (this.#hasLocked || takesLock(sql));
     if (!this.#reportsState && ran.rowsAffected > 0n) {
       this.state = { ...this.state, changes: ran.rowsAffected, lastInsertRowid: ran.lastInsertId };
     }

@@ -1,4 +1,6 @@
 import t from 'tap';
+import { HOARDING_MS } from '../../src/gateway/sessions/client-memory.ts';
+import { STALL_MS } from '../../src/gateway/sessions/upload-queue.ts';
 import { frame, request } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
@@ -167,4 +169,59 @@ t.test('when too many clients have a database open, OPEN fails', async (t) => {
   first.session.close();
   third.send(request.open('test.db'));
   t.equal(show(await third.next()), 'database');
+});
+
+function paced(): Harness {
+  const bytes = kibibyte ** 2;
+  return new Harness({ limits: { maxClientMemoryBytes: bytes }, clientPacingBytes: bytes });
+}
+
+const upload = request.execSql('INSERT INTO t VALUES (?)', [Buffer.alloc(300 * kibibyte)]);
+const [uploadStart, uploadRest] = [upload.subarray(0, 100), upload.subarray(100)];
+
+t.test('large requests take turns, but the holder of the lock does not wait', async (t) => {
+  const harness = paced();
+  const clients = [await harness.open(), await harness.open(), await harness.open()];
+  const [first, second, holder] = clients;
+  await holder.exec('CREATE TABLE t(a); BEGIN IMMEDIATE');
+  for (const client of clients) client.send(uploadStart);
+  t.same(
+    clients.map(({ reading }) => reading),
+    [true, false, true],
+  );
+  for (const client of [first, holder]) client.send(uploadRest);
+  t.equal(show(await holder.next()), 'result 1 1');
+  t.notOk(second.reading);
+  await holder.exec('COMMIT');
+  t.equal(show(await first.next()), 'result 2 1');
+  await harness.settle();
+  t.ok(second.reading);
+});
+
+t.test('a client that stops sending loses its turn, and queues again later', async (t) => {
+  const harness = paced();
+  const [slow, other] = [await harness.open(), await harness.open()];
+  for (const client of [slow, other]) client.send(uploadStart);
+  await harness.advance(2 * STALL_MS);
+  await harness.settle();
+  t.ok(other.reading);
+  slow.send(uploadRest.subarray(0, 100 * kibibyte));
+  t.notOk(slow.reading);
+  other.session.close();
+  await harness.settle();
+  t.ok(slow.reading);
+});
+
+t.test('with pacing, unread rows are evicted only after they have delayed others', async (t) => {
+  const harness = paced();
+  const { clientMemory } = harness.gateway.shared;
+  const reader = await harness.open();
+  reader.stalled = true;
+  reader.send(request.querySql(`SELECT zeroblob(${4000 * kibibyte})`));
+  await harness.settle();
+  await harness.advance(HOARDING_MS);
+  t.ok(clientMemory.delaysRead());
+  await harness.advance(HOARDING_MS);
+  await harness.settle();
+  t.same([reader.closed, clientMemory.delaysRead()], [true, false]);
 });

@@ -78,6 +78,7 @@ export interface HarnessOptions {
   readonly moving?: 'all' | 'some' | 'long' | 'none';
   /** The latency of each message to or from an SQL thread. */
   readonly threadDelayMs?: number;
+  readonly clientPacingBytes?: number;
   /** If true, SQL threads run wa-sqlite instead of sqlite-wasm, the default build of SQLite. */
   readonly otherEngine?: boolean;
   /** The parts of the trace that `traced` collects. */
@@ -177,6 +178,7 @@ export class Harness {
       },
       onSlowStatement: (statement) => this.slowStatements.push(statement),
       onWritesLost: (_database, _client, commitError) => this.lostWrites.push(commitError),
+      clientPacingBytes: options.clientPacingBytes,
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),
       trace,
       ...(options.identifyGrant && { identifyGrant: options.identifyGrant }),

@@ -4,6 +4,7 @@ import type { Identity } from '../../gateway/ports/access.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
+import type { HoldsLock } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
 import type { Sender } from './login.ts';
 import type { RequestHead } from './request-head.ts';
@@ -76,10 +77,11 @@ export class Exchange {
    * @throws HttpError if the body is too large or the client disconnects
    */
   async body(
+    holdsLock?: HoldsLock,
     limit = { bytes: this.#maxBodyBytes, setting: '--max-message-size' },
   ): Promise<Buffer> {
     const { memory, request } = this;
-    const body = this.trip.readBody(limit, memory);
+    const body = this.trip.readBody(limit, memory, holdsLock);
     return inUtf8(body instanceof Promise ? await body : body, request.headers, memory);
   }
 
@@ -88,7 +90,7 @@ export class Exchange {
    * @throws HttpError
    */
   async shortText(): Promise<string> {
-    return String(await this.body(shortBody));
+    return String(await this.body(undefined, shortBody));
   }
 
   /**
@@ -96,7 +98,7 @@ export class Exchange {
    * @throws HttpError
    */
   async shortJson(): Promise<unknown> {
-    return parseJson(await this.body(shortBody), this.memory);
+    return parseJson(await this.body(undefined, shortBody), this.memory);
   }
 
   /** Responds with JSON. Bigints outside the safe integer range are sent as strings. */
@@ -130,6 +132,7 @@ export class Exchange {
   }
 
   async #sendPieces(pieces: Text, type: string): Promise<void> {
+    this.memory.upload?.end();
     const response = this.responseBody(type);
     const write = async (piece: string): Promise<void> => {
       if (!response.write(piece)) await untilDrained(response);

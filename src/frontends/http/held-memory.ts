@@ -3,7 +3,10 @@ import {
   type MemoryHolder,
   MemoryShare,
 } from '../../gateway/sessions/client-memory.ts';
+import type { Upload } from '../../gateway/sessions/upload-queue.ts';
 import { aborted, HttpError } from './http-error.ts';
+import type { Spool } from './spool.ts';
+import { SpooledTexts } from './spooled-texts.ts';
 
 /**
  * Accounts for the memory held by one request or stream, which counts against
@@ -17,6 +20,10 @@ export class HeldMemory implements MemoryHolder {
    * to `take` throws.
    */
   onEviction: (() => void) | undefined;
+  /** Set if the request is large and has to take turns. */
+  upload: Upload | undefined;
+  readonly #spool: Spool | undefined;
+  #spooled: SpooledTexts | undefined;
   readonly #all: ClientMemory;
   readonly #uncountedBytes: number;
   #bytes = 0;
@@ -26,19 +33,42 @@ export class HeldMemory implements MemoryHolder {
    * @param uncountedBytes as long as this holder's total stays within this size, it is not counted
    * against the client memory limit, which keeps small requests cheap
    */
-  constructor(all: ClientMemory, uncountedBytes = 0) {
+  constructor(all: ClientMemory, uncountedBytes = 0, spool?: Spool) {
+    this.#spool = spool;
     this.memory = new MemoryShare(all);
     this.#all = all;
     this.#uncountedBytes = uncountedBytes;
   }
 
+  /** Where to put further results, or undefined if they should stay in memory. */
+  get overflow(): SpooledTexts | undefined {
+    if (!this.#all.isScarce || this.#spool === undefined) return undefined;
+    this.#spooled ??= new SpooledTexts(this.#spool);
+    return this.#spooled;
+  }
+
+  /** Sets `upload`. See `ClientMemory.upload`. */
+  queueUpload(sizeBytes: number | undefined, holdsLock: boolean, resume: () => void): void {
+    this.upload = this.#all.upload(sizeBytes, holdsLock, resume);
+  }
+
   /** @throws HttpError if memory is exhausted and no other client holds more */
   take(bytes: number): void {
+    this.#take(bytes, this.#all.limitBytes);
+  }
+
+  /** Like `take`, for stored data, which must stay readable under any memory limit. */
+  takeForRows(bytes: number): void {
+    this.#take(bytes, this.#all.isPaced ? Number.POSITIVE_INFINITY : this.#all.limitBytes);
+  }
+
+  #take(bytes: number, limitBytes: number): void {
     if (this.#isEvicted) throw memoryUsedUp();
     const wanted = this.#bytes + bytes;
     if (wanted > this.#uncountedBytes) {
-      if (wanted > this.#all.limitBytes) throw tooLarge(this.#all.limitBytes);
-      if (!this.memory.mayTake(wanted - this.memory.heldBytes)) throw memoryUsedUp();
+      if (wanted > limitBytes) throw tooLarge(limitBytes);
+      if (!this.#all.isPaced && !this.memory.mayTake(wanted - this.memory.heldBytes))
+        throw memoryUsedUp();
       if (this.memory.heldBytes === 0) this.#all.add(this);
       this.memory.hold(wanted);
     }
@@ -53,8 +83,15 @@ export class HeldMemory implements MemoryHolder {
     if (this.#bytes === 0) this.#all.delete(this);
   }
 
-  freeMemory(): void {
+  /** Releases everything when the request has ended: its memory, its turn and its disk space. */
+  close(): void {
     this.free();
+    this.upload?.end();
+    this.#spooled?.close();
+  }
+
+  freeMemory(): void {
+    this.close();
     this.#isEvicted = true;
     this.onEviction?.();
   }

@@ -232,7 +232,7 @@ export class HttpServer {
 
   async #serve(trip: RoundTrip, origin: ClientOrigin): Promise<void> {
     const { request } = trip;
-    const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
+    const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES, this.#deps.spool);
     try {
       const { login, maxBodyBytes, site, spool } = this.#deps;
       checkTarget(request);
@@ -255,7 +255,7 @@ export class HttpServer {
     } catch (error) {
       this.#fail(trip, error);
     } finally {
-      memory.free();
+      memory.close();
     }
   }
 

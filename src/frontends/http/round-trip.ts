@@ -2,7 +2,13 @@ import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
 import { assert } from '../../base/assert.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
-import { type BodyLimit, bodyTooLarge, readBody, takeBody } from './body/read-body.ts';
+import {
+  type BodyLimit,
+  bodyTooLarge,
+  type HoldsLock,
+  readBody,
+  takeBody,
+} from './body/read-body.ts';
 import { abortConnection } from './closing-response.ts';
 import type { HeldMemory } from './held-memory.ts';
 import { aborted, HttpError } from './http-error.ts';
@@ -142,11 +148,11 @@ export class RoundTrip {
    * Reads the whole request body into memory.
    * @throws HttpError
    */
-  readBody(limit: BodyLimit, memory: HeldMemory): Buffer | Promise<Buffer> {
+  readBody(limit: BodyLimit, memory: HeldMemory, holdsLock?: HoldsLock): Buffer | Promise<Buffer> {
     if (Number(this.request.headers['content-length']) > limit.bytes) {
       return Promise.reject(bodyTooLarge(limit));
     }
-    if (this.#response !== undefined) return readBody(this.requestBody(), limit, memory);
+    if (this.#response !== undefined) return readBody(this.requestBody(), limit, memory, holdsLock);
     if (this.#body === undefined) {
       return new Promise((resolve, reject) => {
         this.#wake = () => {

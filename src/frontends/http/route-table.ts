@@ -7,7 +7,7 @@ import { largestResultBytes } from '../../live/live-query.ts';
 import type { Subscriptions } from '../../live/subscriptions.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
 import { rateLimited } from '../../operations/observe/warnings.ts';
-import type { Config } from '../../operations/settings/config.ts';
+import { type Config, maxResponseBytes } from '../../operations/settings/config.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
 import { LEADER_WAIT_MS } from '../../sessions/leader-sessions.ts';
@@ -81,7 +81,9 @@ export function routeTable(
       return named ?? defaultDatabase;
     },
     extendedCodes: config.extendedErrorCodes,
-    maxAnswerBytes: config.maxMessageSize,
+    maxAnswerBytes: maxResponseBytes(config),
+    maxMessageBytes: config.maxMessageSize,
+    spool: server.spool,
   };
   const queries = new LiveQueries({
     checkSize: (bytes) => checkLiveResultSize(bytes, config),
@@ -99,7 +101,7 @@ export function routeTable(
       plainRoutes({
         sessions,
         byHost: config.databaseByHost,
-        maxAnswerBytes: config.maxMessageSize,
+        maxAnswerBytes: maxResponseBytes(config),
       }),
     ),
     ...fast(libsqlRoutes(libsql)),

@@ -2,6 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
+import { waitFor } from '../waiting/waits.ts';
 import { backupSnapshot } from './backup.ts';
 import {
   add,
@@ -108,7 +109,8 @@ function unlessWitness<R>(handler: Handler<R>): Handler<R> {
 
 export function handle(session: Session, request: Request): Steps | undefined {
   const handler = handlers[request.kind] as Handler<Request>;
-  if (session.shared.memoryQueue.isHolding && beginsWork(session, request)) {
+  const { clientMemory, memoryQueue } = session.shared;
+  if ((memoryQueue.isHolding || clientMemory.delaysRequest()) && beginsWork(session, request)) {
     return handleWithMemory(session, request, handler);
   }
   return handler(session, request);
@@ -139,8 +141,17 @@ function beginsWork({ open }: Session, { kind }: Request): boolean {
   return sqlRequests.has(kind) && open?.transaction.state.kind === 'none';
 }
 
+/** How often a delayed request checks whether other clients have read their rows. */
+const UNSENT_POLL_MS = 25;
+
 function* handleWithMemory(session: Session, request: Request, handler: Handler<Request>): Steps {
-  yield* session.task.pause((waiter) => session.shared.memoryQueue.wait(waiter), 'notLeader');
+  const { clientMemory, clock, memoryQueue } = session.shared;
+  if (memoryQueue.isHolding) {
+    yield* session.task.pause((waiter) => memoryQueue.wait(waiter), 'notLeader');
+  }
+  while (clientMemory.delaysRequest()) {
+    yield* session.task.pause((waiter) => waitFor(clock, UNSENT_POLL_MS, waiter), 'notLeader');
+  }
   const steps = handler(session, request);
   if (steps !== undefined) yield* steps;
 }

@@ -1,4 +1,15 @@
 import type { Clock } from '../../base/clock.ts';
+import { UPLOAD_BYTES, Upload, UploadQueue } from './upload-queue.ts';
+
+/** How long a client may sit on memory that others are waiting for. */
+export const HOARDING_MS = 15_000;
+/**
+ * With pacing, the multiple of the limit at which clients are evicted at once. The size of a row is
+ * unknown until it has been produced, so each SQL thread can overshoot the limit.
+ */
+const OVERSHOOT = 3;
+/** The most that one client adds to `unsentBytes`, so that a few cannot delay all requests. */
+const MAX_UNSENT_BYTES = 2 * 1024 ** 2;
 
 /** A client on whose behalf the server holds memory. */
 export interface MemoryHolder {
@@ -11,27 +22,42 @@ export interface MemoryHolder {
  * Tracks the memory that the server holds for all clients: partial messages, pending requests,
  * prepared statements and unread responses. When the limit is reached, the largest consumer is
  * forced to free its memory, so that one client cannot starve the others.
+ *
+ * Under a memory limit, an ordinary burst would reach this limit, so clients are *paced*: large
+ * requests queue, long reads wait for earlier rows to be sent, and buffered results move to disk.
+ * Eviction is then a last resort.
  */
 export class ClientMemory {
   readonly limitBytes: number;
+  /** The total of `MemoryShare.setUnsent`. */
+  unsentBytes = 0;
   readonly #clock: Clock;
   readonly #sessions: Iterable<MemoryHolder>;
   readonly #others = new Set<MemoryHolder>();
   readonly #onFull: (heldBytes: number) => void;
   #heldBytes = 0;
   #relieving = false;
+  readonly #pacingBytes: number;
+  /** Holders of a write lock have their own queue, as those in the other may be waiting for them. */
+  readonly #uploads: { readonly usual: UploadQueue; readonly locking: UploadQueue } | undefined;
+  #watchesHoarders = false;
 
   /**
    * @param sessions all clients of the dqlite protocol
    * @param onFull called when a client is forced to free memory, with the number of bytes that it
    * held
+   * @param pacingBytes see `GatewayDependencies.clientPacingBytes`
    */
   constructor(
     limitBytes: number,
     clock: Clock,
     sessions: Iterable<MemoryHolder>,
     onFull: (heldBytes: number) => void,
+    pacingBytes?: number,
   ) {
+    this.#pacingBytes = pacingBytes ?? Number.POSITIVE_INFINITY;
+    const queue = (): UploadQueue => new UploadQueue(clock, this.#pacingBytes);
+    this.#uploads = pacingBytes === undefined ? undefined : { usual: queue(), locking: queue() };
     this.limitBytes = limitBytes;
     this.#clock = clock;
     this.#sessions = sessions;
@@ -40,6 +66,68 @@ export class ClientMemory {
 
   get heldBytes(): number {
     return this.#heldBytes;
+  }
+
+  get isPaced(): boolean {
+    return this.#uploads !== undefined;
+  }
+
+  /** Whether buffered results should move to disk. */
+  get isScarce(): boolean {
+    return this.#heldBytes > this.#pacingBytes / 2;
+  }
+
+  /** Queues a large request (see `Upload`). Returns undefined if clients are not paced. */
+  upload(
+    sizeBytes: number | undefined,
+    holdsLock: boolean,
+    resume: () => void,
+  ): Upload | undefined {
+    const queue = holdsLock ? this.#uploads?.locking : this.#uploads?.usual;
+    return queue && new Upload(queue, sizeBytes, resume);
+  }
+
+  /**
+   * Returns true if a long read must not start yet. Clients that keep it waiting for `HOARDING_MS`
+   * without making progress are evicted.
+   */
+  delaysRead(): boolean {
+    if (!this.#isBackedUp()) return false;
+    if (this.#watchesHoarders) return true;
+    this.#watchesHoarders = true;
+    for (const { memory } of this.#holders()) memory.isStalled = true;
+    this.#clock.after(HOARDING_MS, () => this.#evictHoarders());
+    return true;
+  }
+
+  /**
+   * Like `delaysRead`, for any new SQL request, since the main thread can produce fairly large rows
+   * too. Only unsent rows count here, because they drain without any statement having to run.
+   */
+  delaysRequest(): boolean {
+    return this.unsentBytes > this.limitBytes && this.delaysRead();
+  }
+
+  /** Admitted uploads don't count, because they may be the very reads that are waiting. */
+  #isBackedUp(): boolean {
+    if (this.#uploads === undefined) return false;
+    const { locking, usual } = this.#uploads;
+    return this.#heldBytes - usual.reservedBytes - locking.reservedBytes > this.limitBytes;
+  }
+
+  #evictHoarders(): void {
+    this.#watchesHoarders = false;
+    const stalled = [...this.#holders()].filter(({ memory }) => memory.isStalled);
+    // Spare them if it is the active clients that fill the memory.
+    let bytes = stalled.reduce((sum, { memory }) => sum + memory.heldBytes, 0);
+    for (const holder of stalled.sort((a, b) => b.memory.heldBytes - a.memory.heldBytes)) {
+      if (!this.#isBackedUp() || bytes <= this.limitBytes / 2) return;
+      bytes -= holder.memory.heldBytes;
+      this.#onFull(holder.memory.heldBytes);
+      holder.freeMemory();
+      // Failing a session's request doesn't free the rows that it has left unread.
+      if (holder.memory.isStalled && holder.memory.heldBytes >= UPLOAD_BYTES) holder.freeMemory();
+    }
   }
 
   /** Registers a holder that is not a session, such as an HTTP request. */
@@ -56,7 +144,14 @@ export class ClientMemory {
    */
   change(bytes: number): void {
     this.#heldBytes += bytes;
-    if (bytes > 0 && this.#heldBytes > this.limitBytes) this.#scheduleEviction();
+    if (bytes > 0 && this.#heldBytes > this.#evictionBytes) this.#scheduleEviction();
+  }
+
+  get #evictionBytes(): number {
+    // A limit that was not scaled down to the pacing budget has room for the overshoot already.
+    return this.isPaced
+      ? Math.max(this.limitBytes, OVERSHOOT * this.#pacingBytes)
+      : this.limitBytes;
   }
 
   /** Returns true if every client other than the owner of `share` holds less than `bytes`. */
@@ -79,6 +174,8 @@ export class ClientMemory {
       this.#relieving = false;
       const most = this.#heldBytes > this.limitBytes ? this.#holderOfMost() : undefined;
       if (most === undefined) return;
+      // With pacing, one row of any size gets through, so that stored values stay readable.
+      if (this.isPaced && this.#heldBytes - most.memory.heldBytes <= this.#evictionBytes) return;
       this.#onFull(most.memory.heldBytes);
       most.freeMemory();
       if (this.#heldBytes > this.limitBytes) this.#scheduleEviction();
@@ -101,8 +198,11 @@ export class ClientMemory {
 
 /** The memory that the server holds for one client. */
 export class MemoryShare {
+  /** Set when others start to wait for memory, and cleared by any substantial change. */
+  isStalled = false;
   readonly #memory: ClientMemory;
   #heldBytes = 0;
+  #unsentBytes = 0;
 
   constructor(memory: ClientMemory) {
     this.#memory = memory;
@@ -112,10 +212,18 @@ export class MemoryShare {
     return this.#heldBytes;
   }
 
+  /** Sets how many of the held bytes are rows that only wait for the client to read them. */
+  setUnsent(bytes: number): void {
+    const counted = Math.min(bytes, MAX_UNSENT_BYTES);
+    this.#memory.unsentBytes += counted - this.#unsentBytes;
+    this.#unsentBytes = counted;
+  }
+
   /** Sets the number of bytes currently held for the client. */
   hold(bytes: number): void {
     const change = bytes - this.#heldBytes;
     if (change === 0) return;
+    if (Math.abs(change) >= UPLOAD_BYTES) this.isStalled = false;
     this.#heldBytes = bytes;
     this.#memory.change(change);
   }

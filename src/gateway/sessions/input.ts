@@ -7,6 +7,7 @@ import {
 } from '../../protocol/framer.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { Output } from '../ports/output.ts';
+import { UPLOAD_BYTES, type Upload } from './upload-queue.ts';
 
 /** The message type of INTERRUPT, which a session watches for while it sends rows. */
 const interruptType = 10;
@@ -17,6 +18,9 @@ const interruptType = 10;
  * runs out of connections, it disconnects clients that have not been admitted.
  */
 export type ClientStage = 'silent' | 'asking' | 'admitted';
+
+/** Queues a large request. Returns undefined if the previous request must finish first. */
+type QueueUpload = (sizeBytes: number, resume: () => void) => Upload | undefined;
 
 /**
  * Buffers the unprocessed input from one client, and applies backpressure when too many requests
@@ -29,8 +33,13 @@ export class Input {
   #version: ProtocolVersion | undefined;
   #reading = true;
   #stage: ClientStage = 'silent';
+  readonly #queueUpload: QueueUpload | undefined;
+  /** Set while a large request is arriving or being served. */
+  #upload: Upload | undefined;
 
-  constructor(output: Output, limits: SessionLimits) {
+  /** @param queueUpload undefined if large requests don't take turns */
+  constructor(output: Output, limits: SessionLimits, queueUpload: QueueUpload | undefined) {
+    this.#queueUpload = queueUpload;
     this.#output = output;
     this.#limits = limits;
     this.#framer = new Framer(limits.maxMessageBytesBeforeOpen);
@@ -39,6 +48,7 @@ export class Input {
   /** Appends received bytes. The caller must not modify them afterwards. */
   push(bytes: Buffer): void {
     this.#framer.push(bytes);
+    this.#upload?.received(bytes.length);
   }
 
   get stage(): ClientStage {
@@ -72,7 +82,14 @@ export class Input {
   next(): Frame | undefined {
     const frame = this.#framer.next();
     if (frame !== undefined && this.#stage === 'silent') this.#stage = 'asking';
+    if (frame !== undefined) this.#upload?.arrived(frame.body.length);
     return frame;
+  }
+
+  /** Lets the next client's large request in, if the current request was one. */
+  endUpload(): void {
+    this.#upload?.end();
+    this.#upload = undefined;
   }
 
   /** Returns the error to send for an oversized message. */
@@ -105,17 +122,28 @@ export class Input {
 
   /**
    * Call this when no request can be served right now. Pauses reading from the client while too
-   * many complete requests are queued.
+   * many complete requests are queued, or a large one is waiting for memory.
    */
   applyBackpressure(): void {
     const { bufferedBytes } = this.#framer;
     if (bufferedBytes > 0) this.#framer.compact();
     const isFull = bufferedBytes > this.#limits.maxQueuedRequestBytes;
-    const read = !(isFull && this.#nextType() !== undefined);
+    const read =
+      !(isFull && this.#nextType() !== undefined) && !(bufferedBytes > 0 && this.#awaitsTurn());
     if (read === this.#reading) return;
     this.#reading = read;
     if (read) this.#output.resumeReading();
     else this.#output.pauseReading();
+  }
+
+  #awaitsTurn(): boolean {
+    if (this.#queueUpload === undefined || this.#stage !== 'admitted') return false;
+    const { nextBodyBytes } = this.#framer;
+    if (nextBodyBytes < UPLOAD_BYTES || this.#nextType() !== undefined) return false;
+    this.#upload ??= this.#queueUpload(nextBodyBytes, () => {
+      if (this.#upload !== undefined) this.applyBackpressure();
+    });
+    return this.#upload?.isArriving !== true || this.#upload.isWaiting;
   }
 
   /** Removes and returns all buffered bytes. */
@@ -126,6 +154,7 @@ export class Input {
   /** Discards the buffered input when the session ends. */
   close(): void {
     this.#framer.clear();
+    this.endUpload();
   }
 
   /**

@@ -30,6 +30,7 @@ import type { RequestTrace } from './request-trace.ts';
 import { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
 import { TransactionWatch } from './transaction-watch.ts';
+import type { Upload } from './upload-queue.ts';
 
 /** The callbacks through which a session reports to its owner. */
 export interface SessionEvents {
@@ -86,7 +87,11 @@ export class Session implements MemoryHolder, Requester {
     this.trace = trace;
     this.#events = events;
     this.#output = output;
-    this.input = new Input(output, limits);
+    const queueUpload = (sizeBytes: number, resume: () => void): Upload | undefined => {
+      if (this.task.busy) return undefined;
+      return shared.clientMemory.upload(sizeBytes, this.#database?.holdsLock === true, resume);
+    };
+    this.input = new Input(output, limits, shared.clientMemory.isPaced ? queueUpload : undefined);
     this.answers = new Answers(output, clock, limits);
     this.replies = new Replies(this.answers, trace);
     this.phases = new PhaseClock(clock, trace);
@@ -227,6 +232,7 @@ export class Session implements MemoryHolder, Requester {
    */
   *sendSlice(ifLost: 'interrupted' | undefined): Steps {
     this.answers.flush();
+    this.input.endUpload();
     if (this.answers.full) this.updateMemory();
     yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
   }
@@ -236,7 +242,9 @@ export class Session implements MemoryHolder, Requester {
     if (this.#ended) return;
     const request = this.task.busy ? this.requestBytes : 0;
     const kept = this.#database?.statements.prepared.memoryBytes ?? 0;
-    this.memory.hold(this.input.bufferedBytes + request + kept + this.answers.unreadBytes);
+    const { unreadBytes } = this.answers;
+    this.memory.setUnsent(unreadBytes);
+    this.memory.hold(this.input.bufferedBytes + request + kept + unreadBytes);
   }
 
   /** Called when total client memory is over the limit and this client holds the most. */
@@ -299,6 +307,7 @@ export class Session implements MemoryHolder, Requester {
 
   /** Called after each response. */
   answered(): void {
+    this.input.endUpload();
     if (this.#database !== undefined) this.#transactionWatch.answered(this.#database);
   }
 
@@ -362,6 +371,7 @@ export class Session implements MemoryHolder, Requester {
     this.#database?.close();
     this.#database = undefined;
     this.input.close();
+    this.memory.setUnsent(0);
     this.memory.hold(0);
     this.trace?.ended();
     this.#events.ended(this);

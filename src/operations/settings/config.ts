@@ -281,3 +281,20 @@ export function enforcedMemoryLimit(server: {
 }): number | undefined {
   return server.isEmbedded === true ? undefined : server.config.memoryLimit;
 }
+
+/** Returns the memory within which clients take turns, or undefined if there is no memory limit. */
+export function clientPacingBytes(config: Config): number | undefined {
+  const budget = memoryBudget(config);
+  if (budget === undefined) return undefined;
+  if (config.origins.maxClientMemory !== 'default') return config.maxClientMemory;
+  return Math.min(config.maxClientMemory, budget.clients.maxClientMemory);
+}
+
+/**
+ * Returns the size limit of a buffered HTTP response. It is --max-message-size, but a memory limit
+ * doesn't lower it, because that would make stored rows unreadable.
+ */
+export function maxResponseBytes({ maxMessageSize, origins }: Config): number {
+  const isDefault = origins.maxMessageSize === 'default';
+  return isDefault ? Number(settingOf('maxMessageSize').fallback) : maxMessageSize;
+}

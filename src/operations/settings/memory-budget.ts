@@ -15,7 +15,10 @@ const leastDividedBytes = 128 * MIB;
 /** The smallest valid `--memory-limit` when `--memory` is not set. */
 export const leastMemoryLimit = fixedBytes + leastDividedBytes;
 
-/** The client limits whose defaults scale down with `--memory-limit`. */
+/**
+ * The client limits whose defaults scale down with `--memory-limit`. `--max-value-size` is not among
+ * them, because SQLite also applies it to reading values that are already stored.
+ */
 export type ClientLimits = Record<
   | 'maxClientMemory'
   | 'maxConnections'
@@ -25,7 +28,6 @@ export type ClientLimits = Record<
   | 'maxReturningSize'
   | 'maxStatementSize'
   | 'maxSubscriptions'
-  | 'maxValueSize'
   | 'sqlThreads',
   number
 >;
@@ -103,7 +105,6 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
       maxReturningSize: share(32),
       maxStatementSize: share(40),
       maxSubscriptions: count(8, 40 * KIB),
-      maxValueSize: share(20),
       sqlThreads: Math.max(2, count(1, 80 * MIB)),
     },
   };

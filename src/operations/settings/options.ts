@@ -224,7 +224,7 @@ export const settings = {
     fallback: 512 * 1024 ** 2,
     group: 'limits',
     doc: 'Total memory for the requests, prepared statements and unread responses of all clients',
-    note: 'When it runs out, the client that holds the most gets an error or is disconnected.',
+    note: 'When it runs out, clients wait (with a memory limit) or the largest one is evicted.',
   }),
   maxStatementSize: setting({
     kind: size(1000, gibibyte),

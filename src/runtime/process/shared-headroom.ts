@@ -27,6 +27,14 @@ export function markForGrowth(bytes: number, sizeBytes: number): number {
   return isOrdinary ? memoryMarks.stop : memoryMarks.throttle;
 }
 
+/**
+ * Growth by more than `stepBytes` is for one huge value, which will be copied on its way to the
+ * client or the log. It is granted only if there is room for `factor` times its size.
+ */
+const hugeGrowth = { stepBytes: 32 * KIB * KIB, factor: 2.5 } as const;
+/** How long a thread waits for other statements to free memory, and how often it checks. */
+const headroomWait = { maxMs: 5000, pollMs: 25 } as const;
+
 /** The headroom below the memory limit, shared by all threads. It can be sent to a worker. */
 export interface SharedHeadroom {
   readonly limitBytes: number;
@@ -53,10 +61,41 @@ export function takeHeadroom(
 ): boolean {
   const period = Number(process.hrtime.bigint() / BigInt(fillMs * 1e6)) | 0;
   if (Atomics.exchange(grants, 0, period) !== period) Atomics.store(grants, 1, 0);
-  const size = Math.ceil(bytes / KIB);
+  const size = Math.ceil(neededFor(bytes) / KIB);
   const grantedBytes = (Atomics.add(grants, 1, size) + size) * KIB;
   if (system.residentBytes() + grantedBytes <= markForGrowth(bytes, sizeBytes) * limitBytes)
     return true;
   Atomics.sub(grants, 1, size);
   return false;
+}
+
+function neededFor(bytes: number): number {
+  return bytes > hugeGrowth.stepBytes ? hugeGrowth.factor * bytes : bytes;
+}
+
+/**
+ * Returns a form of `takeHeadroom` for an SQL thread, which blocks for a while before it gives up.
+ * @param block runs a function that blocks, and lets other threads use the CPU meanwhile
+ */
+export function headroomWaiter(
+  headroom: SharedHeadroom,
+  block: (wait: () => void) => void,
+): (bytes: number, sizeBytes: number) => boolean {
+  const neverSignaled = new Int32Array(new SharedArrayBuffer(4));
+  let gaveUpAt = Number.NEGATIVE_INFINITY;
+  return (bytes, sizeBytes) => {
+    const start = performance.now();
+    const canFit = sizeBytes - bytes + neededFor(bytes) < memoryMarks.reclaim * headroom.limitBytes;
+    // After a refusal, SQLite's allocator asks again for less.
+    const mayWait = canFit && start - gaveUpAt > headroomWait.maxMs;
+    while (!takeHeadroom(headroom, bytes, sizeBytes)) {
+      if (!mayWait) return false;
+      if (performance.now() - start > headroomWait.maxMs) {
+        gaveUpAt = performance.now();
+        return false;
+      }
+      block(() => Atomics.wait(neverSignaled, 0, 0, headroomWait.pollMs));
+    }
+    return true;
+  };
 }

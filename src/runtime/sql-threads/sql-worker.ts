@@ -12,7 +12,7 @@ import type { PageStoreLimits } from '../../vfs/page-store.ts';
 import { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
-import { type SharedHeadroom, takeHeadroom } from '../process/shared-headroom.ts';
+import { headroomWaiter, type SharedHeadroom } from '../process/shared-headroom.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { SliceGate } from './slice-gate.ts';
 import { statementPriority } from './statement-priority.ts';
@@ -48,8 +48,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
-  const mayGrow =
-    headroom && ((bytes: number, size: number) => takeHeadroom(headroom, bytes, size));
+  const mayGrow = headroom && headroomWaiter(headroom, (wait) => slice.withoutCpu(wait));
   const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),

@@ -99,6 +99,8 @@ export class ThreadPool implements SqlThreads {
    * because threads can produce large rows faster than the main thread consumes them.
    */
   hasBacklog: () => boolean = () => false;
+  /** Returns true if a read must wait until clients have taken the rows of earlier ones. */
+  delaysRead: () => boolean = () => false;
   readonly #deps: ThreadPoolDependencies;
   readonly #threads = new Set<PooledThread>();
   /** The statements waiting for a thread, oldest first. */
@@ -187,7 +189,9 @@ export class ThreadPool implements SqlThreads {
       // statement that may be short: one that was short last time, or the one just submitted. The
       // other queued statements wait for the new thread.
       const isKept = free.length === 1 && this.#starting !== undefined;
-      const job = this.#takeNext((one) => !isKept || one.isShort || one === arrived);
+      const job = this.#takeNext(
+        (one) => (!isKept || one.isShort || one === arrived) && !this.#isDelayed(one),
+      );
       if (job === undefined) break;
       free.shift();
       thread.idle?.cancel();
@@ -206,6 +210,13 @@ export class ThreadPool implements SqlThreads {
     if (this.hasBacklog()) return true;
     if (this.#deps.isMemoryShort?.() !== true) return false;
     return [...this.#threads].some(({ job }) => job?.running === true);
+  }
+
+  /** Writes and their transactions are never delayed, because they hold a lock. */
+  #isDelayed({ first }: ThreadJob): boolean {
+    const isDelayed = first.kind === 'read' && first.transaction === undefined && this.delaysRead();
+    if (isDelayed) this.#dispatchLater();
+    return isDelayed;
   }
 
   #dispatchLater(): void {

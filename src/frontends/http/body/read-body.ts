@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import { UPLOAD_BYTES } from '../../../gateway/sessions/upload-queue.ts';
 import { joined } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { type HeldMemory, memoryUsedUp } from '../held-memory.ts';
@@ -10,6 +11,9 @@ export interface BodyLimit {
   readonly bytes: number;
   readonly setting: string;
 }
+
+/** Tells from the start of a body whether it continues a transaction that has the write lock. */
+export type HoldsLock = (start: Buffer) => boolean;
 
 /**
  * If the declared length exceeds this, chunks are copied into one buffer as they arrive, so the
@@ -30,6 +34,7 @@ export function readBody(
   request: IncomingMessage,
   limit: BodyLimit,
   memory: HeldMemory,
+  holdsLock?: HoldsLock,
 ): Promise<Buffer> {
   const announced = Number(request.headers['content-length']);
   if (request.destroyed) return Promise.reject(incomplete());
@@ -42,8 +47,18 @@ export function readBody(
       request.removeAllListeners('data').removeAllListeners('end');
       whole = undefined;
       pieces = [];
-      memory.free();
+      memory.close();
       reject(error);
+    };
+    let isQueued = false;
+    const awaitTurn = (piece: Buffer): void => {
+      if (!isQueued) {
+        const hasLock = holdsLock?.(pieces[0] ?? piece) === true;
+        memory.queueUpload(announced || undefined, hasLock, () => request.resume());
+        isQueued = true;
+      }
+      memory.upload?.received(piece.length);
+      if (memory.upload?.isWaiting === true) request.pause();
     };
     memory.onEviction = () => fail(memoryUsedUp());
     request.on('data', (piece: Buffer) => {
@@ -56,16 +71,18 @@ export function readBody(
       if (whole === undefined) pieces.push(piece);
       else piece.copy(whole, length);
       length += piece.length;
+      if ((announced || length) >= UPLOAD_BYTES) awaitTurn(piece);
     });
     request.once('end', () => {
       memory.onEviction = undefined;
+      memory.upload?.arrived(length);
       startTogether(() => {
         resolve(whole ?? (pieces.length === 1 ? (pieces[0] as Buffer) : inSlices(joined(pieces))));
         pieces = [];
       });
     });
     request.once('close', () => {
-      if (!request.complete) fail(incomplete());
+      if (!request.readableEnded) fail(incomplete());
     });
   });
 }

@@ -12,6 +12,7 @@ import { HttpError } from '../http-error.ts';
 import { openingFor } from '../named-database.ts';
 import { failureOf } from '../plain/failure.ts';
 import type { Route, RoutePattern } from '../route.ts';
+import type { Spool } from '../spool.ts';
 import { addSeenHeader, freshnessOf } from '../sql/accepted-age.ts';
 import { AnswerSize } from '../sql/answer-size.ts';
 import { toClientError } from '../sql/told-error.ts';
@@ -46,6 +47,9 @@ export interface LibsqlDependencies {
   readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string;
   /** The maximum size of a response. */
   readonly maxAnswerBytes: number;
+  /** The value of --max-message-size. */
+  readonly maxMessageBytes: number;
+  readonly spool: Spool;
 }
 
 /**
@@ -94,9 +98,10 @@ export function mountUnderDatabases<R extends RoutePattern>(routes: readonly R[]
 async function ownBody(
   exchange: Exchange,
   { database }: SessionTarget,
+  streams: Streams,
   deps: LibsqlDependencies,
 ): Promise<Fields | undefined> {
-  const bytes = await exchange.body();
+  const bytes = await exchange.body(streams.holdsLock);
   const body = fieldsOf(await parseJson(bytes, exchange.memory), 'the body');
   const owner = ownerOf(body.baton, deps.gateway);
   if (owner === undefined) {
@@ -143,7 +148,7 @@ async function answerPipeline(
 ): Promise<void> {
   const { extendedCodes, maxAnswerBytes } = deps;
   const opening = openingOf(exchange, deps);
-  const body = await ownBody(exchange, opening, deps);
+  const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
   const accepted = freshnessOf(exchange);
@@ -170,7 +175,7 @@ async function answerCursor(
   const { extendedCodes, maxAnswerBytes } = deps;
   const { memory, trip } = exchange;
   const opening = openingOf(exchange, deps);
-  const body = await ownBody(exchange, opening, deps);
+  const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const { baton: given, batch } = body;
   const accepted = freshnessOf(exchange);
@@ -188,6 +193,7 @@ async function answerCursor(
   let sentBaton: string | undefined;
   const firstLine = (): string => {
     sentBaton = baton;
+    memory.upload?.end();
     return `{"baton":"${baton}","base_url":null}\n`;
   };
   const response = exchange.responseBody('application/json');
@@ -195,7 +201,7 @@ async function answerCursor(
   const lines = new CursorLines(response, session, {
     firstLine,
     extendedCodes,
-    maxAnswerBytes,
+    maxAnswerBytes: deps.maxMessageBytes,
     size,
   });
   memory.onEviction = () => trip.abort(evicted());

@@ -41,7 +41,7 @@ export class ResultText implements RowsReader {
   readonly #size: AnswerSize;
   readonly #wantsRows: boolean;
   /** The JSON of the result, up to the most recent row. */
-  #pieces: string[] = [];
+  #pieces: Text[] = [];
   #hasRows = false;
   #rowCount = 0;
   readonly #startedAt = performance.now();
@@ -81,6 +81,8 @@ export class ResultText implements RowsReader {
     // Count a long piece with `byteLength`, which has a useful side effect: it makes V8 flatten a
     // string that was concatenated from many small ones.
     this.#size.add(piece.length < SHORT_LENGTH ? piece.length : Buffer.byteLength(piece));
+    const spooled = this.#size.spool(piece);
+    if (spooled !== undefined) return spooled.then((text) => void this.#pieces.push(text));
     this.#pieces.push(piece);
     return yieldIfSliceExpired(piece.length);
   }

@@ -88,6 +88,18 @@ export class Streams {
     this.#serverId = serverId;
   }
 
+  /**
+   * Returns true if a request body starts with the baton of a stream that may have the write lock.
+   * That is assumed of any stream that is tied to another server.
+   */
+  readonly holdsLock = (start: Buffer): boolean => {
+    const baton = /"baton"\s*:\s*"([^"]+)"/.exec(start.toString('latin1'))?.[1];
+    if (baton === undefined) return false;
+    const { content, id, server } = partsOfBaton(baton);
+    if (server !== String(this.#serverId)) return content === undefined;
+    return this.#waiting.get(id)?.stream.session.idlesWithLock === true;
+  };
+
   /** Records that a cursor is still using the stream that will later be parked under `id`. */
   lend(id: string, cursor: OpenCursor): void {
     this.#cursors.set(id, cursor);

@@ -25,11 +25,11 @@ export interface Mark {
   readonly tail: string;
 }
 
-/** Buffers the results of several statements, as bytes outside the JavaScript heap. */
+/** Buffers the results of several statements, as bytes outside the JavaScript heap or on disk. */
 export class HeldText implements ResultTarget {
   readonly isTerminal = false;
   readonly #size: AnswerSize;
-  readonly #pieces: Buffer[] = [];
+  readonly #pieces: (Buffer | Text)[] = [];
   /** The text written after the last of `#pieces`. */
   #tail = '';
   #startOfResult = this.mark;
@@ -68,7 +68,7 @@ export class HeldText implements ResultTarget {
     if (text === byteOrderMark && this.#tail !== '') return;
     this.#size.add(text.length);
     if (text !== '' && this.#tail.length > PIECE_LENGTH) {
-      this.#pieces.push(Buffer.from(this.#tail));
+      this.#pieces.push((await this.#size.spool(this.#tail)) ?? Buffer.from(this.#tail));
       this.#tail = '';
     }
     this.#tail += text;
@@ -86,7 +86,10 @@ export class HeldText implements ResultTarget {
   }
 
   *#all(): Generator<string> {
-    for (const piece of this.#pieces) yield piece.toString();
+    for (const piece of this.#pieces) {
+      if (Buffer.isBuffer(piece)) yield piece.toString();
+      else yield* piece;
+    }
     yield this.#tail;
   }
 }
@@ -136,6 +139,7 @@ export class SentText implements ResultTarget {
   async #flush(): Promise<void> {
     const text = this.#held;
     this.#held = '';
+    this.#exchange.memory.upload?.end();
     this.#body ??= this.#exchange.responseBody(this.#type);
     if (!this.#body.write(text)) await untilDrained(this.#body);
   }

@@ -1,9 +1,13 @@
 import { hasKeyword, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../formats/cells.ts';
+import type { Text } from '../../../formats/long-text.ts';
 import { beginsReadOnly, mayWrite } from '../../../sessions/statement-effects.ts';
 import type { Rows } from '../../../sessions/wire-session.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
+
+/** A shorter piece would save too little memory by moving to disk. */
+const MIN_SPOOLED_LENGTH = 1024;
 
 /**
  * Tracks the size of the buffered part of a response, and enforces both the response size limit and
@@ -56,6 +60,21 @@ export class AnswerSize {
     this.#taken += this.#take(bytes);
   }
 
+  /**
+   * If memory is scarce, moves a piece that `add` has counted to disk, and resolves to its stand-in.
+   * Otherwise returns undefined.
+   */
+  spool(piece: string): Promise<Text> | undefined {
+    const overflow = piece.length < MIN_SPOOLED_LENGTH ? undefined : this.#memory.overflow;
+    if (overflow === undefined) return undefined;
+    const text = overflow.add(piece);
+    return overflow.flush().then((freedBytes) => {
+      this.#memory.free(freedBytes);
+      this.#taken = Math.max(0, this.#taken - freedBytes);
+      return text;
+    });
+  }
+
   /** Accounts for output other than rows that cannot be omitted, such as an error. */
   keep(bytes: number): void {
     try {
@@ -73,9 +92,11 @@ export class AnswerSize {
     let bytes = 0;
     for (const row of rows) for (const value of row) bytes += lengthOf(value);
     const taken = this.#take(bytes);
+    this.#memory.memory.setUnsent(taken);
     try {
       await send();
     } finally {
+      this.#memory.memory.setUnsent(0);
       this.#memory.free(taken);
     }
   }
@@ -84,7 +105,7 @@ export class AnswerSize {
   #take(bytes: number): number {
     if (this.#refusal !== undefined) return 0;
     try {
-      this.#memory.take(bytes);
+      this.#memory.takeForRows(bytes);
       return bytes;
     } catch (error) {
       if (this.#isRead()) this.#refuse(error);

@@ -133,7 +133,7 @@ export class LineWriter {
     };
     const { memory, responses } = held;
     if (responses.size === 0) {
-      memory.take(line.length);
+      memory.takeForRows(line.length);
       memory.onEviction = () => {
         for (const response of responses) response.destroy();
       };

@@ -89,6 +89,7 @@ export async function subscribe(
   const leave = (): void => stream.end(undefined);
   const onCertificateEnd = (): void => stream.end(certificateEnded());
   subscribed.add(response);
+  memory.upload?.end();
   socket.once(certificateEndEvent, onCertificateEnd);
   response.once('close', leave);
   memory.onEviction = () => stream.end(memoryUsedUp());

@@ -74,7 +74,7 @@ export class FetchedCursor {
         break;
       }
       try {
-        memory.take(value.length);
+        memory.takeForRows(value.length);
       } catch {
         // The cursor's output was cut off. The batch may nevertheless have committed, so throw an
         // error that clients do not retry.

@@ -84,6 +84,10 @@ export class HranaConnection implements MessageUser {
     return this.#identity !== undefined;
   }
 
+  get idlesWithLock(): boolean {
+    return [...this.#streams.values()].some(({ session }) => session.idlesWithLock);
+  }
+
   async read(bytes: Buffer, memory: HeldMemory): Promise<Answer> {
     const message = fieldsOf(await parseJson(bytes, memory), 'a message');
     if (this.#isClosed) return { answer: '' };

@@ -3,9 +3,11 @@ import type { WebSocket } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
+import { UPLOAD_BYTES } from '../../../../gateway/sessions/upload-queue.ts';
 import { STEP_WORK, yieldIfSliceExpired } from '../../../../runtime/slices/time-slice.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
+import type { Spool } from '../../spool.ts';
 import { startTogether } from '../../together.ts';
 import type { Upgraded } from '../../upgrade.ts';
 
@@ -38,6 +40,8 @@ const MAX_REASON_BYTES = 123;
 /** The protocol layer that interprets the messages. */
 export interface MessageUser {
   readonly isAdmitted: boolean;
+  /** Whether other writers may be waiting for one of this client's next messages. */
+  readonly idlesWithLock: boolean;
   /**
    * Handles a message. The next message is read as soon as the returned promise resolves, without
    * waiting for the response.
@@ -55,6 +59,7 @@ export interface MessageSocketDependencies {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
   readonly memory: ClientMemory;
+  readonly spool: Spool;
   readonly logger: Logger;
 }
 
@@ -95,7 +100,7 @@ export class MessageSocket implements Upgraded {
     webSocket.on('error', () => this.#end());
     webSocket.on('close', () => {
       this.#end();
-      this.#arriving.free();
+      this.#arriving.close();
     });
   }
 
@@ -109,7 +114,7 @@ export class MessageSocket implements Upgraded {
 
   /** Creates a memory account for this client. If it is evicted, the connection is terminated. */
   newMemory(): HeldMemory {
-    const memory = new HeldMemory(this.#deps.memory);
+    const memory = new HeldMemory(this.#deps.memory, 0, this.#deps.spool);
     memory.onEviction = () => this.#deps.webSocket.terminate();
     return memory;
   }
@@ -161,12 +166,21 @@ export class MessageSocket implements Upgraded {
     this.#receivedBytes += bytes;
     try {
       this.#arriving.take(bytes);
+      if (this.#arriving.memory.heldBytes >= UPLOAD_BYTES && this.isAdmitted)
+        this.#awaitTurn(bytes);
       const isChecked = this.#user.isAdmitted || (this.#isOpen && this.#pending > 0);
       if (isChecked || this.#receivedBytes <= LOGIN.bytes) return;
     } catch (error) {
       this.fail(error);
     }
     this.#deps.webSocket.terminate();
+  }
+
+  #awaitTurn(receivedBytes: number): void {
+    const arriving = this.#arriving;
+    if (arriving.upload !== undefined) arriving.upload.received(receivedBytes);
+    else arriving.queueUpload(undefined, false, () => this.#applyBackpressure());
+    this.#applyBackpressure();
   }
 
   #receive(message: Buffer, isBinary: boolean): void {
@@ -180,6 +194,9 @@ export class MessageSocket implements Upgraded {
       this.fail(error);
       return;
     }
+    memory.upload = this.#arriving.upload;
+    memory.upload?.arrived(message.length);
+    this.#arriving.upload = undefined;
     // Delay this message so that it is processed in a batch with other clients' requests (see
     // `startTogether`). If earlier messages are pending, it simply follows them instead.
     if (this.#pending === 0) this.#reading = new Promise(startTogether);
@@ -193,10 +210,14 @@ export class MessageSocket implements Upgraded {
       (error) => this.fail(error),
     );
     void read
-      .then(async ({ answer }) => this.send(await answer))
+      .then(async ({ answer }) => {
+        const text = await answer;
+        memory.upload?.end();
+        await this.send(text);
+      })
       .catch((error) => this.#isOpen && this.fail(error))
       .finally(() => {
-        memory.free();
+        memory.close();
         this.#pending--;
         this.#applyBackpressure();
       });
@@ -220,7 +241,9 @@ export class MessageSocket implements Upgraded {
     if (!this.#isOpen) return;
     const { socket, webSocket } = this.#deps;
     const isFull = this.#pending >= (this.#user.isAdmitted ? MAX_PENDING : 1);
-    if (isFull || socket.writableNeedDrain) webSocket.pause();
+    // All streams share the socket, so a COMMIT may be stuck behind the message that is waiting.
+    const awaitsTurn = this.#arriving.upload?.isWaiting === true && !this.#user.idlesWithLock;
+    if (isFull || awaitsTurn || socket.writableNeedDrain) webSocket.pause();
     else if (webSocket.isPaused) webSocket.resume();
   }
 

@@ -18,7 +18,7 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
-    maxPayload: deps.maxAnswerBytes,
+    maxPayload: deps.maxMessageBytes,
     handleProtocols: (offered) => protocols.find((one) => offered.has(one)) ?? false,
   });
   const accept = (upgrade: Upgrade): Upgraded | undefined => {
@@ -37,7 +37,7 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
     server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
       const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
-        { webSocket, socket, memory, logger },
+        { webSocket, socket, memory, spool: deps.spool, logger },
         (own) => new HranaConnection(own, { database, accepted, logIn }, deps),
       );
     });
