@@ -100,7 +100,7 @@ const tests = isWholeRun
   ? tasksFor(plannedFiles('test'))
   : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : fileTasks(path)));
 tests.sort((a, b) => plan.rank(a.file) - plan.rank(b.file));
-const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(fileTasks), ...tests] : tests;
+const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(partTasks), ...tests] : tests;
 
 writeFileSync(LOG_FILE, '');
 const progress = new Progress(tasks.length);
@@ -170,9 +170,18 @@ function tasksFor(files) {
   return [...shared, ...files.filter((file) => !plan.sharedFolder(file)).flatMap(fileTasks)];
 }
 
-/** Returns one task for each release of Node.js on which the file must run. */
 function fileTasks(file) {
-  const task = testTask(file, [compiledPath(file)]);
+  return (isNightly && file.endsWith('.ts') ? plan.nightlyParts(file) : [file]).flatMap(partTasks);
+}
+
+/**
+ * Returns one task for each release of Node.js on which a file must run.
+ * @param {string} part a file, or one part of it as `FILE:NUMBER`
+ */
+function partTasks(part) {
+  const [file, number] = part.split(/:(?=\d+$)/);
+  const task = testTask(file, [compiledPath(file)], part);
+  task.environment.TEST_PART = number && `${number}/${plan.partCount(file)}`;
   if (!isCi || !plan.dependsOnNode(file)) return [task];
   return [OLDEST_NODE, SHIPPED_NODE].map((version) => {
     const { command, missing } = nodeRelease(version);
@@ -182,12 +191,12 @@ function fileTasks(file) {
     }
     // The servers and commands that the test starts find Node.js in PATH.
     const PATH = `${dirname(command)}${delimiter}${inherited.PATH}`;
-    const name = `${file} on Node.js ${version}`;
+    const name = `${part} on Node.js ${version}`;
     return { ...task, name, node: command, environment: { ...task.environment, PATH } };
   });
 }
 
-function testTask(file, args) {
+function testTask(file, args, name = file) {
   // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
   // on every start, which doubles a process's startup time.
   const certificates = plan.downloads(file) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
@@ -195,9 +204,9 @@ function testTask(file, args) {
   // A test may start this runner again, which must not put a second clock on top of the first.
   const testClock = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
   const time = plan.needsRealClock(file) ? { TEST_CLOCK: 'real' } : testClock;
-  const isNightlyTask = isNightly || share.includes(file);
+  const isNightlyTask = isNightly || share.includes(name);
   return {
-    name: file,
+    name,
     file,
     isNightlyTask,
     runsAlone: plan.runsAlone(file),

@@ -175,10 +175,25 @@ const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
 /**
  * The nightly files are divided into this many shares, one of which each `.ci/run` includes.
  */
-export const NIGHTLY_SHARES = 16;
+export const NIGHTLY_SHARES = 40;
 
-/** The nightly files that take longest. No share gets more than one of them. */
-const longestNightlyFiles = ['packaging/container', 'sim/sim', 'judge/judge', 'run/planted-bugs'];
+/**
+ * The nightly files that take longest, and the number of parts into which each is split (see
+ * `isInThisPart`). No share gets more than one of these parts.
+ */
+const longestNightlyFiles: Readonly<Record<string, number>> = {
+  'packaging/container': 1,
+  'packaging/debian-package': 1,
+  'packaging/new-user': 1,
+  'interop/migrations': 1,
+  'run/planted-bugs': 1,
+  'run/faults': 1,
+  'archive/damage': 1,
+  'sim/sim': 10,
+  'judge/judge': 2,
+  'gateway/bounded-work': 3,
+  'releases/old-tests/': 2,
+};
 
 /**
  * Files that CI runs twice: on the oldest supported Node.js, and on the one that we ship. They test
@@ -254,7 +269,7 @@ export const plannedPaths = [
   ...filesThatRunAlone,
   ...nightlyFiles,
   ...filesExtendedNightly,
-  ...longestNightlyFiles,
+  ...Object.keys(longestNightlyFiles),
   ...filesThatDependOnNode,
   ...filesThatTestTests,
   ...filesOnRealClock,
@@ -312,11 +327,25 @@ export function sharedFolder(file: string): string | undefined {
   return folder && `test/${folder}`;
 }
 
-/** Returns the nightly `files` that the CI run of a commit includes, given its hash. */
+/** Returns the number of parts into which a nightly run splits the file. */
+export function partCount(file: string): number {
+  return Object.entries(longestNightlyFiles).find(([entry]) => names(entry, file))?.[1] ?? 1;
+}
+
+/** Returns the parts of a nightly file as `FILE:1`, `FILE:2` and so on, or just the whole file. */
+export function nightlyParts(file: string): string[] {
+  const length = partCount(file);
+  return length === 1 ? [file] : Array.from({ length }, (_, index) => `${file}:${index + 1}`);
+}
+
+/** Returns the `nightlyParts` of `files` that the CI run of a commit includes, given its hash. */
 export function nightlyShare(files: readonly string[], commit: string): string[] {
   const share = Number.parseInt(commit.slice(0, 8), 16) % NIGHTLY_SHARES;
-  const isLongest = (file: string): boolean => isIn(longestNightlyFiles, file);
-  const ordered = [...files.filter(isLongest), ...files.filter((file) => !isLongest(file))];
+  const isLongest = (file: string): boolean => isIn(Object.keys(longestNightlyFiles), file);
+  const ordered = [
+    ...files.filter(isLongest).flatMap(nightlyParts),
+    ...files.filter((file) => !isLongest(file)),
+  ];
   return ordered.filter((_, index) => index % NIGHTLY_SHARES === share);
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { OLDEST_NODE, SHIPPED_NODE } from '../scripts/node-releases.mjs';
 import { headCommit, recordRun, releaseObstacle } from '../scripts/passed-runs.mjs';
-import { NIGHTLY_SHARES, names, nightlyShare, plannedPaths } from './plan.ts';
+import { NIGHTLY_SHARES, names, nightlyParts, nightlyShare, plannedPaths } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -97,12 +97,12 @@ t.test('a test that is left to the nightly run is skipped in CI, and only there'
   t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
 });
 
-t.test('each nightly file is in exactly one share', async (t) => {
+t.test('each part of a nightly file is in exactly one share', async (t) => {
   const files = ['test/sim/sim.test.ts', ...Array.from({ length: 50 }, (_, i) => `test/${i}`)];
   const shares = Array.from({ length: NIGHTLY_SHARES }, (_, i) =>
     nightlyShare(files, (0xabcdef00 + i).toString(16).padEnd(40, '0')),
   );
-  t.strictSame(shares.flat().sort(), files.toSorted());
+  t.strictSame(shares.flat().sort(), files.flatMap(nightlyParts).sort());
   t.ok(shares.every((share) => share.length > 0));
 });
 

@@ -3,7 +3,7 @@
  * are those that SQLite lists, so new ones are covered without being named here.
  */
 import t from 'tap';
-import { numberSetting } from '../support/settings.ts';
+import { isInThisPart, numberSetting } from '../support/settings.ts';
 import { countedHarness } from './counted-harness.ts';
 
 t.setTimeout(1_800_000);
@@ -30,7 +30,7 @@ const inputs = [
 const period = 23;
 const share = numberSetting('BOUNDED_SHARE', { short: 1, full: 1, nightly: period });
 let turn = 0;
-const sample = (cases) => cases.filter(() => turn++ % period < share);
+const sample = (cases) => cases.filter(() => turn++ % period < share && isInThisPart(turn));
 const literal = (value) => (typeof value === 'string' ? `'${value}'` : value);
 
 async function open() {

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { program as ownProgram, temporaryDirectory } from '../support/daemon.ts';
-import { numberSetting, textSetting } from '../support/settings.ts';
+import { isInThisPart, numberSetting, textSetting } from '../support/settings.ts';
 import { NativeSqlite, noNativeSqlite } from './native.ts';
 import { frontEndNames } from './program.ts';
 import { Servers } from './servers.ts';
@@ -36,10 +36,13 @@ t.test('every answer is that of native SQLite', { skip: noNativeSqlite }, async 
   };
 
   let next = first;
+  let seedsRun = 0;
   let failures = 0;
   const runSeeds = async (): Promise<void> => {
     while (next < first + seeds && failures < mostFailures) {
       const seed = next++;
+      if (!isInThisPart(seed)) continue;
+      seedsRun++;
       const trial = await Trial.of({ servers, native, program, count }, seed);
       await trial.run().catch((error) => {
         failures++;
@@ -57,11 +60,11 @@ t.test('every answer is that of native SQLite', { skip: noNativeSqlite }, async 
   await Promise.all(Array.from({ length: lanes }, runSeeds));
 
   const { kill, transfer } = servers.faults;
-  t.comment(`told: ${next - first} seeds from ${first} on, ${kill} kills, ${transfer} transfers`);
+  t.comment(`told: ${seedsRun} seeds from ${first} on, ${kill} kills, ${transfer} transfers`);
   for (const { process } of servers.cluster.nodes) t.equal(process.ending, 'running');
   for (const [name, { done, failed, lost, unknown }] of counts) {
     const statements = `${name}: ${done} done, ${failed} failed, ${lost} lost, ${unknown} unknown`;
     // Guard against a vacuous pass: servers that reject everything never give a wrong result.
-    if (next - first >= ENOUGH_SEEDS) t.ok(done > lost + unknown, statements);
+    if (seedsRun >= ENOUGH_SEEDS) t.ok(done > lost + unknown, statements);
   }
 });

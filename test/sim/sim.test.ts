@@ -1,5 +1,5 @@
 import t from 'tap';
-import { numberSetting } from '../support/settings.ts';
+import { isInThisPart, numberSetting } from '../support/settings.ts';
 import { type Outcome, runSeed } from './run-seed.ts';
 
 /** The number of trace lines to print for a failed seed. */
@@ -26,6 +26,7 @@ if (seed > 0) {
   t.test('no seed breaks a rule', async (t) => {
     const from = numberSetting('SIM_FROM', 1);
     for (let next = from; next < from + seeds; next++) {
+      if (!isInThisPart(next)) continue;
       const outcome = await runSeed(next);
       if (outcome.kind === 'failed') report(t, await runSeed(next, shownLines));
       else report(t, outcome);

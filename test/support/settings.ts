@@ -21,6 +21,16 @@ export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 /** Options for a test that only `.ci/nightly` runs. */
 export const nightlyOnly = { skip: isNightly ? false : LEFT_TO_NIGHTLY };
 
+const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?? [];
+
+/**
+ * Whether this process should run the seed or case with this index. test/plan.ts splits the longest
+ * nightly files into parts, so that each fits into a CI run.
+ */
+export function isInThisPart(index: number): boolean {
+  return index % partCount === part - 1;
+}
+
 /**
  * The defaults for a setting such as an iteration count: `short` for local runs, `full` for CI, and
  * optionally a higher value for nightly runs.

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { outside } from '../../support/outside.ts';
 import { releases } from '../../support/releases.ts';
-import { textSetting } from '../../support/settings.ts';
+import { isInThisPart, textSetting } from '../../support/settings.ts';
 import { checkOutTests } from './checkout.ts';
 
 /** Assigns a file to the first area that matches its path under `test/`. */
@@ -28,7 +28,8 @@ const selection = new RegExp(textSetting('OLD_TESTS', ''));
 export function runOldTests(t, area) {
   t.setTimeout(1_800_000);
   const byAge = (a, b) => a.version.localeCompare(b.version, 'en', { numeric: true });
-  for (const release of releases().sort(byAge).slice(-2)) {
+  for (const [index, release] of releases().sort(byAge).slice(-2).entries()) {
+    if (!isInThisPart(index)) continue;
     t.test(`the ${area} tests of ${release.version}`, { timeout: 1_800_000 }, async (t) => {
       const { directory, files } = await checkOutTests(t, release);
       const chosen = files.filter(
