@@ -62,7 +62,9 @@ export class TouchedPages {
   ): number {
     const areFew = !this.#isUnknown && this.words.size <= mostWordsToLookUp;
     const changed = areFew
-      ? this.#inOrder().filter((page) => page !== clockPage && hasChanged(store, version, since, page))
+      ? this.#inOrder().filter(
+          (page) => page !== clockPage && hasChanged(store, version, since, page),
+        )
       : changedPages(store, version, since);
     let count = 0;
     for (const page of changed) {

@@ -10,8 +10,11 @@ function world() {
   const age = new DataAge({
     clock,
     machine,
-    consensus: { latest: { leader: { id: 1n } }, confirmLeadership: () => Promise.reject(new Error('no quorum')),
-leaseHeld: () => state.lease },
+    consensus: {
+      latest: { leader: { id: 1n } },
+      confirmLeadership: () => Promise.reject(new Error('no quorum')),
+      leaseHeld: () => state.lease,
+    },
     newestEntry: () => new Promise((resolve) => answers.push(resolve as never)),
   } as never);
   const runUntil = async (ms: number) => {
