@@ -144,10 +144,10 @@ export class ClientMemory {
    */
   change(bytes: number): void {
     this.#heldBytes += bytes;
-    if (bytes > 0 && this.#heldBytes > this.#evictionBytes) this.#scheduleEviction();
+    if (bytes > 0 && this.#heldBytes > this.#evictionBytes()) this.#scheduleEviction();
   }
 
-  get #evictionBytes(): number {
+  #evictionBytes(): number {
     // A limit that was not scaled down to the pacing budget has room for the overshoot already.
     return this.isPaced
       ? Math.max(this.limitBytes, OVERSHOOT * this.#pacingBytes)
@@ -175,7 +175,7 @@ export class ClientMemory {
       const most = this.#heldBytes > this.limitBytes ? this.#holderOfMost() : undefined;
       if (most === undefined) return;
       // With pacing, one row of any size gets through, so that stored values stay readable.
-      if (this.isPaced && this.#heldBytes - most.memory.heldBytes <= this.#evictionBytes) return;
+      if (this.isPaced && this.#heldBytes - most.memory.heldBytes <= this.#evictionBytes()) return;
       this.#onFull(most.memory.heldBytes);
       most.freeMemory();
       if (this.#heldBytes > this.limitBytes) this.#scheduleEviction();

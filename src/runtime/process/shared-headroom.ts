@@ -54,7 +54,7 @@ export function sharedHeadroom(limitBytes: number): SharedHeadroom {
  * memory is not resident until it is written, so recent grants are counted too. Otherwise several
  * threads could claim the same headroom.
  */
-export function takeHeadroom(
+function takeHeadroom(
   { grants, limitBytes }: SharedHeadroom,
   bytes: number,
   sizeBytes: number,
