@@ -34,3 +34,14 @@ t.test('an archive with three timelines and a jump of the clock opens whole', as
   }
   t.match(await builtDqlited(['backup', 'verify', '--all', ...from]), { code: 0 });
 });
+
+t.test('an archive that has healed itself opens whole', async (t) => {
+  // Never change this fixture. The log entry of row 2 was corrupted, so timeline 1 ends before it.
+  const healed = join(import.meta.dirname, '../fixtures/archive/healed.tar.gz');
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', healed, '--no-same-owner', '-C', directory]);
+  const [from, file] = [['--from', join(directory, 'archive')], join(directory, 'app.db')];
+  t.match(await dqlited(['restore', ...from, '--database', 'app', file]), { code: 0 });
+  t.equal(sqlite3(file, 'SELECT group_concat(x) FROM t'), '1,2,3');
+  t.match((await dqlited(['backup', 'list', ...from])).err, 'log entry 5 is missing');
+});

@@ -1,0 +1,18 @@
+import { join } from 'node:path';
+import t from 'tap';
+import { readKnownArchive } from '../../src/storage/directory/known-archive.ts';
+import { asideFolders } from '../../src/storage/directory/set-aside.ts';
+import { isUnadmitted } from '../../src/storage/directory/unadmitted.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+
+/** Never change this fixture. It has the small files of a data directory in the formats of 0.4.0. */
+const directory = join(import.meta.dirname, '../fixtures/markers');
+
+t.test(
+  'the records of a known archive, a lost state and damaged files stay readable',
+  async (t) => {
+    t.equal(await readKnownArchive(directory, '/mnt/backup/9854f950bd0a8815'), 1798621887396);
+    t.equal(await isUnadmitted(new NodeDisk(), directory), true);
+    t.match(await asideFolders(directory), [{ server: '2', isDamaged: true }]);
+  },
+);
