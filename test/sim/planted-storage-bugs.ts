@@ -87,9 +87,13 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/storage/snapshot/snapshot-keeper.ts',
     patches: [
       {
-        find: '    await space.retryWhileFull(() => this.#publish(meta, stored));\n    await log().restart((meta.index + 1) as Index);\n',
+        find: '    await space.retryWhileFull(() => this.#publish(meta, stored));\n',
         replace:
           '    await log().restart((meta.index + 1) as Index);\n    await space.retryWhileFull(() => this.#publish(meta, stored));\n',
+      },
+      {
+        find: '    await this.#publishing.run(() => log().restart((meta.index + 1) as Index));\n',
+        replace: '',
       },
     ],
     why: 'a crash in between leaves neither: the server loses entries that it has confirmed',

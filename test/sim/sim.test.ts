@@ -11,7 +11,7 @@ t.setTimeout(300_000 + seeds * 3000);
 t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
   // Seeds 30 and 33 are included because they cover incremental snapshot transfer, in which a
   // server catches up by receiving only the pages that it lacks.
-  for (const seed of [7, 11, 20, 30, 33]) {
+  for (const seed of [8, 11, 20, 30, 33]) {
     const [first, second] = [await runSeed(seed, 1e6), await runSeed(seed, 1e6)];
     t.equal(first.summary.hash, second.summary.hash, `seed ${seed}`);
     t.strictSame(first.lines, second.lines);
