@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
+import { claimPorts } from '../../src/cli/demo/cluster.ts';
 import { DATABASE, DemoLoad } from '../../src/cli/demo/load.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
@@ -154,4 +155,8 @@ t.test('no server remains when the demo is killed', async (t) => {
   await demo.end('SIGKILL');
 
   t.ok(await nothingRemains(servers, folder), 'nothing remains');
+});
+
+t.test('a demo does not take the ports of one whose servers are still starting', async (t) => {
+  t.equal(new Set([...(await claimPorts()), ...(await claimPorts())]).size, 6);
 });

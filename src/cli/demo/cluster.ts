@@ -1,5 +1,5 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
+import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -43,7 +43,7 @@ export class DemoCluster {
    * @throws Failure if a server doesn't start
    */
   static async start(environment: Environment, signal: AbortSignal): Promise<DemoCluster> {
-    const ports = await freePorts();
+    const ports = await claimPorts();
     const folder = await mkdtemp(join(tmpdir(), 'dqlited-demo-')).catch((error: Error) => {
       throw new Failure(
         `the demo cannot create its folder; choose another place with TMPDIR: ${error.message}`,
@@ -108,22 +108,35 @@ export class DemoCluster {
 }
 
 /**
- * Finds three consecutive free ports. Skips the port range of any demo that is already running,
- * even if one of its servers is dead.
+ * Finds three consecutive free ports. Until it exits, this process listens on the next port, which
+ * keeps other demos out of the range while its servers are starting or dead.
  */
-async function freePorts(): Promise<number[]> {
+export async function claimPorts(): Promise<number[]> {
   for (let first = FIRST_PORT; first < LAST_PORT; first += PORT_STEP) {
+    const claim = await listenOn(first + SERVERS);
+    if (claim === undefined) continue;
     const ports = Array.from({ length: SERVERS }, (_, i) => first + i);
     const free = await Promise.all(ports.map(isFree));
-    if (free.every(Boolean)) return ports;
+    if (free.every(Boolean)) {
+      claim.unref();
+      return ports;
+    }
+    claim.close();
   }
   throw new Failure(`the demo could not find three free ports from ${FIRST_PORT} to ${LAST_PORT}`);
 }
 
-function isFree(port: number): Promise<boolean> {
+async function isFree(port: number): Promise<boolean> {
+  const server = await listenOn(port);
+  if (server === undefined) return false;
+  await new Promise((resolve) => server.close(resolve));
+  return true;
+}
+
+function listenOn(port: number): Promise<Server | undefined> {
   return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+    const server = createServer((socket) => socket.destroy());
+    server.once('error', () => resolve(undefined));
+    server.listen(port, '127.0.0.1', () => resolve(server));
   });
 }
