@@ -87,16 +87,6 @@ export async function compileVariant(path, source) {
   return tree;
 }
 
-/**
- * Compiles the TypeScript in a directory that `compileTests` ignores.
- * @param {string} folder relative to the repository
- */
-export async function compileFolder(folder) {
-  for (const path of sourcesIn(folder)) {
-    await compileFile(path, readFileSync(join(root, path), 'utf8'));
-  }
-}
-
 /** Rewrites the stack frames in `text` that refer to compiled files to refer to their sources. */
 export function withSourcePositions(text) {
   if (!text.includes('.cache/compiled/')) return text;
@@ -116,7 +106,7 @@ function readManifest() {
 }
 
 /** Compiles `source` as the content of the file at `path`, and writes the result into `tree`. */
-async function compileFile(path, source, tree = compiledRoot) {
+export async function compileFile(path, source, tree = compiledRoot) {
   const file = join(root, path);
   const { code, map } = await transform(source, {
     loader: 'ts',

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import {
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -9,25 +10,41 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { compiledPath, compileFolder } from '../../../scripts/compile-tests.mjs';
+import { compiledPath, compileFile } from '../../../scripts/compile-tests.mjs';
 import { program } from '../../support/daemon.ts';
+import { freePort } from '../../support/ports.ts';
+import { releases } from '../../support/releases.ts';
 import { differences } from './differences.ts';
+import { repairs } from './repairs.ts';
 
 const root = join(import.meta.dirname, '../../..');
 
-/**
- * The modules through which old tests run the command line, the importer and the client in their
- * own process. They get today's versions of these. Anything else that they import, such as an
- * encoder or a random generator, is a tool of the test, and comes from the release.
- */
-const entryPoints =
-  /'(?:\.\.\/)+(src\/(?:cli\/main|cli\/table-import\/import-table|base\/errors)\.ts|packages\/client\/src\/(?:index|connection|database-connection)\.ts)'/g;
+/** The last two releases, oldest first. */
+export const testedReleases = releases()
+  .sort((a, b) => a.version.localeCompare(b.version, 'en', { numeric: true }))
+  .slice(-2);
 
 /**
- * Unpacks a release from the git history, and points its tests at today's build. Returns the
- * directory and the test files, which are removed when `t` ends.
+ * Old tests get today's versions of these modules. Anything else that they import, such as an
+ * encoder or a random generator, is a tool of the test, and comes from the release.
  */
-export async function checkOutTests(t, { commit, version }) {
+const currentModules = [
+  // Tests run the command line, the importer and the client in their own process through these.
+  'src/cli/',
+  'src/admin/',
+  'src/base/errors.ts',
+  'src/native/endpoints.ts',
+  'packages/client/',
+  // These share the ports and the CPUs with the tests that run at the same time.
+  'test/support/ports.ts',
+  'test/support/until.ts',
+];
+
+/**
+ * Unpacks a release from the git history into a directory that is removed when `t` ends. `compile`
+ * points one of its test files at today's build, and returns the script to run.
+ */
+export function checkOutTests(t, { commit, version }) {
   mkdirSync(join(root, 'test/interop/bin'), { recursive: true });
   const directory = mkdtempSync(join(root, `test/interop/bin/tests-of-${version}-`));
   const compiled = (path) => compiledPath(relative(root, join(directory, path)));
@@ -47,24 +64,53 @@ export async function checkOutTests(t, { commit, version }) {
   // The release's setup would replace today's build with its own.
   writeFileSync(join(directory, 'scripts/setup.mjs'), '');
 
-  const files = [];
-  for (const name of readdirSync(join(directory, 'test'), { recursive: true })) {
-    if (!name.endsWith('.ts')) continue;
-    const path = join(directory, 'test', name);
-    const source = withDifferences(readFileSync(path, 'utf8'), version, name);
-    writeFileSync(path, source.replace(entryPoints, `'${relative(dirname(path), root)}/$1'`));
-    if (name.endsWith('.test.ts')) files.push({ name, source, script: compiled(`test/${name}`) });
+  const read = (path) => readFileSync(join(directory, path), 'utf8');
+  const seen = new Set();
+  async function compileWithImports(path) {
+    if (seen.has(path)) return;
+    seen.add(path);
+    const isTest = path.startsWith('test/');
+    let source = isTest ? await adapted(read(path), version, path) : read(path);
+    for (const [literal, specifier] of source.matchAll(/'(\.[./\w-]+\.ts)'/g)) {
+      const target = join(dirname(path), specifier);
+      if (isTest && currentModules.some((prefix) => target.startsWith(prefix))) {
+        const current = relative(dirname(join(directory, path)), join(root, target));
+        source = source.replace(literal, `'${current}'`);
+      } else if (existsSync(join(directory, target))) await compileWithImports(target);
+    }
+    // A failure report quotes the file.
+    if (isTest) writeFileSync(join(directory, path), source);
+    await compileFile(relative(root, join(directory, path)), source);
   }
-  await compileFolder(relative(root, directory));
-  return { directory, files };
+
+  const files = readdirSync(join(directory, 'test'), { recursive: true })
+    .filter((name) => name.endsWith('.test.ts'))
+    .map((name) => ({ name, source: read(`test/${name}`) }));
+  const compile = async (name) => {
+    await compileWithImports(`test/${name}`);
+    return compiled(`test/${name}`);
+  };
+  return { directory, files, compile };
 }
 
-/** Replaces the expectations that `differences` lists, so that the rest of each test still runs. */
-function withDifferences(source, version, name) {
+/** Applies the listed edits, enables the tests that need CI, and fits the file to today's runs. */
+async function adapted(source, version, path) {
+  let changed = withEdits(source, version, path).replace(/(?<=const ciOnly = ).*/, '{};');
+  // Without a size, `read` returns only one chunk in Node.js 26.
+  changed = changed.replace(/\b(out|err)\.read\(\)/g, '$1.read($1.readableLength)');
+  // Today's copy of the test may be listening on the same port.
+  for (const port of new Set(changed.match(/(?<=\.listen\()\d{4,5}\b/g))) {
+    changed = changed.replaceAll(port, await freePort());
+  }
+  return changed;
+}
+
+/** Applies a file's `differences` and `repairs`. Throws if one of them matches nothing. */
+export function withEdits(source, version, path) {
   let changed = source;
-  for (const { release, file, before, after } of differences) {
-    if (release !== version || `${file}.test.ts` !== name) continue;
-    if (!changed.includes(before)) throw new Error(`${name} of ${version} lacks: ${before}`);
+  for (const { release, file, before, after } of [...differences, ...repairs]) {
+    if (release !== version || `test/${file}` !== path) continue;
+    if (!changed.includes(before)) throw new Error(`${path} of ${version} lacks: ${before}`);
     changed = changed.replaceAll(before, () => after);
   }
   return changed;

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { outside } from '../../support/outside.ts';
-import { releases } from '../../support/releases.ts';
 import { isInThisPart, textSetting } from '../../support/settings.ts';
-import { checkOutTests } from './checkout.ts';
+import { checkOutTests, testedReleases } from './checkout.ts';
+import { supersededFiles } from './repairs.ts';
 
 /** Assigns a file to the first area that matches its path under `test/`. */
 const areas = {
@@ -14,9 +14,12 @@ const areas = {
   http: /^frontends\/http\/|^(server|sessions|cluster|multi-server)\/(http|libsql|websocket)/,
 };
 
-/** A black-box test starts a server, runs a command or uses the client. */
+/**
+ * A black-box test starts a server, runs a command or uses the client. Any other test would only
+ * exercise the release's own code.
+ */
 const usesProduct =
-  /\/(daemon|test-cluster|command-line|built-program|sql-command|importer|main|index)\.ts'/;
+  /\b(daemonFor|startDaemon|TestCluster)\b|\bprogram\b.*\/daemon\.ts'|\/(command-line|built-program|sql-command|importer|cli\/main|cli\/program|client\/src\/index)\.ts'/;
 
 /** These test how a checkout is built and laid out, which is not part of what a release offers. */
 const testsOfTheBuild = /^cli\/(setup|packages|programs|upgrade-in-place)\./;
@@ -27,27 +30,29 @@ const selection = new RegExp(textSetting('OLD_TESTS', ''));
 /** Runs one area's black-box tests of the last two releases against today's build. */
 export function runOldTests(t, area) {
   t.setTimeout(1_800_000);
-  const byAge = (a, b) => a.version.localeCompare(b.version, 'en', { numeric: true });
-  for (const [index, release] of releases().sort(byAge).slice(-2).entries()) {
+  for (const [index, release] of testedReleases.entries()) {
     if (!isInThisPart(index)) continue;
     t.test(`the ${area} tests of ${release.version}`, { timeout: 1_800_000 }, async (t) => {
-      const { directory, files } = await checkOutTests(t, release);
+      const { directory, files, compile } = checkOutTests(t, release);
       const chosen = files.filter(
         ({ name, source }) =>
           Object.keys(areas).find((key) => areas[key].test(name)) === area &&
           usesProduct.test(source) &&
-          !testsOfTheBuild.test(name),
+          !testsOfTheBuild.test(name) &&
+          !supersededFiles[release.version]?.includes(name),
       );
       t.ok(chosen.length > 0, `the release has ${chosen.length} such files`);
-      for (const { name, script } of chosen) {
-        if (selection.test(`${release.version} ${name}`)) await runFile(t, name, script, directory);
+      for (const { name } of chosen) {
+        if (!selection.test(`${release.version} ${name}`)) continue;
+        await runFile(t, name, await compile(name), directory);
       }
     });
   }
 }
 
 async function runFile(t, name, script, cwd) {
-  const command = ['CI=1', 'NIGHTLY=', process.execPath, '--enable-source-maps', script];
+  // Without CI, randomized tests run their smallest number of rounds.
+  const command = ['CI=', process.execPath, '--enable-source-maps', script];
   const child = spawn(...outside('env', command), { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   const [[code], out, err] = await Promise.all([
     once(child, 'exit'),
@@ -55,6 +60,7 @@ async function runFile(t, name, script, cwd) {
     text(child.stderr),
   ]);
   const passed = Number(/^# \{.* pass: (\d+)/m.exec(out)?.[1] ?? 0);
-  const report = `${out.replace(/^\s*(ok \d|1\.\.|# Subtest).*\n/gm, '')}${err}`;
-  t.ok(code === 0 && passed > 0, `${name}: ${passed} assertions hold`, { report });
+  const report = `${out.replace(/^\s*(ok \d(?!.*# SKIP)|1\.\.|# Subtest).*\n/gm, '')}${err}`;
+  const hasSkips = /^# \{.* skip: /m.test(out);
+  t.ok(code === 0 && passed > 0 && !hasSkips, `${name}: ${passed} assertions hold`, { report });
 }
