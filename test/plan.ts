@@ -140,6 +140,7 @@ const filesThatRunAlone = [
   'durability/large-import',
   'durability/larger-than-memory',
   'client/shared-reads',
+  'releases/old-tests/client',
 ];
 
 /** Files that only `.ci/nightly` runs, unless they are named explicitly. */
