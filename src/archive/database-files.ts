@@ -228,6 +228,14 @@ export class DatabaseFiles {
     return digests;
   }
 
+  /** Deletes all databases. */
+  clear(): void {
+    for (const file of this.#files.values()) file.remove();
+    this.#files.clear();
+    this.#skipped.clear();
+    this.#usedBytes = 0;
+  }
+
   /** Discards incomplete transactions. */
   close(): void {
     for (const file of this.#files.values()) file.dropParts();

@@ -48,7 +48,8 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
 
 /**
  * Returns the time ranges to which a timeline can be restored, oldest first. There are several if
- * its log has gaps. This mirrors a restore, which starts from the last snapshot before its target.
+ * its log has gaps. This mirrors a restore, which starts from the last intact snapshot before
+ * its target.
  * @param completeMs the entries up to `completeIndex` hold every write acknowledged before this time
  */
 export async function periodsOf(
@@ -56,9 +57,11 @@ export async function periodsOf(
   completeMs: number,
   completeIndex = 0,
 ): Promise<Period[]> {
-  const snapshots = await timeline.snapshots();
+  const listed = await timeline.snapshots();
+  const snapshots: SnapshotName[] = [];
+  for (const one of listed) if (await timeline.hasAllParts(one)) snapshots.push(one);
   const spans = await spansOf(timeline);
-  const lastIndex = Math.max(completeIndex, spans.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0);
+  const lastIndex = Math.max(completeIndex, spans.at(-1)?.last ?? 0, listed.at(-1)?.index ?? 0);
   const endOf = (index: number, next: SnapshotName | undefined): number => {
     const { last = index, untilMs = 0 } = spanAfter(spans, index) ?? {};
     const endMs = last >= lastIndex ? Math.max(untilMs, completeMs) : untilMs;
@@ -70,7 +73,6 @@ export async function periodsOf(
   if (beginsMs !== undefined)
     periods.push({ fromMs: beginsMs, untilMs: endOf(0, snapshots[0]), snapshots: 0 });
   for (const [at, snapshot] of snapshots.entries()) {
-    if (!(await timeline.hasAllParts(snapshot))) continue;
     const untilMs = endOf(snapshot.index, snapshots[at + 1]);
     const previous = periods.at(-1);
     if (previous !== undefined && previous.untilMs >= snapshot.timeMs) {

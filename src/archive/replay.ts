@@ -24,6 +24,8 @@ export interface Databases {
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
+  /** Discards all databases, so that the restore can start over. */
+  clear(): void;
   /** Reads all databases back and returns their digests. */
   digests(): Promise<DatabaseDigest[]>;
 }

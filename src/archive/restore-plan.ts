@@ -71,6 +71,8 @@ export interface RestorePlan {
    * snapshot.
    */
   readonly withoutSnapshot?: Index;
+  /** The ids of the snapshots that have turned out to be damaged. */
+  readonly damagedIds?: readonly string[];
 }
 
 const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };

@@ -46,6 +46,18 @@ export interface Restored {
    * digests were available.
    */
   readonly comparedMs: number | undefined;
+  /** What is wrong with each snapshot that the restore had to do without, newest first. */
+  readonly skipped: readonly string[];
+}
+
+/** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
+class SnapshotDamage extends Failure {
+  readonly id: string;
+
+  constructor({ id }: SnapshotName, cause: Error) {
+    super(cause.message);
+    this.id = id;
+  }
 }
 
 /**
@@ -57,6 +69,8 @@ export interface Restored {
  * entries before it. Between two clock jumps, it thus suffices to replay up to the first entry with
  * a later timestamp.
  *
+ * If a snapshot is damaged, the restore starts over from the one before it, or from the first entry.
+ *
  * @throws Failure if the archive does not cover the target time or is corrupt
  */
 export async function restore(
@@ -65,10 +79,26 @@ export async function restore(
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
-  return restorePlanned(await planRestore(archive, wish, clock), databases, clock);
+  const plan = await planRestore(archive, wish, clock);
+  const damaged: SnapshotDamage[] = [];
+  for (;;) {
+    try {
+      const damagedIds = damaged.map(({ id }) => id);
+      const restored = await restorePlanned({ ...plan, damagedIds }, databases, clock);
+      return { ...restored, skipped: damaged.map(({ message }) => message) };
+    } catch (error) {
+      // A gap before a snapshot matters only because the snapshot is damaged.
+      if (error instanceof GapError && damaged[0] !== undefined) {
+        throw new Failure(`${damaged[0].message}; without that snapshot, ${error.message}`);
+      }
+      if (!(error instanceof SnapshotDamage)) throw error;
+      damaged.push(error);
+      databases.clear();
+    }
+  }
 }
 
-/** Like `restore`, but with an existing plan. */
+/** Like `restore`, but follows an existing plan, and fails if its snapshot is damaged. */
 export async function restorePlanned(
   plan: RestorePlan,
   databases: Databases,
@@ -112,11 +142,17 @@ async function replayPlanned(
     index < stretch.first || (index <= stretch.last && timeMs < beforeMs);
   const snapshots = await timeline.snapshots();
   const snapshot = snapshots.findLast(
-    (one) => isIncluded(one) && one.index !== plan.withoutSnapshot,
+    (one) =>
+      isIncluded(one) && one.index !== plan.withoutSnapshot && !plan.damagedIds?.includes(one.id),
   );
+  const blameSnapshot = async (error: Error): Promise<never> => {
+    throw snapshot && (await timeline.isDamage(error))
+      ? new SnapshotDamage(snapshot, error)
+      : error;
+  };
   const marks = plan.force ? [] : await timeline.digestMarks();
   const mark = marks.findLast((one) => isIncluded(one) && one.index >= (snapshot?.index ?? 0));
-  const manifest = snapshot && (await timeline.describeSnapshot(snapshot));
+  const manifest = snapshot && (await timeline.describeSnapshot(snapshot).catch(blameSnapshot));
   const recorded = mark === undefined ? [] : (await timeline.readDigests(mark)).databases;
   const expected = recorded.filter(({ name }) => name === (databases.only ?? name));
   // The restore passes through the states of both the snapshot and the digests, so it needs room
@@ -128,7 +164,8 @@ async function replayPlanned(
     ),
   );
   if (snapshot !== undefined) {
-    await restoreDatabases(timeline.readSnapshot(snapshot), (name) => databases.open(name), clock);
+    const chunks = timeline.readSnapshot(snapshot);
+    await restoreDatabases(chunks, (name) => databases.open(name), clock).catch(blameSnapshot);
   }
   const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain: manifest?.chain });
   let comparedMs: number | undefined;
@@ -142,7 +179,7 @@ async function replayPlanned(
   const hasEnded = await replayUpTo(stretch.last, plan, replay, snapshots);
   if (!hasEnded) refuseIfShort(plan, replay, snapshots);
   const { index, timeMs } = replay;
-  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs };
+  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs, skipped: [] };
 }
 
 /**

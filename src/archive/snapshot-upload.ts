@@ -56,7 +56,7 @@ export interface UploadProgress {
 export class SnapshotUpload {
   /** Undefined unless an upload is in progress. */
   progress: UploadProgress | undefined;
-  /** When the last uploaded snapshot became due. It holds every entry that was archived by then. */
+  /** When the last requested snapshot became due. It holds every entry that was archived by then. */
   coversUntil = Number.NEGATIVE_INFINITY as Instant;
   /** The time of the last transaction in the timeline's newest snapshot, if known. */
   timeMs: number | undefined;
@@ -67,6 +67,8 @@ export class SnapshotUpload {
   readonly #deps: SnapshotUploadDependencies;
   readonly #plan: TenurePlan;
   #isOver = false;
+  /** Whether an operator is waiting for a snapshot. */
+  #isRequested = false;
   /** The size of the last snapshot that this server has uploaded. */
   #storedBytes = 0;
   readonly #pauseMs: number;
@@ -134,14 +136,19 @@ export class SnapshotUpload {
     return snapshot.meta.index;
   }
 
-  /** Makes a snapshot due, unless one already is. */
+  /** Makes a snapshot due, unless one already is, and has it read back as it is uploaded. */
   request(): void {
+    this.#isRequested = true;
+    this.#makeDue();
+  }
+
+  #makeDue(): void {
     if (this.#logEnd > 0) this.#due ??= { since: this.#deps.clock.now(), index: this.#logEnd };
   }
 
   /** Uploads a snapshot if one is due. Returns true if it did. */
   async keep(): Promise<boolean> {
-    if (this.#isDue()) this.request();
+    if (this.#isDue()) this.#makeDue();
     const due = this.complete ? this.#due : undefined;
     if (this.complete && due === undefined) return false;
     const minIndex = due?.index ?? 0;
@@ -152,8 +159,10 @@ export class SnapshotUpload {
         snapshot.meta.index >= minIndex &&
         (await this.#untilUseful(snapshot.meta.index))
       ) {
-        await this.#store(snapshot);
-        this.coversUntil = due?.since ?? this.coversUntil;
+        const readsBack = this.#isRequested;
+        await this.#store(snapshot, readsBack);
+        if (readsBack) this.coversUntil = due?.since ?? this.coversUntil;
+        this.#isRequested = false;
         this.#due = undefined;
         return true;
       }
@@ -224,7 +233,7 @@ export class SnapshotUpload {
     return this.#logBytes >= enoughBytes || this.#deps.wallClockMs() >= this.#dueMs;
   }
 
-  async #store({ data, meta }: Snapshot): Promise<void> {
+  async #store({ data, meta }: Snapshot, readsBack: boolean): Promise<void> {
     const { source, wallClockMs } = this.#deps;
     this.progress = { doneBytes: 0, totalBytes: data.sizeBytes };
     const { anchor, timeMs = wallClockMs() } = (await findAnchor(source, meta.index)) ?? {};
@@ -235,6 +244,7 @@ export class SnapshotUpload {
       this.#counted(data),
       wallClockMs(),
       (upload) => this.#persist(upload),
+      readsBack,
     );
     await this.#persist(() => this.#rewriteStart());
     this.#logEnd = Math.max(this.#logEnd, meta.index) as Index;

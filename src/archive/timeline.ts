@@ -319,6 +319,7 @@ export class Timeline {
    * @param at the snapshot's index and time, plus the running hash of the entries up to it
    * (undefined in format 1)
    * @param persist runs one upload, with retries
+   * @param readsBack whether an upload counts only if the store returns the same bytes
    * @returns the snapshot's size in the archive
    */
   async writeSnapshot(
@@ -329,7 +330,15 @@ export class Timeline {
     chunks: AsyncIterable<Uint8Array>,
     nowMs: number,
     persist: (upload: () => Promise<void>) => Promise<void>,
+    readsBack = false,
   ): Promise<number> {
+    const put = (name: string, bytes: Buffer): Promise<void> =>
+      persist(async () => {
+        await this.#store.put(name, bytes);
+        if (readsBack && !(await this.#store.get(name))?.bytes.equals(bytes)) {
+          throw new Failure(`${name} does not read back as it was written: check the storage`);
+        }
+      });
     // Include a timestamp in the id, so that the age of orphaned parts can be determined later.
     const id = `${nowMs}_${randomBytes(4).toString('hex')}`;
     const digests: string[] = [];
@@ -339,7 +348,7 @@ export class Timeline {
       digests.push(digest);
       sizeBytes += contentBytes;
       storedBytes += bytes.length;
-      await persist(() => this.#store.put(names.partName(this.#folder, id, digests.length), bytes));
+      await put(names.partName(this.#folder, id, digests.length), bytes);
     }
     const { anchor, chain, index } = at;
     const sizes = { parts: digests.length, sizeBytes, anchor };
@@ -347,7 +356,7 @@ export class Timeline {
       chain === undefined
         ? { format: 1, ...sizes }
         : { format: 2, ...sizes, index, chain: chain.toString(16), digests };
-    await persist(() => this.#writeJson(names.snapshotName(this.#folder, { ...at, id }), list));
+    await put(names.snapshotName(this.#folder, { ...at, id }), await this.#packJson(list));
     return storedBytes;
   }
 
@@ -490,7 +499,11 @@ export class Timeline {
   }
 
   async #writeJson(name: string, value: object): Promise<void> {
-    await this.#store.put(name, await pack([Buffer.from(JSON.stringify(value))], this.#key));
+    await this.#store.put(name, await this.#packJson(value));
+  }
+
+  #packJson(value: object): Promise<Buffer> {
+    return pack([Buffer.from(JSON.stringify(value))], this.#key);
   }
 
   async #readJson<T>(name: string): Promise<T> {

@@ -61,7 +61,11 @@ export function pagesAfter(entries: readonly Entry[], index: number): Buffer[] {
 
 /** An in-memory restore target. */
 export class SimulatedDatabases {
-  readonly pages = emptyPages();
+  pages = emptyPages();
+
+  clear() {
+    this.pages = emptyPages();
+  }
 
   open() {
     return {

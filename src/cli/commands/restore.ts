@@ -76,7 +76,7 @@ Examples:
       if (database === undefined) await restoreAll(terminal, path, options);
       else {
         const restored = await restoreOne(terminal, path, database, options);
-        say(terminal, `wrote ${path}${newestIn(restored)}`);
+        report(terminal, `wrote ${path}`, restored);
       }
     },
   );
@@ -105,7 +105,7 @@ async function restoreAll(
   const { address } = options;
   const request = requestOf(options, terminal);
   const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
-  say(terminal, `wrote ${path}${newestIn(restored)}`);
+  report(terminal, `wrote ${path}`, restored);
   if (restored.databaseCount === 0) {
     say(
       terminal,
@@ -136,7 +136,7 @@ async function restoreAs(
       await warnOfDamage(terminal, name, path);
     }),
   );
-  say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
+  report(terminal, `restored ${database} as ${name}`, restored);
 }
 
 async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
@@ -148,6 +148,16 @@ async function warnOfDamage(terminal: Terminal, name: string, path: string): Pro
       `warning: ${name} matches the archive, but has not passed SQLite's integrity check: run "PRAGMA integrity_check" on it, and if it is corrupt, restore an earlier time`,
     );
   });
+}
+
+function report(terminal: Terminal, outcome: string, restored: Restored): void {
+  for (const damage of restored.skipped) {
+    say(
+      terminal,
+      `warning: skipped a damaged snapshot, and replayed the log from an earlier point instead (${damage})`,
+    );
+  }
+  say(terminal, `${outcome}${newestIn(restored)}`);
 }
 
 function newestIn({ timeline, timeMs }: Restored): string {
