@@ -6,6 +6,7 @@ import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/
 import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
+import { AppendNote } from './directory/append-note.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
 import { clearUnadmitted } from './directory/unadmitted.ts';
 import { Space } from './disk/space.ts';
@@ -40,6 +41,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly #snapshots: SnapshotKeeper;
   readonly #queue = new WriteQueue((write, entries) => this.#write(write, entries));
   readonly #entries: EntryReader;
+  readonly #note: AppendNote | undefined;
   #closed = false;
   #metadata: Metadata = noMetadata;
   #segments: Segments | undefined;
@@ -53,6 +55,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       options.onCheckpointDue,
     );
     this.#entries = new EntryReader(options.disk.crc);
+    if (options.keepsAppendNote) this.#note = new AppendNote(options.disk, options.directory);
     this.#checkpoint = new CheckpointKeeper(options);
     this.#snapshots = new SnapshotKeeper({
       ...options,
@@ -172,6 +175,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       if (!(error instanceof DiskFullError)) throw error;
     }
     await this.#snapshots.close();
+    if (this.#note) await this.#note.close();
     this.#watch.close();
     this.#queue.refuseLater(new Error('the store is closed'));
   }
@@ -190,10 +194,13 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     const { vote, snapshot, truncateFrom } = write;
     if (vote) await this.#storeVote(vote);
     if (write.isAdmitted) await clearUnadmitted(this.#options.disk, this.#options.directory);
+    if (this.#note && (snapshot || truncateFrom !== undefined)) await this.#note.clear();
     if (snapshot) await this.#snapshots.install(snapshot);
     if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
     this.#snapshots.recordAppend(entries);
     if (entries.length > 0) await this.#log().append(entries);
+    const last = entries.at(-1);
+    if (this.#note && last) await this.#note.record(last, this.#log().currentFirst);
   }
 
   async #storeVote(vote: Vote): Promise<void> {

@@ -33,6 +33,8 @@ export interface DiskRaftStoreOptions {
   readonly hasOtherVoters?: boolean | undefined;
   /** An entry that was committed and durable here. A log that ends before it has lost entries. */
   readonly committedIndex?: number | undefined;
+  /** Whether to maintain the file `appended`, which reveals the loss of the newest segment. */
+  readonly keepsAppendNote?: boolean;
   /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes?: number;
   /** The number of zeroed segments to keep ready. */

@@ -8,6 +8,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { launchServer } from '../support/server-process.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
@@ -124,6 +125,27 @@ t.test('a cluster of three', async (t) => {
     await untilAdmitted(second);
     t.equal(await sql(second, 'SELECT count(*) FROM t'), '4');
   });
+
+  for (const [how, lose] of Object.entries({ removed: rmSync, emptied: truncateSync })) {
+    await t.test(`a member whose open segments and commit note are ${how} waits`, async (t) => {
+      await third.process.kill();
+      await cluster.members.leader(AbortSignal.timeout(60_000));
+      await sql(first, `INSERT INTO t VALUES ('${how}')`);
+      for (const node of [first, second]) await node.process.kill();
+      for (const name of readdirSync(first.directory)) {
+        if (/^(open-|committed)/.test(name)) lose(join(first.directory, name));
+      }
+      const { findings } = await inspectDataDirectory(first.directory);
+      t.match(findings.map(({ what }) => what).join(), /the end of the log is missing/);
+      const { server, ready } = launchServer(daemonCommand({ ...first, port: first.process.port }));
+      first.process = server;
+      await cluster.start(third);
+      await untilLogged(first, 'does not vote until a leader admits it');
+      await Promise.all([cluster.start(second), ready]);
+      await untilAdmitted(first);
+      t.equal(await sql(first, `SELECT count(*) FROM t WHERE v = '${how}'`), '1');
+    });
+  }
 });
 
 t.test('a server that may hold the only copy exits, even if it has a checkpoint', async (t) => {

@@ -85,7 +85,11 @@ class RaftWorker implements RaftThreadService {
     this.#tls = tls;
     const { directory } = data.storage;
     const committedBefore = readCommitNote(directory);
-    const storage = { ...data.storage, committedIndex: committedBefore?.index };
+    const storage = {
+      ...data.storage,
+      committedIndex: committedBefore?.index,
+      keepsAppendNote: true,
+    };
     const store = openRaftStore(storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;
     this.#self = data.node.self.id;

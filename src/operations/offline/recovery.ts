@@ -9,6 +9,7 @@ import type { Server } from '../../protocol/log.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
+import { appendNoteName } from '../../storage/directory/append-note.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
 import { commitNoteName } from '../../storage/directory/commit-note.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
@@ -173,7 +174,9 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
-  await rm(resolve(directory.path, commitNoteName), { force: true });
+  for (const name of [appendNoteName, commitNoteName]) {
+    await rm(resolve(directory.path, name), { force: true });
+  }
   await clearUnadmitted(new NodeDisk(), directory.path);
 }
 

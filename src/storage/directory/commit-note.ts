@@ -19,17 +19,25 @@ export const commitNoteName = 'committed';
 /** The minimum interval between writes of the `committed` file. */
 const pauseMs = 100;
 
+export function formatNote({ index, term }: EntryName): string {
+  return `${[index, term].map((value) => String(value).padStart(16, '0')).join(' ')}\n`;
+}
+
+/** The inverse of `formatNote`. Returns undefined for any other text. */
+export function parseNote(text: string): EntryName | undefined {
+  const [, index, term] = /^(\d{16}) (\d{16})\n$/.exec(text) ?? [];
+  return index === undefined
+    ? undefined
+    : { index: Number(index) as Index, term: Number(term) as Term };
+}
+
 /**
  * Returns the committed entry recorded in a data directory's `committed` file, or undefined if the
  * file is missing or invalid.
  */
 export function readCommitNote(directory: string): EntryName | undefined {
   try {
-    const text = readFileSync(join(directory, commitNoteName), 'latin1');
-    const [, index, term] = /^(\d{16}) (\d{16})\n$/.exec(text) ?? [];
-    return index === undefined
-      ? undefined
-      : { index: Number(index) as Index, term: Number(term) as Term };
+    return parseNote(readFileSync(join(directory, commitNoteName), 'latin1'));
   } catch {
     return undefined;
   }
@@ -81,13 +89,12 @@ export class CommitNote {
     const entry = this.#unwritten;
     this.#unwritten = undefined;
     if (entry === undefined) return;
-    const line = [entry.index, entry.term].map((value) => String(value).padStart(16, '0'));
     try {
       if (!this.#exists) await touch(this.#path);
       // Overwrite in place, because some file systems flush a file immediately if it is truncated
       // and rewritten.
       const file = await open(this.#path, 'r+');
-      await file.write(`${line.join(' ')}\n`, 0).finally(() => file.close());
+      await file.write(formatNote(entry), 0).finally(() => file.close());
       this.#exists = true;
     } catch {
       // Ignore the error. This file is not essential, and a full or failing disk will be reported

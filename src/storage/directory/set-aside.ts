@@ -4,6 +4,7 @@ import { UsageError } from '../../base/errors.ts';
 import { createFolder } from '../disk/create-folder.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';
+import { appendNoteName } from './append-note.ts';
 import { commitNoteName } from './commit-note.ts';
 import { changesFolderName, parseFileName } from './file-names.ts';
 
@@ -51,7 +52,7 @@ const markName = 'aside.json';
 const recordName = 'why.json';
 const folderPrefix = 'aside-';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
-const movedNames: readonly string[] = [commitNoteName, changesFolderName];
+const movedNames: readonly string[] = [appendNoteName, commitNoteName, changesFolderName];
 
 /**
  * Writes a marker so that the next call to `finishAside` moves the log and snapshots into an

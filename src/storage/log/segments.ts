@@ -82,6 +82,11 @@ export class Segments {
     return this.#next;
   }
 
+  /** The index of the first entry in the open segment. */
+  get currentFirst(): Index {
+    return this.#currentFirst;
+  }
+
   /** See `SpareSegments.adopt`. */
   adoptSpares(kept: readonly KeptSpare[]): Promise<void> {
     return this.#spares.adopt(kept);

@@ -8,7 +8,7 @@ import type { ClosedSegment } from '../log/segment-files.ts';
 export interface Finding {
   /**
    * - `note`: a normal leftover from a shutdown or crash.
-   * - `warning`: corruption that loses no acknowledged write, or a write torn by a crash.
+   * - `warning`: damage that does not prevent a start, such as a write torn by a crash.
    * - `error`: the server refuses to start.
    */
   readonly severity: 'note' | 'warning' | 'error';

@@ -5,11 +5,14 @@ import { decodeConfiguration } from '../../protocol/configuration.ts';
 import type { Configuration, EntryName } from '../../protocol/log.ts';
 import { checkCheckpoint } from '../checkpoint/check-file.ts';
 import { type Identity, readIdentity } from '../directory/app-files.ts';
+import { readAppendNote } from '../directory/append-note.ts';
+import { readCommitNote } from '../directory/commit-note.ts';
 import { directoryUser } from '../directory/directory-lock.ts';
 import { checkpointName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { Finding } from './findings.ts';
+import { findMissingEnd } from './missing-end.ts';
 import { firstIndex, type Scan, scan } from './scan.ts';
 import type { SnapshotReport } from './scan-snapshots.ts';
 import type { SegmentReport } from './segment-scan.ts';
@@ -49,9 +52,23 @@ export interface DirectoryReport {
  * anything.
  */
 export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
+  // Read the notes first, so that those of a running server are not ahead of the scan.
+  const committed = readCommitNote(directory);
+  const appended = await readAppendNote(disk, directory, await disk.list(directory));
   const found = await scan({ disk, directory, trailingEntries: undefined, allSnapshots: true });
   const findings = [...found.findings];
   const { log, metadata } = found;
+  const reached = findMissingEnd(found, committed?.index, appended);
+  if (reached !== undefined && findings.every(({ severity }) => severity !== 'error')) {
+    findings.push({
+      severity: 'warning',
+      path: directory,
+      offset: undefined,
+      what: `the end of the log is missing: it ends at entry ${log.next - 1}, but had reached entry ${reached}`,
+      nextStep:
+        'The server fetches the entries from a leader, and does not vote until then. If it is the only voter, it starts without them, so restore the backup archive instead (`dqlited restore`)',
+    });
+  }
   return {
     directory,
     inUseBy: await directoryUser(directory),

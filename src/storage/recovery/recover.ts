@@ -1,6 +1,7 @@
 import { basename } from 'node:path';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
+import { readAppendNote } from '../directory/append-note.ts';
 import { syncMetadata } from '../directory/metadata.ts';
 import { markUnadmitted, unadmittedName } from '../directory/unadmitted.ts';
 import { blockBytes } from '../disk/disk.ts';
@@ -9,6 +10,7 @@ import { openSegments } from '../log/segment-names.ts';
 import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
+import { findMissingEnd } from './missing-end.ts';
 import { bytesBefore, mostBytesBefore } from './needed-segments.ts';
 import { applyRepairs, nanosecondsOf } from './repair.ts';
 import { type Scan, type ScanOptions, scan } from './scan.ts';
@@ -54,9 +56,11 @@ export async function recover(
     awaitsAdmission = true;
   };
   const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store, losesEntries));
-  const { committedIndex = 0 } = store;
-  if (found.log.next <= committedIndex) {
-    logger.warn({ committedIndex, lastIndex: found.log.next - 1 }, 'the end of the log is missing');
+  const { committedIndex } = store;
+  const appended = await readAppendNote(disk, directory, names);
+  const reachedIndex = findMissingEnd(found, committedIndex, appended);
+  if (reachedIndex !== undefined) {
+    logger.warn({ reachedIndex, lastIndex: found.log.next - 1 }, 'the end of the log is missing');
     await losesEntries();
   }
   for (const finding of found.findings) logFinding(logger, finding);
