@@ -178,7 +178,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
   'a leader answers reads without a check that it still leads': {
     file: 'src/raft/reads.ts',
     patches: [
-      { find: '    core.now < leader.leaseUntil ||\n', replace: '    core.now > never ||\n' },
+      { find: '    core.now < leader.leaseUntil ||\n', replace: '    core.now > -Infinity ||\n' },
     ],
     why: 'a deposed leader answers with old values',
     world: 'a leader hears late that its handover has succeeded',
