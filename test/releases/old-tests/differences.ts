@@ -165,10 +165,9 @@ export const differences = [
     release: '0.2.0',
     file: 'cluster/http-failover.test.ts',
     reason: 'corrected wrong result',
-    why: 'A pragma kept a script from being atomic. It takes a VACUUM to commit part of one.',
-    before:
-      "'PRAGMA foreign_keys = ON',\n    'CREATE TEMP TABLE mine (v)',\n    'INSERT INTO t VALUES (1)',",
-    after: "'CREATE TEMP TABLE mine (v)', 'INSERT INTO t VALUES (1)', 'VACUUM',",
+    why: 'A pragma kept a script from being atomic. One with its own BEGIN still runs as written.',
+    before: "plain(url, texts.join(';'))",
+    after: "plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';'))",
   },
   {
     release: '0.2.0',
@@ -215,10 +214,9 @@ export const differences = [
     release: '0.3.0',
     file: 'multi-server/http-failover.test.ts',
     reason: 'corrected wrong result',
-    why: 'A pragma kept a script from being atomic. It takes a VACUUM to commit part of one.',
-    before:
-      "'PRAGMA foreign_keys = ON',\n    'CREATE TEMP TABLE mine (v)',\n    'INSERT INTO t VALUES (1)',",
-    after: "'CREATE TEMP TABLE mine (v)', 'INSERT INTO t VALUES (1)', 'VACUUM',",
+    why: 'A pragma kept a script from being atomic. One with its own BEGIN still runs as written.',
+    before: "plain(url, texts.join(';'))",
+    after: "plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';'))",
   },
   {
     release: '0.3.0',
