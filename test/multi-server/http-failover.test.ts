@@ -156,14 +156,15 @@ t.test('a request of which a part is committed does not say that it was rolled b
   const endless =
     'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
   const texts = [
+    'PRAGMA foreign_keys = ON',
     'CREATE TEMP TABLE mine (v)',
     'INSERT INTO t VALUES (1)',
-    'VACUUM',
     endless,
     'INSERT INTO t VALUES (2)',
   ];
   const answers = Promise.all([
-    plain(url, texts.join(';')),
+    // With a BEGIN of its own, the script runs as written and does not hold the write lock.
+    plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';')),
     new LibsqlStream(url).send({ type: 'sequence', sql: texts.join(';') }),
     new LibsqlStream(url).send({
       type: 'batch',
