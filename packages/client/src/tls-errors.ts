@@ -1,23 +1,24 @@
 /** The alert that a dqlited server sends if it has no certificate. */
-const HANDSHAKE_FAILURE = 'ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE';
+const HANDSHAKE_FAILURE = 'ALERT_HANDSHAKE_FAILURE';
 
 /** Readable explanations of OpenSSL and Node.js error codes. */
 const meanings: { readonly [code: string]: string } = {
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'the server needs a certificate of the client',
-  ERR_SSL_TLSV1_ALERT_UNKNOWN_CA:
+  ALERT_CERTIFICATE_REQUIRED: 'the server needs a certificate of the client',
+  ALERT_UNKNOWN_CA:
     'the server does not trust the CA that has signed the certificate of the client',
-  ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: 'the certificate of the client has expired',
+  ALERT_CERTIFICATE_EXPIRED: 'the certificate of the client has expired',
   CERT_HAS_EXPIRED: 'the certificate of the server has expired',
   INVALID_PURPOSE: 'the certificate of the server is one for clients',
   CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: compare the clocks',
 };
 
 /** Returns true if the handshake failed because the server does not speak TLS. */
-export function refusesTls({ code, message }: NodeJS.ErrnoException): boolean {
+export function refusesTls(error: NodeJS.ErrnoException): boolean {
+  const code = codeOf(error);
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === HANDSHAKE_FAILURE) return true;
   // If the peer disconnects during the handshake, Node.js reports ECONNRESET with a message that
   // contains "before secure".
-  return code === 'ECONNRESET' && /before secure/.test(message);
+  return code === 'ECONNRESET' && /before secure/.test(error.message);
 }
 
 const foreignAuthority = [
@@ -31,12 +32,20 @@ const foreignAuthority = [
 
 /** Describes a TLS failure. Returns undefined if the error is unrelated to TLS. */
 export function tlsProblemOf(error: NodeJS.ErrnoException): string | undefined {
-  const { code = '', message } = error;
+  const code = codeOf(error);
   if (refusesTls(error)) return 'the server does not speak TLS';
   if (foreignAuthority.includes(code)) {
     return 'the certificate of the server is signed by a CA that this client does not trust';
   }
   // `reason` is the short form of OpenSSL's error message.
   const { reason } = error as { reason?: string };
-  return meanings[code] ?? reason ?? (code.startsWith('ERR_TLS') ? message : undefined);
+  return meanings[code] ?? reason ?? (code.startsWith('ERR_TLS') ? error.message : undefined);
+}
+
+/**
+ * Returns an error's code. The code of an alert loses its prefix, which names a protocol version
+ * and differs between releases of OpenSSL.
+ */
+function codeOf({ code }: NodeJS.ErrnoException): string {
+  return String(code).replace(/^ERR_SSL_[^_]+_(?=ALERT_)/, '');
 }
