@@ -162,6 +162,19 @@ const nightlyFiles = [
   'interop/django-example',
   'mixed/migration',
   'mixed/tls',
+  // These build the whole project again.
+  'packaging/npm-install',
+  'native/native-build',
+  // These take a minute or more of CPU time, for features that shorter tests also cover.
+  'feed/rebuild',
+  'mixed/samples',
+  'multi-server/addresses',
+  'multi-server/console-tables',
+  'multi-server/different-data',
+  'multi-server/old-copy',
+  'cli/many-databases',
+  'portable/laptop',
+  'archive/damage',
   // These repeat large parts of the test suite.
   'releases/old-tests/',
 ];
@@ -186,6 +199,9 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/container': 1,
   'packaging/debian-package': 1,
   'packaging/new-user': 1,
+  'packaging/npm-install': 1,
+  'sim/planted-bugs': 2,
+  'multi-server/rolling-upgrade': 1,
   'interop/migrations': 1,
   'run/planted-bugs': 1,
   'run/faults': 1,

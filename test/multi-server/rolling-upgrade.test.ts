@@ -3,7 +3,7 @@ import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { releases } from '../support/releases.ts';
-import { ciOnly } from '../support/settings.ts';
+import { ciOnly, nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { allWell } from './acknowledgements.ts';
@@ -16,9 +16,11 @@ t.setTimeout(900_000);
 /** Enough writes that every server takes part in replicating some of them. */
 const WRITES = 200;
 
-for (const { commit, version } of releases()) {
-  if (version === packageVersion()) continue;
-  t.test(`three servers of ${commit} are upgraded as docs/upgrade.md says`, ciOnly, async (t) => {
+const earlier = releases().filter(({ version }) => version !== packageVersion());
+
+for (const { commit, version } of earlier) {
+  const options = commit === earlier.at(-1)?.commit ? ciOnly : nightlyOnly;
+  t.test(`three servers of ${commit} are upgraded as docs/upgrade.md says`, options, async (t) => {
     const older = builtRelease(commit);
     const cluster = await TestCluster.empty(t);
     cluster.command = older;

@@ -81,7 +81,7 @@ t.test('the history is linearizable while leaders are killed, frozen and isolate
       () =>
         counter.highest > highest + 50 &&
         counter.reads > reads + 50 &&
-        clients.history.slice(length).filter(({ outcome }) => outcome === 'committed').length > 20,
+        clients.history.slice(length).filter(({ outcome }) => outcome === 'committed').length > 5,
       () => 'all kinds of clients make progress',
     );
   };

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { ciOnly, nightlyOnly, numberSetting } from '../support/settings.ts';
+import { ciOnly, isInThisPart, nightlyOnly, numberSetting } from '../support/settings.ts';
 import { invariantOf } from './invariants.ts';
 import { planted } from './plant.ts';
 import type { PlantedBug } from './planted-bug.ts';
@@ -46,16 +46,21 @@ t.test('a crash of the planted code violates no invariant', (t) => {
   t.end();
 });
 
-t.test('the simulator finds the planted bugs that a few seeds expose', ciOnly, (t) =>
-  checkSearches(t, (bug) => !bug.isRare),
+t.test('the simulator finds a sample of the bugs that a few seeds expose', ciOnly, (t) =>
+  checkSearches(t, (bug, index) => !bug.isRare && index % 10 === 0),
 );
 
-t.test('the simulator finds the rare planted bugs', nightlyOnly, (t) =>
-  checkSearches(t, (bug) => bug.isRare === true),
+t.test('the simulator finds every planted bug', nightlyOnly, (t) =>
+  checkSearches(t, (_, index) => isInThisPart(index)),
 );
 
-async function checkSearches(t: Test, isWanted: (bug: PlantedBug) => boolean): Promise<void> {
-  const names = Object.entries(plantedBugs).flatMap(([name, bug]) => (isWanted(bug) ? name : []));
+async function checkSearches(
+  t: Test,
+  isWanted: (bug: PlantedBug, index: number) => boolean,
+): Promise<void> {
+  const names = Object.entries(plantedBugs).flatMap(([name, bug], i) =>
+    isWanted(bug, i) ? name : [],
+  );
   await seekAll(names, SEEDS_LIMIT, (name, { found, otherFailures }) => {
     const how = found ? `seed ${found.seed} violates "${found.invariant}"` : 'not found';
     t.ok(found, `${name} (${how})`, { violates: plantedBugs[name]?.violates, otherFailures });

@@ -14,12 +14,13 @@ export interface Release {
   readonly folder: string;
 }
 
-/** Returns all recorded releases. */
+/** Returns all recorded releases, in the order of their versions. */
 export function releases(): Release[] {
   return readdirSync(releasesFolder, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name: commit }) => {
       const folder = join(releasesFolder, commit);
       return { commit, folder, version: readFileSync(join(folder, 'version'), 'utf8').trim() };
-    });
+    })
+    .sort((a, b) => a.version.localeCompare(b.version, 'en', { numeric: true }));
 }
