@@ -7,7 +7,7 @@ export const databaseHeaderBytes = 100;
 export type ReadPage = (page: number) => Uint8Array | undefined;
 
 /**
- * Calls `visit` for each row of a table, in no particular order, with its page and the offset of
+ * Calls `visit` for each row of a table, in rowid order, with its page and the offset of
  * its record. Overflow pages are not followed, so a long record is incomplete. A corrupt table
  * produces wrong rows rather than an error.
  */
@@ -31,8 +31,8 @@ export function visitRecords(
         visit(page, afterVarint(page, afterVarint(page, cell)));
       }
     } else if (page[start] === interiorPage) {
-      for (const cell of cellsOf(page, start, 12)) pending.push(page.readUInt32BE(cell));
       pending.push(page.readUInt32BE(start + 8));
+      for (const cell of cellsOf(page, start, 12).reverse()) pending.push(page.readUInt32BE(cell));
     }
   }
 }
