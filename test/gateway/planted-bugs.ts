@@ -89,10 +89,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   },
   'a new leader answers reads before its barrier is committed': {
     file: 'src/raft/reads.ts',
-    patches: [
-      { find: ' || !knowsCommitted(core, leader)', replace: '' },
-      { find: 'core.appliedIndex < leader.barrierIndex ||', replace: '' },
-    ],
+    patches: [{ find: ' || !knowsCommitted(core, leader)', replace: '' }],
     why: 'the leader does not know yet what is committed, and answers with old values',
     test: 'raft/interaction.test.ts',
     fails: 'lease.txt',

@@ -108,7 +108,8 @@ t.test('a transaction fails when the client has seen something else the first ti
 });
 
 t.test('a query fails when the rows that it has sent differ on the thread', async (t) => {
-  const { client } = await open('CREATE TABLE t(v)');
+  // Give the query enough time on the main thread to send some of its rows.
+  const { client } = await open('CREATE TABLE t(v)', { limits: { minBudgetChecks: 30 } });
   // Prepare a statement that exists only on the main thread's connection, so that `sqlite_stmt`
   // returns a different count when the query is replayed on an SQL thread.
   client.send(request.prepare('DELETE FROM t'));

@@ -45,7 +45,7 @@ export interface SessionLimits {
   readonly budgetMs: number;
   /**
    * The minimum number of progress handler calls before a statement is moved to an SQL thread.
-   * SQLite calls the handler every thousand virtual machine steps.
+   * The handler runs at least every thousand virtual machine steps.
    */
   readonly minBudgetChecks: number;
   /**

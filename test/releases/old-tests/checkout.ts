@@ -20,9 +20,7 @@ import { repairs } from './repairs.ts';
 const root = join(import.meta.dirname, '../../..');
 
 /** The last two releases, oldest first. */
-export const testedReleases = releases()
-  .sort((a, b) => a.version.localeCompare(b.version, 'en', { numeric: true }))
-  .slice(-2);
+export const testedReleases = releases().slice(-2);
 
 /**
  * Old tests get today's versions of these modules. Anything else that they import, such as an
