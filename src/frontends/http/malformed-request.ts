@@ -1,6 +1,6 @@
 import { type IncomingMessage, METHODS, maxHeaderSize } from 'node:http';
 import { HttpError, malformed } from './http-error.ts';
-import type { RequestHead } from './request-head.ts';
+import { headerValues, type RequestHead } from './request-head.ts';
 
 /** The argument of the `clientError` event of `node:http`. */
 interface ClientError {
@@ -45,13 +45,13 @@ export function toOriginForm(request: IncomingMessage): void {
  * does not implement. No such request takes the fast path.
  */
 export function protocolErrorOf(request: IncomingMessage): HttpError | undefined {
-  const { headers, headersDistinct, httpVersion, httpVersionMajor, method } = request;
+  const { headers, httpVersion, httpVersionMajor, method } = request;
   if (httpVersionMajor > 1) return unsupportedVersion();
   // The parser of Node.js 20.19 accepts these. A proxy may read `Content-Length : 5` differently.
   if (Object.keys(headers).some((name) => name.includes(' '))) {
     return malformed('the name of a header cannot contain a space');
   }
-  const hostCount = headersDistinct.host?.length ?? 0;
+  const hostCount = headerValues(request, 'host').length;
   if (hostCount > 1 || (hostCount === 0 && httpVersion === '1.1')) {
     return malformed('a request needs exactly one Host header');
   }

@@ -7,7 +7,7 @@ import type { SessionTarget } from '../../sessions/idle-sessions.ts';
 import type { Names } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
 import { hostNameOf } from './origin.ts';
-import type { RequestHead } from './request-head.ts';
+import { headerValues, type RequestHead } from './request-head.ts';
 
 /**
  * Returns the database named by the request's path, header or host, in that order of precedence, or
@@ -42,7 +42,8 @@ export function openingFor(identity: Identity, database: string): SessionTarget 
 function inHeader(request: RequestHead): string | undefined {
   const { headers } = request;
   if ((headers['x-namespace'] ?? headers['x-namespace-bin']) === undefined) return undefined;
-  const { 'x-namespace': texts = [], 'x-namespace-bin': encoded = [] } = request.headersDistinct;
+  const texts = headerValues(request, 'x-namespace');
+  const encoded = headerValues(request, 'x-namespace-bin');
   const [name, ...others] = [
     ...texts.map((text) => Buffer.from(text, 'latin1')),
     ...encoded.map((text) => Buffer.from(text, 'base64')),

@@ -12,6 +12,7 @@ import type { Exchange } from '../../../src/frontends/http/exchange.ts';
 import { HttpError } from '../../../src/frontends/http/http-error.ts';
 import { HttpServer } from '../../../src/frontends/http/http-server.ts';
 import { HttpLogin } from '../../../src/frontends/http/login.ts';
+import { headerValues } from '../../../src/frontends/http/request-head.ts';
 import type { Route } from '../../../src/frontends/http/route.ts';
 import type { UpgradeRoute } from '../../../src/frontends/http/upgrade.ts';
 import { ClientMemory } from '../../../src/gateway/sessions/client-memory.ts';
@@ -143,10 +144,11 @@ export class EchoServer {
   #routes(): Route[] {
     const released = () => new Promise<void>((resolve) => this.#waiting.push(resolve));
     const read = async (exchange: Exchange): Promise<string> => {
-      const { headers, headersDistinct, method, url } = exchange.request;
+      const { headers, method, url } = exchange.request;
+      const values = Object.keys(headers).map((name) => headerValues(exchange.request, name));
       const body = await exchange.body();
       const digest = createHash('sha1').update(body).digest('hex');
-      const line = JSON.stringify([method, url, headers, headersDistinct, body.length, digest]);
+      const line = JSON.stringify([method, url, headers, values, body.length, digest]);
       this.seen.push(line);
       this.wasFast.push(!(exchange.request instanceof IncomingMessage));
       return line;

@@ -55,9 +55,8 @@ class OrdinaryHead implements RequestHead {
     this.socket = socket;
   }
 
-  get headersDistinct(): NodeJS.Dict<string[]> {
-    const entries = Object.entries(this.headers);
-    return Object.fromEntries(entries.map(([name, value]) => [name, [String(value)]]));
+  get rawHeaders(): string[] {
+    return Object.entries(this.headers).flatMap(([name, value]) => [name, String(value)]);
   }
 }
 

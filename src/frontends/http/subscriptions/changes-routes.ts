@@ -13,6 +13,7 @@ import { shown } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { HttpError, malformed } from '../http-error.ts';
 import { checkedName } from '../named-database.ts';
+import { headerValues } from '../request-head.ts';
 import type { Route } from '../route.ts';
 import { type Stream, subscribe } from './subscribe.ts';
 import { leaderCheck, untilCurrent } from './until-current.ts';
@@ -135,7 +136,7 @@ function parseFeedRequest({ names, query, request }: Exchange): FeedRequest {
       throw malformed(`"${name}" is given twice`);
     }
   }
-  const text = request.headersDistinct['last-event-id']?.[0] || query.get('after');
+  const text = headerValues(request, 'last-event-id')[0] || query.get('after');
   const after = text === null ? undefined : parseCursor(text);
   if (text !== null && after === undefined) {
     throw malformed(`${shown(text)} is no cursor: send the "cursor" of a line as it is`);

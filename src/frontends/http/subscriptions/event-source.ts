@@ -1,6 +1,6 @@
 import type { Exchange } from '../exchange.ts';
 import { HttpError } from '../http-error.ts';
-import type { RequestHead } from '../request-head.ts';
+import { headerValues, type RequestHead } from '../request-head.ts';
 import type { Route } from '../route.ts';
 import { acceptsEvents, errorJsonOf, eventStreamHeaders } from './line-format.ts';
 
@@ -30,7 +30,7 @@ export function withRetryableErrorsAsEvents(route: Route): Route {
  * standard, a first event without an id would make an `EventSource` forget that id, which is its
  * position in the stream.
  */
-function idFieldOf({ headersDistinct }: RequestHead): string {
-  const id = headersDistinct['last-event-id']?.[0];
+function idFieldOf(request: RequestHead): string {
+  const [id] = headerValues(request, 'last-event-id');
   return id ? `id: ${id}\n` : '';
 }
