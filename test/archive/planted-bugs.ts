@@ -5,8 +5,8 @@ import type { Plantable } from '../sim/planted-bug.ts';
  * `aims` in simulated-world.ts explains what each seed exercises.
  */
 interface ArchiveBug extends Plantable {
-  readonly test: 'deaths' | 'simulation';
-  readonly seed: number;
+  readonly test: 'continuity' | 'deaths' | 'simulation';
+  readonly seed?: number;
   /** The message of the check that must fail. */
   readonly fails: RegExp;
 }
@@ -77,9 +77,8 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
       { find: "return 'behind';", replace: "return 'continues';" },
     ],
     why: 'after directories came back from a copy, a restore mixes two histories',
-    test: 'simulation',
-    seed: 11,
-    fails: /was restored up to entry/,
+    test: 'continuity',
+    fails: /another history/,
   },
   'jumps of the clock are not stored': {
     file: 'src/archive/writing-tenure.ts',
