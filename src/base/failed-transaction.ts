@@ -9,7 +9,7 @@ import type { TransactionControl } from './sql-kinds.ts';
 
 /** A transaction that has failed with `error`. */
 export type FailedTransaction<Cause> =
-  /** It was rolled back, but the client has yet to end it. */
+  /** The transaction was rolled back, but the client has yet to end it. */
   | { readonly kind: 'aborted'; readonly savepoints: Savepoints; readonly error: Cause }
   /** It ended with a failed commit, and no statement has run since. */
   | { readonly kind: 'commitFailed'; readonly error: Cause };

@@ -1,7 +1,7 @@
 import { leadingTokens, type TransactionControl } from '../base/sql-kinds.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
 
-/** What a statement does to the schema. Names are in upper case. */
+/** A statement's change to the schema. Names are in upper case. */
 export type SchemaChange =
   | { readonly action: 'drop'; readonly schema: string | undefined; readonly table: string }
   | { readonly action: 'rename'; readonly table: string; readonly to: string }

@@ -127,7 +127,7 @@ export type ArchiveStatus = {
   readonly isSoleWriter?: boolean;
 };
 
-/** What the cluster's archive holds. */
+/** The contents of the cluster's archive. */
 export type ArchiveContents = {
   /** The time ranges that can be restored, oldest first. */
   readonly ranges: readonly {
