@@ -21,7 +21,12 @@ function removeBinding(removed) {
 const changes = {
   nothing() {},
   'socket-handles'() {
-    binding('tcp_wrap').TCP.prototype.useUserBuffer = () => {};
+    const { prototype } = binding('tcp_wrap').TCP;
+    const { useUserBuffer } = prototype;
+    // The public `onread` option calls this before connecting, and must keep working.
+    prototype.useUserBuffer = function (buffer) {
+      if (this.fd < 0) useUserBuffer.call(this, buffer);
+    };
   },
   'direct-writes': () => removeBinding('stream_wrap'),
   'batched-reads'() {
