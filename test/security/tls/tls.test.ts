@@ -136,7 +136,8 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
   authority.write('own', renewed.texts.cert, renewed.texts.key);
   reload();
   await logged('"audit":"certificates changed","name":"renewed"');
-  t.equal(daemon.log().match(/"certificates changed"/g)?.length, 1, 'only this reload took effect');
+  const changes = daemon.log().match(/"audit":"certificates changed"/g);
+  t.equal(changes?.length, 1, 'only this reload took effect');
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
