@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
+import { freePort } from '../support/ports.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
 const execute = promisify(execFile);
@@ -10,6 +12,11 @@ const execute = promisify(execFile);
 // test/plan.ts runs this file on the oldest supported Node.js and on the one that we ship.
 // biome-ignore lint/style/noProcessEnv: the servers inherit this, and warn of future deprecations
 process.env.NODE_PENDING_DEPRECATION = '1';
+
+t.test('every release of Node.js reserves a test port under the same name', async (t) => {
+  const name = `@dqlited-test-port-${await freePort()}`.padEnd(108, '@');
+  t.ok(readFileSync('/proc/net/unix', 'utf8').includes(` ${name}\n`));
+});
 
 t.test(`three servers run and stop on Node.js ${process.version}`, async (t) => {
   const cluster = await TestCluster.of(t, 3);

@@ -48,6 +48,11 @@ export function isFree(port: number): Promise<boolean> {
   });
 }
 
+/**
+ * The size of `sun_path`. Node.js 20 pads an abstract name to this length, and later releases do
+ * not, so tests on different releases see each other's reservations only if the names are padded.
+ */
+const SOCKET_NAME_BYTES = 108;
 const RESERVED_PORTS = 64;
 const reservations: Server[] = [];
 
@@ -60,7 +65,7 @@ function reserve(port: number): Promise<boolean> {
   const reservation = createServer().unref();
   return new Promise((resolve) => {
     reservation.once('error', () => resolve(false));
-    reservation.listen(`\0dqlited-test-port-${port}`, () => {
+    reservation.listen(`\0dqlited-test-port-${port}`.padEnd(SOCKET_NAME_BYTES, '\0'), () => {
       reservations.push(reservation);
       if (reservations.length > RESERVED_PORTS) reservations.shift()?.close();
       resolve(true);
