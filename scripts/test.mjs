@@ -154,7 +154,7 @@ function plannedFiles(folder) {
  */
 function runsNightly(file) {
   if (plan.runsNightly(file)) return true;
-  return /\bnightly(Only\b|: \d)/.test(readFileSync(join(root, file), 'utf8'));
+  return /\bnightly(Only\b|: \w)/.test(readFileSync(join(root, file), 'utf8'));
 }
 
 /**
