@@ -3,7 +3,7 @@ import type { Value } from '../protocol/values.ts';
 import { isNull, lengthOf, textOf } from './cells.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from './long-text.ts';
 import type { RowPrinter, RowTarget } from './row-printer.ts';
-import { loadTextWidth, MEASURED_LENGTH, simpleWidth, type TextWidth } from './text-width.ts';
+import { MEASURED_LENGTH, simpleWidth, textWidth } from './text-width.ts';
 
 /**
  * Rows are buffered up to either of these limits to compute the column widths. Later rows are
@@ -27,7 +27,6 @@ export class TablePrinter implements RowPrinter {
   #waiting: (readonly Cell[])[] = [];
   #waitingCharacters = 0;
   #widths: number[] | undefined;
-  #widthOf: TextWidth | undefined;
 
   constructor(target: RowTarget) {
     this.#target = target;
@@ -63,10 +62,9 @@ export class TablePrinter implements RowPrinter {
   }
 
   async #measure(text: string): Promise<number> {
-    this.#widthOf ??= await loadTextWidth();
     // Yield to other work, because a row may have thousands of cells to measure.
     await this.#target.write('');
-    return this.#widthOf(text);
+    return textWidth(text);
   }
 
   async #flush(): Promise<void> {

@@ -1,5 +1,4 @@
-/** Returns the number of terminal columns that a string occupies. */
-export type TextWidth = (text: string) => number;
+import { loadStringWidth } from './load-string-width.cjs';
 
 /**
  * The number of characters at the start of a string whose display width is measured. Each further
@@ -17,18 +16,19 @@ const otherCharacter = /[^ -~\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482]/;
 
 /**
  * Returns the width of a string whose characters are all one column wide. Returns undefined for
- * other strings, which need `loadTextWidth`.
+ * other strings, which need `textWidth`.
  */
 export function simpleWidth(text: string): number | undefined {
   return otherCharacter.test(text.slice(0, MEASURED_LENGTH)) ? undefined : text.length;
 }
 
 /**
- * Loads a width function that supports all scripts. Its library costs 50 ms and 4 MB to load, so
- * call this only when a string needs it.
+ * Returns the number of terminal columns that a string occupies. The library for other scripts
+ * costs 50 ms and 4 MB to load, so it is loaded only when a string needs it.
  */
-export async function loadTextWidth(): Promise<TextWidth> {
-  const { default: stringWidth } = await import('string-width');
-  return (text) =>
-    stringWidth(text.slice(0, MEASURED_LENGTH)) + Math.max(0, text.length - MEASURED_LENGTH);
+export function textWidth(text: string): number {
+  return (
+    simpleWidth(text) ??
+    loadStringWidth()(text.slice(0, MEASURED_LENGTH)) + Math.max(0, text.length - MEASURED_LENGTH)
+  );
 }

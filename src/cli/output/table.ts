@@ -1,5 +1,5 @@
-import stringWidth from 'string-width';
 import { escaped } from '../../base/terminal-text.ts';
+import { textWidth } from '../../formats/text-width.ts';
 
 /**
  * Renders a table with aligned columns and a trailing newline. Control characters in the cells are
@@ -8,11 +8,11 @@ import { escaped } from '../../base/terminal-text.ts';
 export function textTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const all = [header, ...rows.map((row) => row.map(escaped))];
   const widths = header.map((_, i) =>
-    all.reduce((most, row) => Math.max(most, stringWidth(row[i] ?? '')), 0),
+    all.reduce((most, row) => Math.max(most, textWidth(row[i] ?? '')), 0),
   );
   const lines = all.map((row) =>
     row
-      .map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - stringWidth(cell)))
+      .map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - textWidth(cell)))
       .join('  ')
       .trimEnd(),
   );
