@@ -180,6 +180,64 @@ const nightlyFiles = [
 ];
 
 /**
+ * Nightly files that are in one of every `FREQUENT_PERIOD` shares, instead of in a single one. Each
+ * is short enough for `.ci/run`, but together they would exceed its budget.
+ */
+const frequentFiles = [
+  'archive/deaths',
+  'archive/operator',
+  'archive/planted-bugs',
+  'archive/timelines',
+  'archive/large-copies',
+  'docs/commands',
+  'docs/runbooks',
+  'durability/large-database',
+  'durability/large-import',
+  'durability/larger-than-memory',
+  'durability/memory-limit',
+  'durability/scrub',
+  'durability/slow-disk',
+  'durability/whole-tables',
+  'interop/certificates',
+  'interop/drizzle',
+  'interop/guestbook',
+  'interop/knex',
+  'interop/kysely',
+  'interop/shared-list',
+  'interop/snippets',
+  'mixed/directories',
+  'mixed/reserved-ids',
+  'compat/cluster-replay',
+  'multi-server/away',
+  'multi-server/conditions',
+  'multi-server/console-data',
+  'multi-server/members',
+  'multi-server/prometheus',
+  'multi-server/recover',
+  'multi-server/replacement',
+  'multi-server/tls',
+  'multi-server/tracing',
+  'multi-server/witness',
+  'cli/database-settings',
+  'cli/demo',
+  'cli/import',
+  'cli/packages',
+  'cli/table-import/guesses',
+  'gateway/planted-bugs',
+  'hostile/endless',
+  'judge/race',
+  'live/cluster',
+  'operations/settings/setting-spellings',
+  'runtime/fallbacks',
+  'security/access/tokens',
+  'security/credential-lifetime',
+  'server/larger-transactions',
+  'sql/engines',
+  'storage/quick-start',
+];
+export const FREQUENT_PERIOD = 4;
+
+/**
  * Files that also run in `.ci/nightly`, where they use a real S3 server. Files that use
  * `nightlyOnly` or a `nightly` setting need not be listed, because the runner detects them
  * automatically.
@@ -285,6 +343,7 @@ export const plannedPaths = [
   ...shortFiles,
   ...filesThatRunAlone,
   ...nightlyFiles,
+  ...frequentFiles,
   ...filesExtendedNightly,
   ...Object.keys(longestNightlyFiles),
   ...filesThatDependOnNode,
@@ -323,12 +382,12 @@ export function isLong(file: string): boolean {
   return isNightlyOnly(file) || (isIn(longFiles, file) && !isIn(shortFiles, file));
 }
 
-/** Whether the file runs only in `.ci/nightly`, and not in `.ci/run`. */
+/** Whether `.ci/run` omits the file, unless it is in the commit's share. */
 export function isNightlyOnly(file: string): boolean {
-  return isIn(nightlyFiles, file);
+  return isIn(nightlyFiles, file) || isIn(frequentFiles, file);
 }
 
-/** Whether `nightlyFiles` or `filesExtendedNightly` assigns the file to `.ci/nightly`. */
+/** Whether the plan assigns the file to `.ci/nightly`. */
 export function runsNightly(file: string): boolean {
   return isNightlyOnly(file) || isIn(filesExtendedNightly, file);
 }
@@ -359,11 +418,15 @@ export function nightlyParts(file: string): string[] {
 export function nightlyShare(files: readonly string[], commit: string): string[] {
   const share = Number.parseInt(commit.slice(0, 8), 16) % NIGHTLY_SHARES;
   const isLongest = (file: string): boolean => isIn(Object.keys(longestNightlyFiles), file);
+  const isFrequent = (file: string): boolean => isIn(frequentFiles, file);
   const ordered = [
     ...files.filter(isLongest).flatMap(nightlyParts),
-    ...files.filter((file) => !isLongest(file)),
+    ...files.filter((file) => !isLongest(file) && !isFrequent(file)),
   ];
-  return ordered.filter((_, index) => index % NIGHTLY_SHARES === share);
+  return [
+    ...ordered.filter((_, index) => index % NIGHTLY_SHARES === share),
+    ...files.filter(isFrequent).filter((_, index) => (index - share) % FREQUENT_PERIOD === 0),
+  ];
 }
 
 /** Whether CI runs the file on both the oldest supported Node.js and the one that we ship. */

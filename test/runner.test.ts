@@ -5,7 +5,14 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { OLDEST_NODE, SHIPPED_NODE } from '../scripts/node-releases.mjs';
 import { headCommit, recordRun, releaseObstacle } from '../scripts/passed-runs.mjs';
-import { NIGHTLY_SHARES, names, nightlyParts, nightlyShare, plannedPaths } from './plan.ts';
+import {
+  FREQUENT_PERIOD,
+  NIGHTLY_SHARES,
+  names,
+  nightlyParts,
+  nightlyShare,
+  plannedPaths,
+} from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -104,6 +111,13 @@ t.test('each part of a nightly file is in exactly one share', async (t) => {
   );
   t.strictSame(shares.flat().sort(), files.flatMap(nightlyParts).sort());
   t.ok(shares.every((share) => share.length > 0));
+});
+
+t.test('the frequent files take turns', async (t) => {
+  const files = ['test/docs/commands.test.ts', 'test/docs/runbooks.test.ts'];
+  const shares = Array.from({ length: FREQUENT_PERIOD }, (_, i) => nightlyShare(files, `a${i}`));
+  t.strictSame(shares.flat().sort(), files);
+  t.ok(shares.every((share) => share.length <= 1));
 });
 
 t.test('a release needs a commit that has passed both complete runs', async (t) => {
