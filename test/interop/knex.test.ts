@@ -39,5 +39,12 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
     }),
     { message: 'mine' },
   );
+  for (const mode of ['ABORT', 'ROLLBACK']) {
+    const texts = [`INSERT OR ${mode} INTO notes VALUES (1, '')`, 'DELETE FROM notes'];
+    await t.rejects(
+      db.transaction((tx) => Promise.all(texts.map((text) => tx.raw(text)))),
+      /UNIQUE/,
+    );
+  }
   t.strictSame(await db('notes').pluck('text'), ['b', 'c']);
 });

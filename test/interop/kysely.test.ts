@@ -57,6 +57,29 @@ t.test('Kysely works on a cluster', async (t) => {
     t.equal(changed.numUpdatedRows, 1n);
   });
 
+  await t.test('queries that are queued behind a failure do not commit', async (t) => {
+    for (const mode of ['ABORT', 'ROLLBACK']) {
+      for (const hasSession of [false, true]) {
+        const insert = "INSERT INTO notes (text) VALUES ('late')";
+        const texts = [`INSERT OR ${mode} INTO notes VALUES (1, '')`, insert, insert, insert];
+        await kysely.connection().execute(async (db) => {
+          if (hasSession) await sql`PRAGMA recursive_triggers = ON`.execute(db);
+          let queries = [];
+          const failing = db.transaction().execute((tx) => {
+            queries = texts.map((text) => sql.raw(text).execute(tx));
+            return Promise.all(queries);
+          });
+          await t.rejects(failing, /UNIQUE/);
+          await Promise.allSettled(queries);
+        });
+        const { numAffectedRows } = await sql`DELETE FROM notes WHERE text = 'late'`.execute(
+          kysely,
+        );
+        t.equal(numAffectedRows, 0n, `${mode}, session: ${hasSession}`);
+      }
+    }
+  });
+
   await t.test('a setting lasts as long as its connection', async (t) => {
     const on = await kysely.connection().execute(async (db) => {
       await sql`PRAGMA recursive_triggers = ON`.execute(db);

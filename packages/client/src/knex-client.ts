@@ -29,6 +29,9 @@ interface Connection extends ReservedSession {
 /** The connections whose BEGIN is being deferred until the transaction's first statement. */
 const beginning = new WeakSet<Connection>();
 
+/** The transactions that Knex has yet to end, with the error that made SQLite roll one back. */
+const transactions = new WeakMap<Connection, { rolledBackBy?: unknown }>();
+
 // biome-ignore lint/suspicious/noExplicitAny: Knex has no type for its clients
 type AnyClass = new (...values: any[]) => any;
 
@@ -105,15 +108,37 @@ async function run(
     beginning.add(connection);
     return nothing;
   }
+  const isEnd = sql === 'COMMIT;' || sql === 'ROLLBACK';
   if (beginning.has(connection)) {
-    const isEnd = sql === 'COMMIT;' || sql === 'ROLLBACK';
     // Remove the connection from `beginning` only after BEGIN has succeeded. If BEGIN fails, no
     // transaction is open on the server, so the ROLLBACK that follows must not be sent.
     if (!isEnd) await connection.run('BEGIN IMMEDIATE');
     beginning.delete(connection);
     if (isEnd) return nothing;
+    transactions.set(connection, {});
   }
-  return connection.run(sql, values);
+  const transaction = transactions.get(connection);
+  if (isEnd) transactions.delete(connection);
+  // Statements that were queued behind the failure would commit one by one.
+  if (transaction?.rolledBackBy !== undefined) {
+    if (sql === 'ROLLBACK') return nothing;
+    throw transaction.rolledBackBy;
+  }
+  try {
+    return await connection.run(sql, values);
+  } catch (error) {
+    if (transaction !== undefined && !isEnd && (await isInAutocommit(connection)))
+      transaction.rolledBackBy = error;
+    throw error;
+  }
+}
+
+/** The SELECT fails in a transaction that the server has aborted, and the BEGIN in an open one. */
+function isInAutocommit(connection: Connection): Promise<boolean> {
+  return connection.exec('SELECT 1 WHERE 0; BEGIN; ROLLBACK').then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Knex stores dates as numbers in SQLite. */

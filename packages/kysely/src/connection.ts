@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { CompiledQuery, type DatabaseConnection, type QueryResult } from 'kysely';
 import type { DqliteDatabase, Parameter, Queries, RunResult, Session } from './database.ts';
 
@@ -33,6 +34,8 @@ export class DqliteConnection implements DatabaseConnection {
   readonly #database: DqliteDatabase;
   #open: Open | undefined;
   #session: Session | undefined;
+  /** The session's transaction, with the error that made SQLite roll it back. */
+  #sessionTransaction: { rolledBackBy?: unknown } | undefined;
   /** Resolves when the last queued query of the transaction or session completes. */
   #lastEnd: Promise<void> = Promise.resolve();
 
@@ -52,6 +55,7 @@ export class DqliteConnection implements DatabaseConnection {
         await this.#end('commit');
         return { rows: [] };
       case control.rollback:
+        await this.#drain();
         await this.#end('rollBack').catch((error) => {
           if (error !== rolledBack) throw error;
         });
@@ -94,10 +98,39 @@ export class DqliteConnection implements DatabaseConnection {
     });
     try {
       await before;
-      return await this.#queries.run<R>(sql, values);
+      return await this.#runUnlessRolledBack<R>(sql, values);
     } finally {
       end();
     }
+  }
+
+  /** Keeps the rest of a session's transaction from committing after ON CONFLICT ROLLBACK. */
+  async #runUnlessRolledBack<R extends object>(
+    sql: string,
+    values: Parameter[],
+  ): Promise<RunResult<R>> {
+    const transaction = this.#sessionTransaction;
+    if (transaction?.rolledBackBy !== undefined) throw transaction.rolledBackBy;
+    try {
+      return await this.#queries.run<R>(sql, values);
+    } catch (error) {
+      if (transaction !== undefined && (await isInAutocommit(this.#queries)))
+        transaction.rolledBackBy = error;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until no more queries arrive. When one query of a `Promise.all` fails, Kysely rolls back
+   * while the others are still in its own queue. After the rollback, they would commit one by one.
+   */
+  async #drain(): Promise<void> {
+    let last: Promise<void>;
+    do {
+      last = this.#lastEnd;
+      await last;
+      await setImmediate();
+    } while (last !== this.#lastEnd);
   }
 
   async *streamQuery<R>(
@@ -117,6 +150,7 @@ export class DqliteConnection implements DatabaseConnection {
   async #begin(mode: 'immediate' | 'deferred'): Promise<void> {
     if (this.#session !== undefined) {
       await this.#session.run(mode === 'deferred' ? 'BEGIN' : 'BEGIN IMMEDIATE', []);
+      this.#sessionTransaction = {};
       return;
     }
     await new Promise<void>((begun, failed) => {
@@ -144,6 +178,7 @@ export class DqliteConnection implements DatabaseConnection {
   async #end(ending: Ending): Promise<void> {
     const open = this.#open;
     this.#open = undefined;
+    this.#sessionTransaction = undefined;
     if (open === undefined) {
       await this.#session?.run(ending === 'commit' ? 'COMMIT' : 'ROLLBACK', []).catch((error) => {
         // Kysely also rolls back after a COMMIT has failed with a conflict. Ignore the resulting
@@ -157,5 +192,15 @@ export class DqliteConnection implements DatabaseConnection {
 
   get #queries(): Queries {
     return this.#open?.transaction ?? this.#session ?? this.#database;
+  }
+}
+
+/** The SELECT fails in a transaction that the server has aborted, and the BEGIN in an open one. */
+async function isInAutocommit(session: Queries): Promise<boolean> {
+  try {
+    for (const sql of ['SELECT 1', 'BEGIN', 'ROLLBACK']) await session.run(sql, []);
+    return true;
+  } catch {
+    return false;
   }
 }
