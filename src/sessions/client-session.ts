@@ -1,7 +1,14 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { type FailedTransaction, transitionAfterFailure } from '../base/failed-transaction.ts';
 import { commits as isCommit, type Savepoints, savepointsAfter } from '../base/savepoints.ts';
-import { onlyReads, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { keepChildRowsHint } from '../base/sql-hints.ts';
+import {
+  onlyReads,
+  pragmaOf,
+  type TransactionControl,
+  transactionControlOf,
+} from '../base/sql-kinds.ts';
+import { isOn } from '../base/sql-pragmas.ts';
 import { isSingle } from '../base/sql-statements.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
@@ -87,7 +94,16 @@ export class ClientSession {
   #onlyReads = false;
   /** Whether the next statement, if it is a BEGIN, takes the write lock. */
   #beginsExclusive = false;
+  /** The error of the last statement, if it made SQLite roll back the transaction. */
+  #rollbackCause: DqliteError | undefined;
+  /** The value that the client gave `PRAGMA foreign_keys`, if it has run only pragmas since. */
+  #unusedForeignKeys: boolean | undefined;
   #closed = false;
+  /**
+   * Whether the client speaks version 1 or 2 of libSQL's protocol, as `@libsql/client` does. That
+   * driver hides from the program where a connection ends, and cannot ask if a transaction is open.
+   */
+  isEarlyHrana = false;
   /**
    * The number of this client's statements that may have committed something. `runSteps` replays
    * earlier statements only if this count has not changed since they began.
@@ -163,6 +179,7 @@ export class ClientSession {
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
+    this.#rollbackCause = undefined;
     const isReadOnly = beginsReadOnly(given);
     const control = controlOf(isReadOnly ? 'BEGIN' : given);
     const action = control?.action;
@@ -178,9 +195,13 @@ export class ClientSession {
       await this.#refuseWrite(sql);
     }
     const commits = inTransaction ? isCommit(this.#savepoints, control) : mayWrite(sql);
-    const ask = (session: WireSession) => session.run(sql, parameters, reader);
+    const ask = (session: WireSession) =>
+      this.#keepsChildRows(sql)
+        ? session.run(keepChildRowsHint + sql, parameters, reader).catch(rethrowWithoutHint)
+        : session.run(sql, parameters, reader);
     try {
       const ran = await this.#ask(sql, { ask, reader, commits });
+      this.#trackForeignKeys(sql);
       this.seen = Math.max(this.seen, ran.index ?? 0);
       this.#savepoints = savepointsAfter(this.#savepoints, control);
       // Update this on every successful BEGIN, even if the client was already in a transaction,
@@ -199,10 +220,38 @@ export class ClientSession {
       if (hasEnded && (action === 'commit' || action === 'release')) {
         this.#failed = { kind: 'commitFailed', error };
       }
+      if (hasEnded && control === undefined && error instanceof DqliteError)
+        this.#rollbackCause = error;
       if (!hasEnded || action !== 'rollback' || !(await this.#replaceLostTransaction()))
         throw error;
       return this.#runOwn('ROLLBACK', reader);
     }
+  }
+
+  /**
+   * Call this after a batch or script. If it ended with one of SQLite's own rollbacks, and the driver
+   * has no way to find out, the transaction counts as aborted. The driver may have queued more of its
+   * statements, which would otherwise commit one by one.
+   */
+  abortIfRollbackUnnoticed(): void {
+    if (!this.isEarlyHrana || this.#rollbackCause === undefined) return;
+    const error = DqliteError.of('transactionAborted', this.#rollbackCause.message);
+    this.#failed ??= { kind: 'aborted', savepoints: this.#savepoints, error };
+  }
+
+  #keepsChildRows(sql: string): boolean {
+    return (
+      this.#sessions.foreignKeyRequests.covers(this.#opening, sql, this.isEarlyHrana) &&
+      !this.#state.settings.some((setting) => pragmaOf(setting)?.name === 'foreign_keys')
+    );
+  }
+
+  #trackForeignKeys(sql: string): void {
+    if (this.#state.settings.length === 0) return;
+    const pragma = pragmaOf(sql);
+    if (pragma === undefined) this.#unusedForeignKeys = undefined;
+    else if (pragma.name === 'foreign_keys' && pragma.argument !== undefined)
+      this.#unusedForeignKeys = isOn(pragma.argument);
   }
 
   /**
@@ -259,6 +308,7 @@ export class ClientSession {
   resetTo(state: SessionState, withLock = false): void {
     this.#giveBack();
     this.#beginsExclusive = withLock;
+    this.#rollbackCause = undefined;
     this.#lost = undefined;
     const { failedCommit, ...rest } = state;
     this.#failed = failedCommit && {
@@ -295,6 +345,13 @@ export class ClientSession {
   changeIdentity(identity: Identity): void {
     this.#giveBack();
     this.#opening = { database: this.#opening.database, identity };
+  }
+
+  /** Closes the session because its client is done with it. See `ForeignKeyRequests`. */
+  finish(): void {
+    if (!this.#closed && this.#unusedForeignKeys !== undefined)
+      this.#sessions.foreignKeyRequests.record(this.#opening, this.#unusedForeignKeys);
+    this.close();
   }
 
   /** Returns the underlying sessions to their pools. An open transaction is rolled back. */
@@ -500,6 +557,13 @@ export class ClientSession {
 function controlOf(sql: string): TransactionControl | undefined {
   const control = transactionControlOf(sql);
   return control !== undefined && isSingle(sql) ? control : undefined;
+}
+
+/** Makes the position of an error refer to the client's own SQL. */
+function rethrowWithoutHint(error: unknown): never {
+  if (!(error instanceof DqliteError) || error.position === undefined) throw error;
+  const { code, message, position, wire } = error;
+  throw DqliteError.restored(code, wire, message, position - keepChildRowsHint.length);
 }
 
 /**

@@ -1,4 +1,5 @@
 import { FollowerSessions } from './follower-sessions.ts';
+import { ForeignKeyRequests } from './foreign-key-requests.ts';
 import { LeaderSessions } from './leader-sessions.ts';
 import type { Links } from './links.ts';
 
@@ -7,6 +8,7 @@ export interface Sessions {
   readonly leader: LeaderSessions;
   /** Serves the reads of clients that have no session on the leader. */
   readonly follower: FollowerSessions;
+  readonly foreignKeyRequests: ForeignKeyRequests;
   readonly maxStatementBytes: number;
 }
 
@@ -15,6 +17,7 @@ export function createSessions(links: Links, maxStatementBytes: number): Session
   return {
     leader: new LeaderSessions(links),
     follower: new FollowerSessions(links),
+    foreignKeyRequests: new ForeignKeyRequests(),
     maxStatementBytes,
   };
 }

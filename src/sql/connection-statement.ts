@@ -1,6 +1,7 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
@@ -16,7 +17,7 @@ import {
   refreshSchemaAnswers,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { changeSchema } from './table-rebuild.ts';
+import { changeSchema, reloadTable } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -49,6 +50,8 @@ export class SqliteStatement implements Statement {
   readonly writesTemporaryOnly: boolean;
   readonly inserts: boolean;
   readonly table: string | undefined;
+  /** Whether the statement starts with `keepChildRowsHint`. */
+  keepsChildRows = false;
   readonly #connection: CoreConnection;
   readonly #control: TransactionControl | undefined;
   readonly #schemaChange: SchemaChange | undefined;
@@ -171,13 +174,19 @@ export class SqliteStatement implements Statement {
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
     if (this.#control !== undefined) return this.#stepControl(this.#control);
-    return this.#schemaChange === undefined
-      ? this.#step()
-      : this.#stepSchemaChange(this.#schemaChange);
+    if (this.#schemaChange !== undefined) return this.#stepSchemaChange(this.#schemaChange);
+    return this.keepsChildRows ? this.#stepReload() : this.#step();
+  }
+
+  #stepReload(): boolean {
+    // A write makes all its changes in its first step.
+    const hasStarted = this.#api().sqlite3_stmt_busy(this.#live()) !== 0;
+    if (hasStarted || this.readOnly || this.table === undefined) return this.#step();
+    return reloadTable(this.#connection, textOfName(this.table), () => this.#step());
   }
 
   #stepSchemaChange(change: SchemaChange): boolean {
-    return changeSchema(this.#connection, change, () => this.#step());
+    return changeSchema(this.#connection, change, this.keepsChildRows, () => this.#step());
   }
 
   #stepControl(control: TransactionControl): boolean {

@@ -1,5 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
+import { hasHint, keepChildRowsHint } from '../base/sql-hints.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
@@ -284,8 +285,11 @@ export class SqliteConnection implements CoreConnection {
     const answer = isPragma ? this.#firstAnswer : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
-    if (answer === undefined && !isVectorIndex)
-      return { statement: new SqliteStatement(this, pointer, isPragma), tail };
+    if (answer === undefined && !isVectorIndex) {
+      const statement = new SqliteStatement(this, pointer, isPragma);
+      statement.keepsChildRows = hasHint(sql, offset, keepChildRowsHint);
+      return { statement, tail };
+    }
     this.core.finalize(pointer);
     const text = Buffer.from(sql.subarray(offset, tail));
     const create = (): void => createVectorIndex(this, text.toString());

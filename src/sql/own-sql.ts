@@ -46,11 +46,12 @@ export function ownRows(
  * Runs several internal statements atomically, as if they were a single write by the client. Like
  * any write, they see the newest version of the database.
  */
-export function atomically(connection: CoreConnection, work: () => void): void {
+export function atomically<Result>(connection: CoreConnection, work: () => Result): Result {
   runOwn(connection, 'SAVEPOINT dqlited_own');
   try {
-    work();
+    const result = work();
     runOwn(connection, 'RELEASE dqlited_own');
+    return result;
   } catch (error) {
     // Skip the rollback if no transaction is open. After some errors, SQLite has already rolled
     // back everything, including the savepoint.

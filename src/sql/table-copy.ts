@@ -21,9 +21,15 @@ interface Table {
   readonly key: readonly string[];
 }
 
-const newerTables = `SELECT 'main', name FROM main.sqlite_master
+/**
+ * A table without a unique key, such as an archive made by CREATE TABLE … AS SELECT, cannot take
+ * the place of a parent table.
+ */
+const newerTables = `SELECT 'main', name FROM main.sqlite_master AS t
   WHERE type = 'table' AND rootpage > 0 AND name <> 'sqlite_sequence'
     AND rowid > (SELECT rowid FROM main.sqlite_master WHERE type = 'table' AND name = ?)
+    AND (EXISTS (SELECT 1 FROM pragma_table_info(t.name, 'main') WHERE pk > 0)
+      OR EXISTS (SELECT 1 FROM pragma_index_list(t.name, 'main') WHERE "unique"))
   ORDER BY rowid DESC`;
 const temporaryTables =
   "SELECT 'temp', name FROM temp.sqlite_master WHERE type = 'table' AND rootpage > 0";
@@ -43,9 +49,9 @@ export function findCopy(
   for (const [age, [schema, candidate]] of candidates.entries()) {
     const table = describe(connection, String(schema), String(candidate), original.key);
     if (isChild(connection, table, original, keys)) continue;
-    if (isScratchCopy(table, original)) return table.name;
-    if ((age === 0 && isDerived(table, original)) || holdsRows(connection, table, original))
-      return table.name;
+    // A migration may convert the values beyond recognition, but then its copy is the newest table.
+    const mayBeConverted = age === 0 && mostlyOverlap(table.columns, original.columns);
+    if (holdsRows(connection, table, original, mayBeConverted)) return table.name;
   }
   return undefined;
 }
@@ -83,26 +89,18 @@ function isChild(
   return countReferences(connection, ownKeys) > 0;
 }
 
-/** Returns true for a name such as `__new_users`, which marks a copy whatever it contains. */
-function isScratchCopy({ name }: Table, original: Table): boolean {
-  return name.startsWith('_') && name.toLowerCase().endsWith(`_${original.name.toLowerCase()}`);
-}
-
-/**
- * Returns true if `table` is named after `original` and they share most columns. This finds a copy
- * whose values were converted beyond recognition.
- */
-function isDerived(table: Table, original: Table): boolean {
-  const words = ({ name }: Table): string => `_${name.toLowerCase()}_`;
-  return words(table).includes(words(original)) && mostlyOverlap(table.columns, original.columns);
-}
-
 /**
  * Returns true if most rows of `table` are in `original`, under the same key and with mostly the
  * same values. Values are compared as text and in any column, because a migration may change the
  * type and the name of a column.
+ * @param mayBeConverted whether the same keys and number of rows suffice
  */
-function holdsRows(connection: CoreConnection, table: Table, original: Table): boolean {
+function holdsRows(
+  connection: CoreConnection,
+  table: Table,
+  original: Table,
+  mayBeConverted: boolean,
+): boolean {
   if (table.key.length === 0 || table.key.length !== original.key.length) return false;
   const keyOf = (alias: string, { key }: Table): string =>
     key.map((name) => `${alias}.${quotedName(name)}`).join();
@@ -123,9 +121,9 @@ function holdsRows(connection: CoreConnection, table: Table, original: Table): b
   );
   if (pairs.length * 2 <= originals.length) return false;
   const comparable = pairs.filter((pair) => pair.every((texts) => texts.length > 0));
-  if (comparable.length > 0) {
-    return comparable.filter((pair) => mostlyOverlap(...pair)).length * 2 > comparable.length;
-  }
+  if (comparable.filter((pair) => mostlyOverlap(...pair)).length * 2 > comparable.length)
+    return true;
+  if (comparable.length > 0 && !mayBeConverted) return false;
   // Equal keys alone say little, because most tables number their rows from 1.
   const sameSize = `SELECT (SELECT count(*) FROM ${table.sql}) = (SELECT count(*) FROM ${original.sql})`;
   return runOwn(connection, sameSize)[0]?.[0] === 1n;

@@ -6,6 +6,7 @@ import {
   type ForeignKey,
   foreignKeyError,
   foreignKeys,
+  hasDeleteActions,
 } from './foreign-keys.ts';
 import { atomically, quotedName, runOwn } from './own-sql.ts';
 import type { CommitCheck, SchemaChange } from './schema-log.ts';
@@ -18,13 +19,20 @@ import { findCopy } from './table-copy.ts';
  * another connection or inside a transaction, where the pragma has no effect. Two rules protect the
  * child rows:
  *
- * 1. A table of which a copy exists is dropped with foreign keys disabled.
+ * 1. A table is dropped with foreign keys disabled if a copy is ready to replace it, or if the
+ *    client has asked for that on another connection.
  * 2. At the commit of a transaction, it is known whether the table was really replaced. The commit
  *    fails if child rows were lost although it was, or were kept although their parents are gone.
  */
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
 const enableForeignKeys = 1002;
+
+/**
+ * Programs written for earlier releases rely on a table with one of these prefixes (Drizzle's and
+ * Alembic's) to disable foreign keys for the drop, whatever it contains. Do not add to the list.
+ */
+const scratchPrefixes = ['__new_', '_alembic_tmp_'];
 
 type Drop = Extract<SchemaChange, { action: 'drop' }>;
 
@@ -36,22 +44,21 @@ interface DropPlan {
 
 /**
  * Calls `step` to run a statement that changes the schema, under the rules above.
+ * @param keepsChildRows see `keepChildRowsHint`
  * @throws DqliteError
  */
 export function changeSchema(
   connection: CoreConnection,
   change: SchemaChange,
+  keepsChildRows: boolean,
   step: () => boolean,
 ): boolean {
   const inTransaction = !connection.autocommit;
   let plan: DropPlan = {};
   if (change.action === 'drop' && connection.holds('PRAGMA foreign_keys')) {
-    const makePlan = (): void => {
-      plan = planDrop(connection, change, inTransaction);
-    };
-    // A read outside a transaction would miss a copy that has not been replicated yet.
-    if (inTransaction) makePlan();
-    else atomically(connection, makePlan);
+    plan = onNewestVersion(connection, () =>
+      planDrop(connection, change, inTransaction, keepsChildRows),
+    );
   }
   const { check, rebuilds } = plan;
   const more = rebuilds === undefined ? step() : withoutForeignKeys(connection, step);
@@ -60,13 +67,41 @@ export function changeSchema(
   return more;
 }
 
-function planDrop(connection: CoreConnection, drop: Drop, inTransaction: boolean): DropPlan {
+/**
+ * Calls `step` to run a write to `table` that has the `keepChildRowsHint`. Foreign keys stay
+ * enabled unless they could cost child rows.
+ */
+export function reloadTable(
+  connection: CoreConnection,
+  table: string,
+  step: () => boolean,
+): boolean {
+  const cascades =
+    connection.holds('PRAGMA foreign_keys') &&
+    onNewestVersion(connection, () => hasDeleteActions(connection, table));
+  return cascades ? withoutForeignKeys(connection, step) : step();
+}
+
+/** Reads what the next write will see. A plain read would miss changes that are being replicated. */
+function onNewestVersion<Result>(connection: CoreConnection, read: () => Result): Result {
+  return connection.autocommit ? atomically(connection, read) : read();
+}
+
+function planDrop(
+  connection: CoreConnection,
+  drop: Drop,
+  inTransaction: boolean,
+  keepsChildRows: boolean,
+): DropPlan {
   const isShadowed =
     connection.hasTemporary && findTable(connection, drop.table, 'temp') !== undefined;
   const isMain = drop.schema === undefined ? !isShadowed : drop.schema === 'MAIN';
   const table = isMain ? findTable(connection, drop.table) : undefined;
   if (table === undefined) return {};
   const keys = foreignKeys(connection, table);
+  if (keys.length === 0) return {};
+  if (keepsChildRows || scratchPrefixes.some((prefix) => findTable(connection, prefix + table)))
+    return { rebuilds: table };
   if (keys.every(({ child }) => child === table)) return {};
   const copy = findCopy(connection, table, keys);
   if (copy === undefined)

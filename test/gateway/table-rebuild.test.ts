@@ -1,4 +1,5 @@
 import t from 'tap';
+import { keepChildRowsHint } from '../../src/base/sql-hints.ts';
 import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
@@ -50,7 +51,9 @@ const blog = `${users('users')}; ${posts('posts')};
   INSERT INTO users VALUES (1, 'Ann'), (2, 'Bob'); INSERT INTO posts VALUES (1, 1), (2, 2)`;
 const copy = (to, query = '* FROM users') => `${users(to)}; INSERT INTO ${to} SELECT ${query}`;
 const swap = (from, to = 'users') => `DROP TABLE ${to}; ALTER TABLE ${from} RENAME TO ${to}`;
-const converted = `${copy('x', 'id, hex(name) FROM users')}; ${swap('x')}`;
+const disguised = (to, from) =>
+  `CREATE TABLE ${to} (id INTEGER PRIMARY KEY, code); INSERT INTO ${to} SELECT id, hex(name) FROM ${from}`;
+const converted = `${disguised('x', 'users')}; ${swap('x')}`;
 const lost =
   /^failure 787 .*users was rebuilt, but DROP TABLE \w+ deleted or changed rows of posts/;
 
@@ -73,14 +76,14 @@ const migrations = {
     2,
   ],
   'converted values in a scratch table that is not the newest': [
-    `${copy('__new_users', 'id, hex(name) FROM users')}; CREATE TABLE other (x); ${swap('__new_users')}`,
+    `${copy('__new_users', 'id, hex(name) FROM users')}; CREATE TABLE other (x PRIMARY KEY); ${swap('__new_users')}`,
     2,
   ],
-  'converted values in a table that is named after the original': [
-    `${copy('_alembic_tmp_users', 'id, hex(name) FROM users')}; ${swap('_alembic_tmp_users')}`,
+  'converted values in the same columns': [
+    `${copy('x', 'id, hex(name) FROM users')}; ${swap('x')}`,
     2,
   ],
-  'converted values': [converted, lost],
+  'converted values in other columns': [converted, lost],
   'converted values, and then a rebuild of the child': [
     `${converted}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')}`,
     lost,
@@ -95,18 +98,35 @@ const migrations = {
     /posts still refers to it/,
   ],
   'the same, with converted values': [
-    `ALTER TABLE users RENAME TO x; ${copy('users', 'id, hex(name) FROM x')}; DROP TABLE x`,
+    `ALTER TABLE users RENAME TO x; ${disguised('users', 'x')}; DROP TABLE x`,
     lost,
   ],
   'a rebuild that is undone': [
     `SAVEPOINT s; ${converted}; ROLLBACK TO s; DELETE FROM posts WHERE id = 1; RELEASE s`,
     1,
   ],
-  'a plain drop': ['DROP TABLE users', 0],
-  'a drop beside an unrelated table': [
-    `${copy('tags', "id, 'tag' FROM posts")}; DROP TABLE users`,
+  'a drop after archiving': [
+    'CREATE TABLE users_archive AS SELECT * FROM users; DROP TABLE users',
     0,
   ],
+  'a drop beside a table with a similar name': [
+    `${copy('_admin_users', "7, 'Cy'")}; DROP TABLE users`,
+    0,
+  ],
+  'a table that is restored from its archive': [
+    `CREATE TABLE x AS SELECT * FROM users; DROP TABLE users; ${copy('users', '* FROM x')}`,
+    lost,
+  ],
+  'a drop with the hint': [
+    `SELECT 1 WHERE 0;${keepChildRowsHint}DROP TABLE users; ${copy('users', "id, 'Cy' FROM posts")}`,
+    2,
+  ],
+  'a REPLACE with the hint, and one without': [
+    `SELECT 1 WHERE 0;${keepChildRowsHint}REPLACE INTO users VALUES (1, 'Cy'); REPLACE INTO users VALUES (2, 'Di')`,
+    1,
+  ],
+  'a plain drop': ['DROP TABLE users', 0],
+  'a drop beside an unrelated table': [`${disguised('tags', 'users')}; DROP TABLE users`, 0],
   'a table that is emptied': [`DROP TABLE users; ${users('users')}`, 0],
   'a reset of all tables': [
     `DROP TABLE users; ${copy('users', "1, 'Cy'")}; DROP TABLE posts; ${posts('posts')}`,

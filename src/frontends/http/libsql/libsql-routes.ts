@@ -60,7 +60,10 @@ export interface LibsqlDependencies {
 export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
   const { clientMemory, limits, server } = deps.gateway.shared;
   const streams = new Streams(deps.sessions, server.id, clientMemory, limits);
-  const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, deps);
+  const pipeline =
+    (version: number) =>
+    (exchange: Exchange): Promise<void> =>
+      answerPipeline(exchange, version, streams, deps);
   const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, deps);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');
   const once = (type: 'execute' | 'batch'): Route => ({
@@ -76,8 +79,8 @@ export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
     { method: 'GET', path: '/v3', needs: 'login', handle: spoken },
     once('execute'),
     once('batch'),
-    { method: 'POST', path: '/v2/pipeline', needs: 'login', handle: pipeline },
-    { method: 'POST', path: '/v3/pipeline', needs: 'login', handle: pipeline },
+    { method: 'POST', path: '/v2/pipeline', needs: 'login', handle: pipeline(2) },
+    { method: 'POST', path: '/v3/pipeline', needs: 'login', handle: pipeline(3) },
     { method: 'POST', path: '/v3/cursor', needs: 'login', handle: cursor },
   ]);
 }
@@ -124,6 +127,7 @@ async function answerOnce(
   const body = fieldsOf(await parseJson(await exchange.body(), memory), 'the body');
   const stream = streams.take(opening, null);
   const { session } = stream;
+  session.isEarlyHrana = true;
   try {
     session.beginRequest(freshnessOf(exchange));
     const size = new AnswerSize(deps.maxAnswerBytes, memory);
@@ -131,6 +135,7 @@ async function answerOnce(
     const action = await inSlices(actionOf({ ...body, type }, stream, options));
     const text = await whileConnected(exchange, session, async () => action());
     addSeenHeader(exchange, session);
+    session.finish();
     closeStream(stream);
     await exchange.sendText(text, 'application/json');
   } catch (error) {
@@ -143,6 +148,7 @@ async function answerOnce(
 
 async function answerPipeline(
   exchange: Exchange,
+  version: number,
   streams: Streams,
   deps: LibsqlDependencies,
 ): Promise<void> {
@@ -155,6 +161,7 @@ async function answerPipeline(
   const returned = streams.untilReturned(opening, body.baton);
   if (returned !== undefined) await returned;
   const stream = streams.take(opening, body.baton);
+  stream.session.isEarlyHrana = version < 3;
   stream.session.beginRequest(accepted);
   const { memory } = exchange;
   const size = new AnswerSize(maxAnswerBytes, memory);

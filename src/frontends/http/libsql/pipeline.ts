@@ -108,6 +108,7 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
       return async () => {
         const runner = new BatchResult(session, options, steps.length);
         await runBatch(session, steps, runner);
+        session.abortIfRollbackUnnoticed();
         return enclosed('{"type":"batch","result":', runner.text(), '}');
       };
     }
@@ -115,7 +116,7 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
       const sql = sqlFrom(request, texts);
       return async () => {
         size.begin('');
-        await runScript(session, sql, memory);
+        await runScript(session, sql, memory).finally(() => session.abortIfRollbackUnnoticed());
         return '{"type":"sequence"}';
       };
     }
@@ -138,7 +139,7 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
       return () => `{"type":"get_autocommit","is_autocommit":${!session.inTransaction}}`;
     case 'close':
       stream.closed = true;
-      session.close();
+      session.finish();
       return () => '{"type":"close"}';
     default:
       throw malformed(`there is no request of the type ${shown(request.type)}`);

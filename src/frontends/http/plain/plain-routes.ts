@@ -63,12 +63,12 @@ async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<v
     const text = await whileConnected(exchange, session, () => runSeveral(request));
     addSeenHeader(exchange, session);
     // Release the session before sending, so that a slow reader doesn't hold on to it.
-    session.close();
+    session.finish();
     await exchange.sendText(text, type);
   } catch (error) {
     const failure = failureOf(error);
     throw statements.isLibsql ? withErrorField(failure) : failure;
   } finally {
-    session.close();
+    session.finish();
   }
 }

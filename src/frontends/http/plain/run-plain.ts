@@ -14,6 +14,10 @@ import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
 import { planScript } from './script-plan.ts';
 import type { Statements } from './statements.ts';
 
+/** This is not an error, because programs rely on the request succeeding. */
+const loneBeginWarning =
+  'no transaction stays open after this request: send its statements and COMMIT in the same request';
+
 /** A request to the plain SQL API, with the format of its response. */
 export interface PlainRequest {
   readonly session: ClientSession;
@@ -56,7 +60,8 @@ async function runStatement(
   try {
     size.begin(statement.sql);
     const ran = await runBound(session, statement, reader);
-    await printer.end(ran);
+    const isLoneBegin = statements.count === 1 && session.inTransaction;
+    await printer.end(ran, isLoneBegin ? loneBeginWarning : undefined);
   } catch (error) {
     throw await failureOfStatement(error, statements, index);
   }

@@ -36,6 +36,8 @@ export interface HranaTarget {
   readonly database: string;
   readonly accepted: Freshness;
   readonly logIn: Upgrade['logIn'];
+  /** The negotiated subprotocol. Empty means version 1. */
+  readonly protocol: string;
 }
 
 /**
@@ -209,6 +211,7 @@ export class HranaConnection implements MessageUser {
     this.#memory.take(STREAM_BYTES);
     const { accepted, database } = this.#target;
     const session = new ClientSession(this.#deps.sessions, { database, identity });
+    session.isEarlyHrana = this.#target.protocol !== 'hrana3';
     this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfShutOut()));
   }
 

@@ -75,7 +75,7 @@ export class QueuedStream {
   /** Closes the stream after all earlier requests. An open transaction is rolled back. */
   close(): Promise<void> {
     void this.closeCursor();
-    return this.#enqueue(() => this.session.close());
+    return this.#enqueue(() => this.session.finish());
   }
 
   /** Aborts the stream and its cursors, because the client has disconnected. */

@@ -38,7 +38,12 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
       const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
         { webSocket, socket, memory, spool: deps.spool, logger },
-        (own) => new HranaConnection(own, { database, accepted, logIn }, deps),
+        (own) =>
+          new HranaConnection(
+            own,
+            { database, accepted, logIn, protocol: webSocket.protocol },
+            deps,
+          ),
       );
     });
     return messages;

@@ -1,0 +1,12 @@
+/**
+ * Put in front of a statement, this asks the leader to skip the ON DELETE actions of the table that
+ * the statement drops or writes. Unlike `PRAGMA foreign_keys`, it works inside a transaction. It is
+ * a comment, so that it follows the statement through replays, and an older leader ignores it.
+ */
+export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';
+
+/** Returns true if the statement at `offset` starts with `hint`. */
+export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
+  for (let i = 0; i < hint.length; i++) if (sql[offset + i] !== hint.charCodeAt(i)) return false;
+  return true;
+}
