@@ -121,6 +121,7 @@ const longFiles = [
   'sessions/busy-timeout',
   'sessions/failed-transactions',
   'sessions/http-sessions',
+  'sessions/separate-calls',
 ];
 
 /**
