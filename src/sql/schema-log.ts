@@ -3,6 +3,7 @@ import type { SqlText } from '../base/sql-lexer.ts';
 
 /** A statement's change to the schema. Names are in upper case. */
 export type SchemaChange =
+  | { readonly action: 'create'; readonly table: string; readonly runsQuery: boolean }
   | { readonly action: 'drop'; readonly schema: string | undefined; readonly table: string }
   | { readonly action: 'rename'; readonly table: string; readonly to: string }
   | { readonly action: 'other' };
@@ -10,17 +11,19 @@ export type SchemaChange =
 /** Throws a `DqliteError` if the transaction must not commit in its current state. */
 export type CommitCheck = () => void;
 
-/** The length of `ALTER TABLE main.a RENAME TO b`. */
-const MAX_TOKENS = 8;
+/** The length of `CREATE TEMP TABLE IF NOT EXISTS temp.a AS`. */
+const MAX_TOKENS = 10;
 
 /** Parses a CREATE, ALTER or DROP statement. Returns undefined for any other statement. */
 export function schemaChangeOf(sql: SqlText): SchemaChange | undefined {
-  const [verb, object, ...rest] = leadingTokens(sql, MAX_TOKENS);
+  const [verb, ...rest] = leadingTokens(sql, MAX_TOKENS);
   if (verb !== 'CREATE' && verb !== 'ALTER' && verb !== 'DROP') return undefined;
-  if (verb === 'CREATE' || object !== 'TABLE') return { action: 'other' };
-  if (rest[0] === 'IF' && rest[1] === 'EXISTS') rest.splice(0, 2);
+  if (rest[0] === 'TEMP' || rest[0] === 'TEMPORARY') rest.shift();
+  if (rest.shift() !== 'TABLE') return { action: 'other' };
+  if (rest[0] === 'IF') rest.splice(0, rest.indexOf('EXISTS') + 1);
   const schema = rest[1] === '.' ? rest.splice(0, 2)[0] : undefined;
   const [table = '', first, second, to = ''] = rest;
+  if (verb === 'CREATE') return { action: 'create', table, runsQuery: first === 'AS' };
   if (verb === 'DROP') return { action: 'drop', schema, table };
   return first === 'RENAME' && second === 'TO'
     ? { action: 'rename', table, to }

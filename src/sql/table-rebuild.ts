@@ -159,7 +159,8 @@ function lostRowsCheck(
     const later = schemaLog.changes.slice(start);
     const remaining = foreignKeys(connection, table);
     for (const [child, references] of before) {
-      if (discards(later, child) || count(remaining, child) >= references) continue;
+      const isGone = findTable(connection, child) === undefined;
+      if (discards(later, child, isGone) || count(remaining, child) >= references) continue;
       throw foreignKeyError(
         `${replaced} was rebuilt, but DROP TABLE ${table} deleted or changed rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF before BEGIN. To discard them, delete them first`,
       );
@@ -173,10 +174,18 @@ function formerNames(changes: readonly SchemaChange[], table: string): string[] 
   );
 }
 
-/** Returns true if the changes drop a table without putting a copy in its place. */
-function discards(changes: readonly SchemaChange[], table: string): boolean {
-  const isDropped = changes.some((one) => one.action === 'drop' && isSameName(one.table, table));
-  return isDropped && formerNames(changes, table).length === 0;
+/**
+ * Returns true if the changes drop a table, and neither put a copy in its place nor refill it from one.
+ * @param isGone whether no table has its name any more
+ */
+function discards(changes: readonly SchemaChange[], table: string, isGone: boolean): boolean {
+  const dropOf = (name: string): number =>
+    changes.findLastIndex((one) => one.action === 'drop' && isSameName(one.table, name));
+  const dropped = dropOf(table);
+  if (dropped < 0 || formerNames(changes, table).length > 0) return false;
+  const mayBeCopy = (one: SchemaChange): boolean =>
+    one.action === 'create' && (one.runsQuery || dropOf(one.table) > dropped);
+  return isGone || !changes.slice(0, dropped).some(mayBeCopy);
 }
 
 /** Returns the name of an ordinary table as the schema spells it. */

@@ -88,6 +88,16 @@ const migrations = {
     `${converted}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')}`,
     lost,
   ],
+  'a child that is copied out and back after the loss': [
+    `${converted}; CREATE TEMP TABLE IF NOT EXISTS y (id, user); INSERT INTO y SELECT * FROM posts;
+      DROP TABLE posts; ${posts('posts')}; INSERT INTO posts SELECT * FROM y; DROP TABLE y`,
+    lost,
+  ],
+  'the same, through a copy that stays': [
+    `${converted}; CREATE TABLE y AS SELECT * FROM posts;
+      DROP TABLE posts; ${posts('posts')}; INSERT INTO posts SELECT * FROM y`,
+    lost,
+  ],
   'rows that the client holds': [`DROP TABLE users; ${copy('users', "1, 'Ann'")}`, lost],
   'a partial copy': [
     `${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
