@@ -121,8 +121,8 @@ export class DqliteConnection implements DatabaseConnection {
   }
 
   /**
-   * Waits until no more queries arrive. When one query of a `Promise.all` fails, Kysely rolls back
-   * while the others are still in its own queue. After the rollback, they would commit one by one.
+   * Waits until no more queries arrive. When one query of a `Promise.all` fails, Kysely 0.28.0 rolls
+   * back while the others are still in its own queue. They would then commit one by one.
    */
   async #drain(): Promise<void> {
     let last: Promise<void>;
