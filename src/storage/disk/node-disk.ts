@@ -41,10 +41,11 @@ export class NodeDisk implements Disk {
 
   async openLog(path: string): Promise<LogFile> {
     const descriptor = await openDescriptor(path, fs.constants.O_WRONLY | fs.constants.O_DSYNC);
-    return {
-      writeDurably: (source, offset) => writeFully(path, descriptor, source, offset),
-      close: () => closeDescriptor(path, descriptor),
-    };
+    const { close, sync, write } = writable(path, descriptor);
+    if (process.platform !== 'darwin') return { writeDurably: write, close };
+    // On macOS, O_DSYNC leaves the data in the drive's cache. libuv's fsync flushes that cache with
+    // F_FULLFSYNC.
+    return { writeDurably: (source, offset) => write(source, offset).then(sync), close };
   }
 
   allocate(sizeBytes: number): Buffer {
