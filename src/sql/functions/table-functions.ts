@@ -3,6 +3,7 @@ import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import type { SqlValue } from '../own-sql.ts';
 import { Call, type Calls } from './call.ts';
+import { type ColumnRange, rangeOf, side, sidesByOperator } from './column-range.ts';
 
 /** A table-valued function with one column. */
 export interface TableFunction {
@@ -12,13 +13,18 @@ export interface TableFunction {
   readonly parameters: readonly string[];
   /** The number of leading parameters that are required. */
   readonly required: number;
+  /**
+   * The index of the parameter without which a scan is practically endless. If it is set, `scan` is
+   * told the range of values that the query can use.
+   */
+  readonly endParameter?: number;
   /** Reads a supplied argument as the type that the function expects. */
   argument(call: Call, index: number): SqlValue;
   /**
    * Starts a scan. Omitted arguments are undefined.
    * @throws DqliteError
    */
-  scan(args: readonly (SqlValue | undefined)[], call: Call): Scan;
+  scan(args: readonly (SqlValue | undefined)[], call: Call, range: ColumnRange): Scan;
 }
 
 /** The result of a table-valued function. */
@@ -27,6 +33,8 @@ interface Scan {
   readonly rows: Iterator<SqlValue>;
   /** The values of the hidden columns. */
   readonly hidden: readonly (SqlValue | undefined)[];
+  /** The number of rows before the range. They count toward the rowid. */
+  readonly skipped?: bigint;
 }
 
 // The layouts of the structures in https://www.sqlite.org/vtab.html, with 4-byte pointers.
@@ -57,6 +65,9 @@ const planLayout = {
 const constraintLayout = { bytes: 12, columnAt: 0, operatorAt: 4, usableAt: 5 } as const;
 const usageLayout = { bytes: 8, argumentAt: 0, omitAt: 4 } as const;
 const equals = 2;
+/** The plan number has room for this many conditions on the column. */
+const maxBounds = 12;
+const endlessCost = 2 ** 32;
 /** SQLITE_VTAB_INNOCUOUS lets views and triggers use the function even without `trusted_schema`. */
 const innocuous = 2;
 /** SQLITE_CONSTRAINT, which xBestIndex returns to make SQLite choose a different join order. */
@@ -125,7 +136,8 @@ export class TableFunctions {
         return resultCode.ok;
       },
       xRowid: (cursor, target) => {
-        memory.view.setBigInt64(target, BigInt(found(this.#cursors, cursor).rowNumber), true);
+        const { rowNumber, scan } = found(this.#cursors, cursor);
+        memory.view.setBigInt64(target, BigInt(rowNumber) + (scan.skipped ?? 0n), true);
         return resultCode.ok;
       },
     };
@@ -165,11 +177,12 @@ export class TableFunctions {
 
   /**
    * Implements xBestIndex by claiming the arguments, which SQLite presents as constraints on the
-   * hidden columns. The plan number has one bit set for each supplied argument.
+   * hidden columns. The plan number has one bit set for each supplied argument, followed by the
+   * `side` bits of each condition on the column. SQLite still checks those conditions itself.
    */
   #plan(table: Table, plan: number): number {
     const { view } = this.#calls.core.build.memory;
-    const { name, parameters, required } = table.source;
+    const { endParameter, name, parameters, required } = table.source;
     const constraints = view.getUint32(plan + planLayout.constraintsAt, true);
     const usages = view.getUint32(plan + planLayout.usagesAt, true);
     const offers = Array.from(
@@ -180,6 +193,7 @@ export class TableFunctions {
           usage: usages + index * usageLayout.bytes,
           parameter: view.getInt32(at + constraintLayout.columnAt, true) - 1,
           isEquality: view.getUint8(at + constraintLayout.operatorAt) === equals,
+          sides: sidesByOperator[view.getUint8(at + constraintLayout.operatorAt)] ?? 0,
           isUsable: view.getUint8(at + constraintLayout.usableAt) !== 0,
         };
       },
@@ -198,9 +212,20 @@ export class TableFunctions {
       view.setInt32(usable.usage + usageLayout.argumentAt, ++count, true);
       view.setUint8(usable.usage + usageLayout.omitAt, 1);
     }
+    const bounds = offers.filter(
+      ({ parameter, sides }) => endParameter !== undefined && parameter === -1 && sides !== 0,
+    );
+    const usableBounds = bounds.filter(({ isUsable }) => isUsable).slice(0, maxBounds);
+    for (const [i, { sides, usage }] of usableBounds.entries()) {
+      given |= sides << (parameters.length + i * side.bitCount);
+      view.setInt32(usage + usageLayout.argumentAt, ++count, true);
+    }
     view.setInt32(plan + planLayout.numberAt, given, true);
-    // A low cost makes the function the outer loop of a join, where it runs once.
-    view.setFloat64(plan + planLayout.costAt, 1, true);
+    // A low cost makes the function the outer loop of a join, where it runs once. The exception is
+    // a scan that only a value from another table can end.
+    const ends = bounds.filter(({ sides }) => sides & side.upper);
+    const hasEnd = given & (1 << (endParameter ?? 0)) || ends.some(({ isUsable }) => isUsable);
+    view.setFloat64(plan + planLayout.costAt, ends.length > 0 && !hasEnd ? endlessCost : 1, true);
     return resultCode.ok;
   }
 
@@ -224,7 +249,7 @@ export class TableFunctions {
       const args = source.parameters.map((_, i) =>
         (given & (1 << i)) === 0 ? undefined : source.argument(call, next++),
       );
-      cursor.scan = source.scan(args, call);
+      cursor.scan = source.scan(args, call, rangeOf(call, next, given >> args.length));
     } catch (error) {
       const { code, message } = this.#calls.failureFor(error);
       return this.#fail(cursor.table, code, message);

@@ -26,6 +26,46 @@ t.test('functions agree with native SQLite beyond ASCII', { skip }, async (t) =>
   }
 });
 
+t.test('a condition on its value bounds generate_series', async (t) => {
+  const client = await new Harness().open();
+  await client.exec('CREATE TABLE t (n); INSERT INTO t VALUES (2), (1)');
+  for (const [source, expected] of [
+    ['generate_series(1) WHERE value <= 3', '1 2 3'],
+    ['generate_series(1) WHERE value IN (7, 4000000000)', '7 4000000000'],
+    ['generate_series(1) WHERE value < NULL', ''],
+    ['generate_series(1e18, 0, -5) WHERE value BETWEEN 3 AND 12', '10 5'],
+    ['generate_series(1) JOIN t ON value <= n', '1 2 1'],
+    ['t JOIN generate_series(1) ON value = n', '2 1'],
+  ]) {
+    t.equal(await client.query(`SELECT value FROM ${source}`), expected, source);
+  }
+});
+
+t.test('a bounded series has the rows that SQLite filters from the whole one', async (t) => {
+  const client = await new Harness().open();
+  const random = seededRandom(1);
+  const pick = (list) => list[random.int(0, list.length - 1)];
+  const odd = ['NULL', "'3'", "x'33'", 'CAST(3 AS TEXT)', '9e999', '-9e999', '1 << 63'];
+  const value = () => (random.int(0, 5) ? random.int(-20, 20) / 2 : pick(odd));
+  const condition = () =>
+    pick([
+      ...['<', '<=', '=', '>=', '>', '!='].map((operator) => `value ${operator} ${value()}`),
+      `value IN (${value()}, ${value()}, 3, 3.0, 3.5)`,
+      `(value, 1) < (${value()}, 2)`,
+    ]);
+  const differing = [];
+  for (let i = 0; i < 400; i++) {
+    const series = `generate_series(${pick(['-9, 9', '-8, 9, 3', '9, -9, -1', '8, -9, -4'])})`;
+    const where = `${condition()} ${pick(['AND', 'OR'])} ${condition()}`;
+    const rows = (source) =>
+      client.query(`SELECT rowid, value, stop FROM ${source} WHERE ${where} ORDER BY 1`);
+    // LIMIT keeps SQLite from pushing the conditions into the subquery.
+    const whole = `(SELECT rowid AS rowid, value, stop FROM ${series} LIMIT 99)`;
+    if ((await rows(series)) !== (await rows(whole))) differing.push(`${series} ${where}`);
+  }
+  t.same(differing, []);
+});
+
 t.test('vector_top_k returns rowids when a column has the name _rowid_', async (t) => {
   const client = await new Harness().open();
   await client.exec(`CREATE TABLE t (_rowid_, v); CREATE INDEX i ON t (libsql_vector_idx(v));
