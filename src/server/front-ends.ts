@@ -16,6 +16,7 @@ import { clientReading } from '../runtime/sockets/client-reading.ts';
 import { probeSockets } from '../runtime/sockets/probes.ts';
 import type { StartReading } from '../runtime/sockets/reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
+import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';
@@ -169,6 +170,8 @@ export class FrontEnds {
       spool: {
         openFile: () => new NodeScratchFile(config.dataDir),
         freeBytes: config.maxTemporarySize,
+        freeDiskBytes: () => freeSpaceOf(config.dataDir)?.freeBytes ?? 0,
+        freeMemoryBytes: config.maxMessageSize,
       },
       subscriptions,
       version,

@@ -12,8 +12,11 @@ interface ScratchFile {
 /** The disk space for responses that have to be complete before they can be sent. */
 export interface Spool {
   readonly openFile: () => ScratchFile;
-  /** How much more all responses together may use. */
+  /** What is left of --max-temporary-size. HTTP/1.0 bodies can make it negative. */
   freeBytes: number;
+  readonly freeDiskBytes: () => number;
+  /** The memory that is left for HTTP/1.0 bodies that do not fit on the disk. */
+  freeMemoryBytes: number;
 }
 
 /** One response's part of the spool. Its operations must not overlap, except for `close`. */
@@ -28,9 +31,12 @@ export class SpoolFile {
     this.#spool = spool;
   }
 
-  /** Resolves to false if the bytes could not be stored, for lack of space or any other reason. */
-  async append(bytes: Uint8Array): Promise<boolean> {
-    if (this.#isClosed || bytes.length > this.#spool.freeBytes) return false;
+  /**
+   * Resolves to false if the bytes could not be stored, for lack of space or any other reason.
+   * @param maxExcessBytes how far all responses together may exceed --max-temporary-size
+   */
+  async append(bytes: Uint8Array, maxExcessBytes = 0): Promise<boolean> {
+    if (this.#isClosed || bytes.length > this.#spool.freeBytes + maxExcessBytes) return false;
     const offset = this.sizeBytes;
     this.#spool.freeBytes -= bytes.length;
     this.sizeBytes += bytes.length;

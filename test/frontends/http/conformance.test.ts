@@ -13,7 +13,15 @@ t.setTimeout(300_000);
 
 const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { flags, texts } = await authority.issue('server', true);
-const daemon = await daemonFor(t, [...flags, '--tls', 'optional', '--max-temporary-size', '64MiB']);
+const daemon = await daemonFor(t, [
+  ...flags,
+  '--tls',
+  'optional',
+  '--max-temporary-size',
+  '16MiB',
+  '--max-message-size',
+  '2MiB',
+]);
 
 const head = (line, headers = '') => `${line} HTTP/1.1\r\nHost: h\r\n${headers}\r\n`;
 const http10 = (request) => request.replace('HTTP/1.1', 'HTTP/1.0');
@@ -147,7 +155,9 @@ function curl(version, sql) {
 t.test('curl takes no failed export for a complete one', async (t) => {
   t.same(await curl('--http1.1', failing), ['200', 18]);
   t.same(await curl('--http1.0', failing), ['400', 0]);
-  t.same(await curl('--http1.0', rows('zeroblob(100000)', 1e9)), ['507', 0]);
-  t.same(await curl('--http1.0', rows('zeroblob(100000)', 10)), ['200', 0], 'the space is freed');
+});
+
+t.test('an HTTP/1.0 response may exceed --max-temporary-size', async (t) => {
+  t.same(await curl('--http1.0', rows('zeroblob(100000)', 200)), ['200', 0]);
   t.same(errorLines(daemon), []);
 });

@@ -101,7 +101,12 @@ export class EchoServer {
       limits: { maxStalledQueryMs: STALL_MS },
       maxBodyBytes: MAX_BODY_BYTES,
       memory: new ClientMemory(2 * MAX_BODY_BYTES, new VirtualClock(), [], () => {}),
-      spool: { openFile: () => new NodeScratchFile(tmpdir()), freeBytes: MAX_BODY_BYTES },
+      spool: {
+        openFile: () => new NodeScratchFile(tmpdir()),
+        freeBytes: MAX_BODY_BYTES,
+        freeDiskBytes: () => 0,
+        freeMemoryBytes: 0,
+      },
       site: { hosts: [], origins: ['http://listed'] },
       logger,
     });
