@@ -35,6 +35,8 @@ export interface DiskRaftStoreOptions {
   readonly committedIndex?: number | undefined;
   /** Whether to maintain the file `appended`, which reveals the loss of the newest segment. */
   readonly keepsAppendNote?: boolean;
+  /** Whether to maintain the file `reserve`, which lets a server start on a full disk. */
+  readonly keepsReserve?: boolean;
   /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes?: number;
   /** The number of zeroed segments to keep ready. */

@@ -1,5 +1,7 @@
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdirSync, readdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { startDaemon } from '../support/daemon.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
@@ -87,14 +89,45 @@ t.test('a write that cannot finish has an unknown outcome, and holds up no reade
   t.match(await post('SELECT count(*) AS n FROM t'), { text: /^n\s+6001\s*$/ });
 });
 
-for (const end of ['stop', 'kill'] as const) {
-  t.test(`a server that restarts on a full disk after a ${end} serves reads`, async (t) => {
+t.test('HTTP/1.0 responses continue in memory when the disk is full', async (t) => {
+  const server = await serverFor(t, ['--max-message-size', '4MiB', '--max-temporary-size', '8MiB']);
+  if (server === undefined) return;
+  const { daemon, filler, post } = server;
+  const query = (count) => `SELECT value, zeroblob(50000) FROM generate_series(1, ${count})`;
+  const curl = async (count) => {
+    const url = `http://${daemon.address}/app?format=csv`;
+    const args = ['-s', '--noproxy', '*', '--http1.0', '-w', '%{http_code}', '-d', query(count)];
+    return (await promisify(execFile)('curl', [...args, url], { maxBuffer: 1e8 })).stdout;
+  };
+  const isWhole = async (count) => (await curl(count)) === `${(await post(query(count))).text}200`;
+  t.match(await curl(1e9), /no room.*use HTTP\/1.1.*507$/s, 'an endless response is refused');
+  t.match(await post(rows(1, 10)), { status: 200 });
+  await until(
+    () => isWhole(100),
+    () => 'the disk space is released',
+  );
+  await until(
+    () => statfsSync(server.directory).bavail * 4096 > 40 * 2 ** 20,
+    () => 'the scratch files are gone',
+  );
+  fill(filler);
+  t.match(await curl(50), /507$/);
+  for (const round of [1, 2]) t.ok(await isWhole(30), `response ${round} is whole`);
+});
+
+for (const [end, when] of [
+  ['stop', 'before'],
+  ['kill', 'before'],
+  ['stop', 'after'],
+] as const) {
+  t.test(`a server whose disk fills ${when} a ${end} restarts and serves reads`, async (t) => {
     const server = await serverFor(t);
     if (server === undefined) return;
     const { daemon, directory, filler, post } = server;
     await post(rows(3, 10));
-    fill(filler);
+    if (when === 'before') fill(filler);
     await daemon[end]();
+    if (when === 'after') fill(filler);
     // Another program takes whatever space the server has released.
     fill(`${filler}-2`);
     const again = await startDaemon({ directory, port: daemon.port });

@@ -14,6 +14,8 @@ async function written() {
   await store.load();
   await store.persist(vote(2));
   for (const index of [1, 2, 3]) await store.persist(append(entry(index, 1, 40_000)));
+  // Full segments are closed in the background.
+  while ((await disk.list(directory)).includes('open-2')) await new Promise(setImmediate);
   return { disk, store };
 }
 
@@ -28,6 +30,14 @@ t.test('a lost segment is noticed without a commit note, from its first entry on
   const { disk } = await written();
   await disk.remove(`${directory}/open-3`);
   t.same(await verdicts(disk), [true, true]);
+});
+
+t.test('an open segment does not take the place of a lost closed one', async (t) => {
+  const { disk } = await written();
+  await disk.remove(`${directory}/0000000000000002-0000000000000002`);
+  const what = /position of open-3/;
+  t.match((await inspectDirectory(disk, directory)).findings, [{ severity: 'error', what }]);
+  await t.rejects(storeOn(disk, directory, options).load(), { what });
 });
 
 t.test('a missing or torn note is no loss', async (t) => {

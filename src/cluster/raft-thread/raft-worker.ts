@@ -89,6 +89,7 @@ class RaftWorker implements RaftThreadService {
       ...data.storage,
       committedIndex: committedBefore?.index,
       keepsAppendNote: true,
+      keepsReserve: true,
     };
     const store = openRaftStore(storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;

@@ -20,6 +20,8 @@ export interface SegmentsOptions {
   readonly segmentBytes: number;
   /** The number of zeroed segments to keep ready. */
   readonly spareSegments: number;
+  /** See `SpareSegments.close`. */
+  readonly keepsReserve?: boolean;
   /** The log's closed segments, in order and without gaps. */
   readonly closed: readonly ClosedSegment[];
   /** The index of the next entry. */
@@ -50,6 +52,7 @@ export class Segments {
   readonly #directory: string;
   readonly #writer: SegmentWriter;
   readonly #spares: SpareSegments;
+  readonly #keepsReserve: boolean;
   #closed: ClosedSegment[];
   #next: Index;
   /** The index of the first entry in the open segment. */
@@ -72,6 +75,7 @@ export class Segments {
       spareSegments,
       options.failed,
     );
+    this.#keepsReserve = options.keepsReserve === true;
     this.#closed = [...options.closed];
     this.#next = options.next;
     this.#currentFirst = options.next;
@@ -251,7 +255,7 @@ export class Segments {
   async close(): Promise<void> {
     this.finishCurrent();
     await this.settled();
-    await this.#spares.close();
+    await this.#spares.close(this.#keepsReserve);
     await this.#disk.syncDirectory(this.#directory);
   }
 

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { openSegmentName } from '../directory/file-names.ts';
 import type { Disk, LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
+import { keepAsReserve } from './reserve.ts';
 import type { OpenSegment } from './segment-names.ts';
 
 /**
@@ -114,14 +115,17 @@ export class SpareSegments {
   /**
    * Removes the unused segments, unless the disk is nearly full. Call `Space.giveUp` first, or this
    * may block on a full device.
+   * @param keepsReserve whether one of them becomes the reserve (see reserve.ts)
    */
-  async close(): Promise<void> {
+  async close(keepsReserve: boolean): Promise<void> {
     this.#closed = true;
     await this.#making?.catch(() => {});
     const keeps = await mustKeepSpares(this.#disk, this.#directory);
-    for (const { file, path } of this.#ready.splice(0)) {
+    for (const [i, { file, path }] of this.#ready.splice(0).entries()) {
       await file.close();
-      if (!keeps) await this.#disk.remove(path);
+      if (keeps) continue;
+      if (keepsReserve && i === 0) await keepAsReserve(this.#disk, this.#directory, path);
+      else await this.#disk.remove(path);
     }
   }
 

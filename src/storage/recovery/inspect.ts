@@ -12,7 +12,7 @@ import { checkpointName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { Finding } from './findings.ts';
-import { findMissingEnd } from './missing-end.ts';
+import { findHiddenGap, findMissingEnd } from './missing-end.ts';
 import { firstIndex, type Scan, scan } from './scan.ts';
 import type { SnapshotReport } from './scan-snapshots.ts';
 import type { SegmentReport } from './segment-scan.ts';
@@ -60,14 +60,16 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
   const { log, metadata } = found;
   const reached = findMissingEnd(found, committed?.index, appended);
   if (reached !== undefined && findings.every(({ severity }) => severity !== 'error')) {
-    findings.push({
-      severity: 'warning',
-      path: directory,
-      offset: undefined,
-      what: `the end of the log is missing: it ends at entry ${log.next - 1}, but had reached entry ${reached}`,
-      nextStep:
-        'The server fetches the entries from a leader, and does not vote until then. If it is the only voter, it starts without them, so restore the backup archive instead (`dqlited restore`)',
-    });
+    findings.push(
+      findHiddenGap(directory, found, appended) ?? {
+        severity: 'warning',
+        path: directory,
+        offset: undefined,
+        what: `the end of the log is missing: it ends at entry ${log.next - 1}, but had reached entry ${reached}`,
+        nextStep:
+          'The server fetches the entries from a leader, and does not vote until then. If it is the only voter, it starts without them, so restore the backup archive instead (`dqlited restore`)',
+      },
+    );
   }
   return {
     directory,

@@ -1,4 +1,5 @@
 import type { EntryName } from '../../protocol/log.ts';
+import { type Finding, rejoin } from './findings.ts';
 import type { Scan } from './scan.ts';
 
 /**
@@ -15,4 +16,21 @@ export function findMissingEnd(
   const appendedIndex = appended !== undefined && appended.term >= lastTerm ? appended.index : 0;
   const reached = Math.max(committedIndex ?? 0, appendedIndex);
   return reached >= log.next ? reached : undefined;
+}
+
+/**
+ * Returns an error if a segment is lost although an intact open segment remains. An open segment
+ * does not record its first index, so its entries would be replayed in place of the lost ones.
+ */
+export function findHiddenGap(
+  directory: string,
+  found: Scan,
+  appended: EntryName | undefined,
+): Finding | undefined {
+  if (findMissingEnd(found, undefined, appended) === undefined) return undefined;
+  const open = found.log.segments.filter(({ kind }) => kind === 'open');
+  const written = open.find(({ entries }) => entries !== undefined);
+  if (written === undefined || open.some(({ end }) => end === 'damaged')) return undefined;
+  const what = `a segment is missing, so the position of ${written.name} in the log is unknown`;
+  return { severity: 'error', path: directory, offset: undefined, what, nextStep: rejoin };
 }

@@ -5,12 +5,13 @@ import { readAppendNote } from '../directory/append-note.ts';
 import { syncMetadata } from '../directory/metadata.ts';
 import { markUnadmitted, unadmittedName } from '../directory/unadmitted.ts';
 import { blockBytes } from '../disk/disk.ts';
-import { StorageError } from '../errors.ts';
+import { DiskFullError, StorageError } from '../errors.ts';
+import { useReserve } from '../log/reserve.ts';
 import { openSegments } from '../log/segment-names.ts';
 import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
-import { findMissingEnd } from './missing-end.ts';
+import { findHiddenGap, findMissingEnd } from './missing-end.ts';
 import { bytesBefore, mostBytesBefore } from './needed-segments.ts';
 import { applyRepairs, nanosecondsOf } from './repair.ts';
 import { type Scan, type ScanOptions, scan } from './scan.ts';
@@ -37,6 +38,12 @@ export async function recover(
   onSnapshot?: (snapshot: Snapshot) => void,
 ): Promise<Recovered> {
   const { clock, directory, disk, logger } = store;
+  if (store.keepsReserve && (await mustKeepSpares(disk, directory))) {
+    await useReserve(disk, directory).catch((error: unknown) => {
+      // Some file systems need free space even for a rename.
+      if (!(error instanceof DiskFullError)) throw error;
+    });
+  }
   const names = await makeVisibleDurable(store);
   // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
   let quick: Promise<Scan | undefined> | undefined;
@@ -58,6 +65,8 @@ export async function recover(
   const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store, losesEntries));
   const { committedIndex } = store;
   const appended = await readAppendNote(disk, directory, names);
+  const gap = findHiddenGap(directory, found, appended);
+  if (gap) throw new StorageError(gap.path, gap.offset, gap.what, gap.nextStep);
   const reachedIndex = findMissingEnd(found, committedIndex, appended);
   if (reachedIndex !== undefined) {
     logger.warn({ reachedIndex, lastIndex: found.log.next - 1 }, 'the end of the log is missing');
