@@ -3,7 +3,7 @@ import type { WasmMemory } from './engines/wasm-memory.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Return codes:
 // https://www.sqlite.org/c3ref/c_deny.html
-const action = { delete: 9, insert: 18, pragma: 19, update: 23, attach: 24 } as const;
+const action = { delete: 9, insert: 18, pragma: 19, select: 21, update: 23, attach: 24 } as const;
 const allow = 0;
 export const deny = 1;
 
@@ -39,6 +39,11 @@ export function authorize(
     default:
       return allow;
   }
+}
+
+/** Returns true if the authorizer's action is a SELECT. */
+export function isSelect(code: number): boolean {
+  return code === action.select;
 }
 
 /** Returns true if the authorizer's arguments describe the pragma `name`. */

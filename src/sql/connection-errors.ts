@@ -30,6 +30,7 @@ export function limitError(
   if (doing === 'compile' || code === resultCode.noMemory) {
     if (overBudget === 'stopped') return DqliteError.of('interrupted');
     if (overBudget === 'exhausted') return DqliteError.of('tooDeep', whatExpands);
+    if (overBudget === 'tooDeep') return DqliteError.of('tooDeep', whatNests);
   }
   switch (code) {
     case resultCode.noMemory: {

@@ -40,7 +40,7 @@ import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
-import { quotedName, runOwn } from './own-sql.ts';
+import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
 import { reservableTable } from './reservable-table.ts';
 import { SchemaLog } from './schema-log.ts';
 import { ServerStatement } from './server-statement.ts';
@@ -67,6 +67,7 @@ export class SqliteConnection implements CoreConnection {
   readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
+  deniesSelects = false;
   readonly #pragmas = new PresentedPragmas();
   /**
    * The server's emulated result for the first pragma that SQLite compiled for the current
@@ -417,15 +418,22 @@ export class SqliteConnection implements CoreConnection {
   }
 
   rowidOf(table: string): TableRowid | undefined {
-    return this.#forServer(() =>
-      tableRowid((pragma) => runOwn(this, `PRAGMA ${pragma}`), quotedName(table)),
-    );
+    return tableRowid((pragma) => this.#schemaRows(`PRAGMA ${pragma}`), quotedName(table));
   }
 
   reservableTable(table: string): ReservableTable | undefined {
-    return this.#forServer(() =>
-      reservableTable((sql, ...values) => runOwn(this, sql, ...values), table),
-    );
+    return reservableTable((sql, ...values) => this.#schemaRows(sql, ...values), table);
+  }
+
+  /** Runs one of the server's queries about a table, which have no time limit. */
+  #schemaRows(sql: string, ...values: string[]): SqlValue[][] {
+    // This pragma compiles every view just to count its columns, and carries on if that fails.
+    this.deniesSelects = sql.startsWith('PRAGMA main.table_list');
+    try {
+      return this.#forServer(() => runOwn(this, sql, ...values));
+    } finally {
+      this.deniesSelects = false;
+    }
   }
 
   watchWrites<Result>(watcher: WriteWatcher, compile: () => Result): Result {

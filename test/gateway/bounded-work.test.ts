@@ -250,16 +250,34 @@ const statements = {
   VACUUM: ['VACUUM'],
 };
 
-t.test('a compilation that ignores every refusal costs the engine, not the server', async (t) => {
-  const { check, harness, setUp } = await open();
-  await setUp(`CREATE TABLE wide (${wide})`);
-  const names = many(9000, () => 'n');
-  const { work } = await check(
-    '',
-    `SELECT 1 IN (${names}) FROM ${many(60, (i) => `wide w${i}`)}, times`,
-  );
-  t.ok(work < 10 * maxWork);
-  t.equal(harness.engineFailures.length, 1);
+t.test('an enormous join leaves the main thread, whatever compiles it', async (t) => {
+  const { check, client, harness, report, setUp } = await open();
+  await setUp(`CREATE TABLE wide (${wide}); CREATE TABLE other (${wide.map((c) => `o${c}`)})`);
+  const tables = many(60, (i) => `wide w${i}`);
+  for (const select of [
+    `SELECT 1 IN (${many(9000, () => 'n')}) FROM ${tables}, times`,
+    `SELECT 1 FROM ${tables} NATURAL JOIN other`,
+    `SELECT 1 FROM ${tables}, times JOIN times t USING (${many(9000, () => 'n')})`,
+  ]) {
+    const cached = ['SELECT * FROM shown', 'DELETE FROM shown', 'PRAGMA table_info(shown)'];
+    const define = (body) =>
+      setUp(`${cleanUp}; CREATE VIEW shown AS ${body};
+        CREATE TRIGGER gone INSTEAD OF DELETE ON shown BEGIN SELECT 1; END`);
+    await define('SELECT 1');
+    for (const sql of [...cached, ...cached, ...cached]) await check(sql, sql);
+    await define(select);
+    const others = ['PRAGMA table_list', 'SELECT * FROM pragma_table_list', select];
+    for (const sql of [...cached, ...others, 'ALTER TABLE times RENAME n TO m']) {
+      const title = `${select.slice(-20)}: ${sql.slice(0, 40)}`;
+      const { moved, response } = await check(title, sql);
+      t.ok(moved, title, { response });
+    }
+    await client.exec('BEGIN CONCURRENT');
+    await check("the server's own queries", 'INSERT INTO times VALUES (1)');
+    await client.exec('ROLLBACK');
+  }
+  t.same(harness.engineFailures, []);
+  report(t);
 });
 
 t.test('a schema is reloaded on the main thread, unless it is huge', async (t) => {

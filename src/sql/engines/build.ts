@@ -52,6 +52,7 @@ export const apiNames = [
   'sqlite3_column_bytes',
   'sqlite3_result_error',
   'sqlite3_result_error_code',
+  'sqlite3_result_error_nomem',
   'sqlite3_context_db_handle',
   'sqlite3_randomness',
   'sqlite3_backup_init',

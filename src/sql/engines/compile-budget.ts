@@ -1,7 +1,7 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import type { StopCheck } from '../engine.ts';
 
-/** How many allocations, and how many calls to the authorizer, lead to a check of the budget. */
+/** How many allocations, and how many calls to `refusesAction`, lead to a check of the budget. */
 export const allocationsPerCheck = 128;
 const actionsPerCheck = 16;
 
@@ -16,11 +16,15 @@ const longestGapMs = 5;
  * thread if the main thread cannot load the schema.
  */
 const schemaMs = 1000;
+
+/** The most comparisons of names for one join on the main thread: a natural join of six tables. */
+const maxJoinComparisons = 60_000_000;
 /**
- * SQLite resolves a list of column names to its end, whatever the callbacks return. If it goes on
- * for this long after a refusal, the engine is abandoned, since the process would soon be killed.
+ * The depth of an expression once nested queries have been substituted into it. SQLite recurses
+ * through it without allocating, unseen by the `StackGuard`. The first limit protects the main
+ * thread's JavaScript stack, and the second the stack in linear memory.
  */
-const ignoredRefusalMs = 1000;
+export const maxDepth = { mainThread: 1200, anyThread: 2300 } as const;
 
 /**
  * The maximum number of allocations for compiling a statement on the main thread. It applies only
@@ -41,7 +45,7 @@ const allocationsPerByte = 4;
 const maxPendingWork = 100_000_000;
 
 /** Why the budget refused an allocation. */
-export type CompileRefusal = 'stopped' | 'exhausted';
+export type CompileRefusal = 'stopped' | 'exhausted' | 'tooDeep';
 
 /**
  * Bounds the work of compiling a statement. Views and common table expressions can double a
@@ -65,7 +69,9 @@ export class CompileBudget {
   #usedMs = 0;
   #largestBytes = 0;
   #pendingWork = 0;
-  #ignoredMs = 0;
+  /** The height of the tallest expression at each level of nested queries, and their sum. */
+  readonly #heights = new Map<number, number>();
+  #depth = 0;
   #checkedAt: number | undefined;
   readonly #now: (() => number) | undefined;
   /** Returns the database whose schema SQLite is loading, if it is. */
@@ -91,7 +97,6 @@ export class CompileBudget {
     this.#actions = 0;
     this.#loadingMs = 0;
     this.#largestBytes = 0;
-    this.#ignoredMs = 0;
     this.#checkedAt = undefined;
     this.#isBrief = allocations === briefAllocations;
     this.#limit = allocations + allocationsPerByte * textBytes;
@@ -127,6 +132,12 @@ export class CompileBudget {
     this.#allocations = 0;
     this.#usedMs = 0;
     this.#pendingWork = 0;
+    this.#forgetHeights();
+  }
+
+  #forgetHeights(): void {
+    if (this.#depth > 0) this.#heights.clear();
+    this.#depth = 0;
   }
 
   /**
@@ -146,10 +157,43 @@ export class CompileBudget {
     this.#largestBytes = Math.max(this.#largestBytes, sizeBytes);
   }
 
-  /** Called by the authorizer. Returns true if the compilation must fail. */
+  /** Called by the authorizer and `hookCompiler`. Returns true if the compilation must fail. */
   refusesAction(): boolean {
     const isDue = ++this.#actions % actionsPerCheck === 0 || this.#refusal !== undefined;
     return isDue && this.refuses(0);
+  }
+
+  /** Returns true if the compilation must fail rather than compare this many names in a join. */
+  refusesSelect(comparisons: number): boolean {
+    // SQLite expands all parts of a query before it resolves any, so these belong to another query.
+    this.#forgetHeights();
+    if (comparisons > maxJoinComparisons) return this.#movesToThread();
+    return comparisons > 0 && this.refuses(0);
+  }
+
+  /**
+   * Returns true if the compilation must fail because of an operator or function call. SQLite limits
+   * the height of each expression, but may then substitute those of nested queries into each other.
+   * @param scope identifies the level of nesting
+   */
+  refusesExpression(scope: number, height: number): boolean {
+    if (this.#shouldStop === undefined) return false;
+    const growth = height - (this.#heights.get(scope) ?? 1);
+    if (growth <= 0) return false;
+    this.#heights.set(scope, height);
+    this.#depth += growth;
+    if (this.#depth <= maxDepth.mainThread || this.#loading() !== undefined) return false;
+    if (this.#depth <= maxDepth.anyThread) return this.#movesToThread();
+    this.#refusal = 'tooDeep';
+    return true;
+  }
+
+  /** Refuses the compilation, provided that an SQL thread can take it over. */
+  #movesToThread(): boolean {
+    if (this.#shouldStop === undefined || this.#loading() !== undefined) return false;
+    if (this.#isBrief) this.#refusal = 'exhausted';
+    else if (this.#shouldStop(true)) this.#refusal = 'stopped';
+    return this.#refusal !== undefined;
   }
 
   /** Counts more allocations, checks the time, and returns true if the compilation must fail. */
@@ -176,9 +220,6 @@ export class CompileBudget {
       return this.#loadingMs > briefMs && this.#hugeSchemas.get(database) === database.schemaCookie;
     }
     this.#usedMs += ms;
-    if (this.#refusal !== undefined) this.#ignoredMs += ms;
-    if (this.#ignoredMs > ignoredRefusalMs)
-      throw new Error('SQLite does not stop compiling a statement');
     return this.#usedMs > briefMs || this.#pendingWork > maxPendingWork;
   }
 

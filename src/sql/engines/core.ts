@@ -9,7 +9,7 @@ import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.
 import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
-import { isPragma } from '../authorizer.ts';
+import { isPragma, isSelect } from '../authorizer.ts';
 import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
@@ -18,6 +18,7 @@ import type { SchemaLog } from '../schema-log.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { CompileBudget } from './compile-budget.ts';
+import { hookCompiler } from './compile-hooks.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
 import type { PrivateLayout } from './function-places.ts';
@@ -61,6 +62,8 @@ export interface CoreConnection extends Connection {
   /** The statements that have not been finalized. */
   readonly statements: Set<Statement>;
   readonly shouldStop: StopCheck | undefined;
+  /** While true, the authorizer denies every SELECT. */
+  readonly deniesSelects: boolean;
   /** True if the client may have enabled `writable_schema`. */
   readonly ignoresSchemaErrors: boolean;
   /**
@@ -176,6 +179,7 @@ export class SqliteCore {
         // affect all connections rather than just this one. See like-pragma.ts.
         return false;
       }
+      if (connection?.deniesSelects === true && isSelect(code)) return false;
       if (this.checks.refusesAction(connection)) return false;
       connection?.uses.note(memory, code, first, second, database);
       return connection?.mayHavePartialSchema !== true;
@@ -219,13 +223,16 @@ export class SqliteCore {
     throw DqliteError.fromSqlite(code, message);
   }
 
-  /** Wraps SQLite's SQL functions. Call this once, before any statement of a client. */
+  /** Wraps SQLite's SQL functions and compiler. Call this once, before any statement of a client. */
   patch({ places, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
     beforeRandomFunctions(build, places, () => this.#beforeDraw());
     guardFunctions(build, places);
     this.meter.wrap(places);
+    hookCompiler(build, this.compileBudget, (pointer) =>
+      this.checks.refusesAction(this.#connections.get(pointer)),
+    );
     // Only the first instance is probed, and all must check at the same points in a simulation.
     this.meter.reset();
   }

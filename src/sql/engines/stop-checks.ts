@@ -110,7 +110,7 @@ export class StopChecks {
     this.#core.meter.expectValuesOf(connection?.confinement.largestBytes ?? 0);
   }
 
-  /** Called by the authorizer. Returns true if the compilation must fail. */
+  /** Called by the authorizer and `hookCompiler`. Returns true if the compilation must fail. */
   refusesAction(connection: CheckedConnection | undefined): boolean {
     const { build, compileBudget } = this.#core;
     if (!this.isCompiling && connection?.file.hasCommitted === false) {
