@@ -79,8 +79,10 @@ function* writeTemporary(
     if (name !== 'temp') attach(connection, name, isPresent);
     const copy = new Database(connection.database.store.forCopies, '');
     try {
-      copy.restore(slices(pages));
-      yield;
+      for (let at = 0; at < pages.length; at += pagesPerStep * pageBytes) {
+        copy.restore(slices(pages.subarray(at, at + pagesPerStep * pageBytes)), at / pageBytes);
+        yield;
+      }
       const main = connection.core.open(copy);
       try {
         yield* copyDatabase({ connection: main, name: 'main' }, { connection, name });

@@ -27,6 +27,9 @@ function tests(t: Test, otherEngine: boolean): void {
     t.equal(await client.exec("INSERT INTO n(name) VALUES ('a'), ('b')"), 'result 2 2');
     t.equal(await client.exec('INSERT INTO t(v) SELECT name FROM n'), 'result 2 2');
     t.equal(await client.query('SELECT v, name FROM t JOIN n ON i = id'), 'a|a b|b');
+    // This value is copied in several steps.
+    await client.exec("INSERT INTO n(name) VALUES (printf('%.600000c', 'x') || 'end')");
+    t.equal(await client.query('SELECT substr(name, 600000) FROM n WHERE i = 3'), 'xend');
     await client.exec('DROP TABLE n');
     t.equal(await client.query('SELECT * FROM n'), 'failure 1 no such table: n');
     t.end();

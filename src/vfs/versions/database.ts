@@ -357,14 +357,15 @@ export class Database implements PagedDatabase {
   /**
    * Replaces the contents with an image, which consists of pages 1 to n in order, 4096 bytes each.
    * Speculative transactions are dropped, but pinned versions remain readable.
+   * @param keptPages for restoring in parts: the number of pages that earlier parts have filled
    */
-  restore(image: Iterable<Uint8Array>): void {
+  restore(image: Iterable<Uint8Array>, keptPages = 0): void {
     this.dropParts();
     this.dropSpeculative();
     const slots = new Map<number, number>();
-    for (const content of image) slots.set(slots.size + 1, this.#copied(content));
+    for (const content of image) slots.set(keptPages + slots.size + 1, this.#copied(content));
     assert(slots.size > 0, 'an image has at least one page');
-    this.publish(slots, slots.size);
+    this.publish(slots, keptPages + slots.size);
     this.commitOldest();
   }
 
