@@ -416,7 +416,7 @@ export interface ServerSettings {
   /**
    * Memory limit for the whole process; near it, new requests wait and eventually fail.
    * Setting it lowers the defaults of --memory, --sql-threads and several client limits. See [the memory limit](memory.md#the-memory-limit).
-   * Default: none; the server sizes itself to the limit of its cgroup
+   * Default: the limit of its cgroup, if any
    */
   readonly memoryLimit?: number | string;
   /**
@@ -474,8 +474,8 @@ export interface ServerSettings {
    */
   readonly stopTimeout?: number | string;
   /**
-   * Maximum number of threads for long statements; 0 runs everything on the main thread.
-   * Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client.
+   * Maximum number of threads for long statements; 0 uses them only as a last resort.
+   * Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.
    * Default: `32`
    */
   readonly sqlThreads?: number;

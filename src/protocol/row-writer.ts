@@ -202,6 +202,10 @@ export class RowWriter {
     const to = this.#to;
     const { columnCount } = this.#shape;
     const size = rowHeaderBytes(columnCount);
+    // Allocate for the whole row at once. Growing value by value would copy a wide row repeatedly.
+    const { length } = to;
+    to.take(size + this.#maxValuesBytes() + wordBytes);
+    to.truncate(length);
     const headerAt = to.take(size);
     to.bytes.fill(0, headerAt, headerAt + size);
     for (let column = 0; column < columnCount; column++) {
@@ -230,6 +234,18 @@ export class RowWriter {
   discard(): void {
     this.#to.truncate(this.#openStart());
     this.#start = undefined;
+  }
+
+  /** Returns an upper bound on the encoded size of the current row's values. */
+  #maxValuesBytes(): number {
+    const source = this.#source;
+    let bytes = 0;
+    for (let column = 0; column < this.#shape.columnCount; column++) {
+      const storage = source.columnType(column);
+      const hasBytes = storage === storageClass.text || storage === storageClass.blob;
+      bytes += 2 * wordBytes + (hasBytes ? source.columnBytes(column).length : 0);
+    }
+    return bytes;
   }
 
   #openStart(): number {

@@ -4,6 +4,7 @@ import type { SessionLimits } from '../gateway/ports/limits.ts';
 import type { SlowStatements } from '../operations/observe/slow-statements.ts';
 import { rateLimited } from '../operations/observe/warnings.ts';
 import { clientPacingBytes } from '../operations/settings/config.ts';
+import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -39,7 +40,7 @@ export function createGateway(
       logger.error({ err: cause }, 'SQLite failed and is being restarted');
       return sql.createEngine();
     },
-    sqlThreads: config.sqlThreads > 0 ? sql.threads : undefined,
+    sqlThreads: sql.threads,
     server: { id: identity.id, failureDomain: config.failureDomain },
     cluster,
     onAudit: access.onAudit,
@@ -67,6 +68,15 @@ export function createGateway(
     ),
     trace: replication.trace,
   });
-  sql.threads.delaysRead = () => gateway.shared.clientMemory.delaysRead();
+  const { clientMemory, memoryQueue } = gateway.shared;
+  sql.threads.delaysRead = () => clientMemory.delaysRead();
+  if (clientMemory.isPaced) {
+    const forwarded = new MemoryReservations({
+      clock: nodeClock,
+      headroomBytes: () => clientMemory.roomForRowsBytes,
+      reclaim: () => clientMemory.untilReadsMayStart(),
+    });
+    memoryQueue.admitForwarded = (bytes) => forwarded.reserve(bytes);
+  }
   return gateway;
 }

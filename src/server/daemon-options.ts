@@ -20,6 +20,9 @@ import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts'
 import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 
+/** How long a statement may occupy the main thread with `--sql-threads 0`. */
+const THREADLESS_BUDGET_MS = 3000;
+
 /**
  * The amount of log kept in memory. It also bounds the backlog of received entries that are waiting
  * to be written and applied.
@@ -156,7 +159,7 @@ export function raftThreadOptions(
     trace: traceOptions(tracedParts(config), identity.id),
     log,
     // Disable the detection of a hung main thread where blocking is legitimate: in an embedded
-    // server, and without SQL threads, where long statements run on the main thread.
+    // server, and with `--sql-threads 0`, where statements run on the main thread for seconds.
     mainThreadLimitMs:
       isEmbedded || config.sqlThreads === 0
         ? undefined
@@ -207,6 +210,7 @@ export function peerTlsOptions(
 export function sessionLimits(config: Config): SessionLimits {
   return {
     ...defaultSessionLimits,
+    budgetMs: config.sqlThreads === 0 ? THREADLESS_BUDGET_MS : defaultSessionLimits.budgetMs,
     maxMessageBytes: config.maxMessageSize,
     maxClientMemoryBytes: config.maxClientMemory,
     maxSessions: config.maxConnections,

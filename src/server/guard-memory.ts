@@ -50,7 +50,7 @@ export function guardMemory(
       ),
     ),
   });
-  // A reservation only delays work, so it also applies to a cgroup's limit, which is not enforced.
+  // A reservation only delays work, so it also applies to a limit that is too low to enforce.
   queue.reserve ??= (bytes) => guard.reservations.reserve(bytes);
   threads.hasBacklog = () => guard.reservations.hasBacklog;
   return guard;

@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os';
 import { system } from '../native/system.ts';
 import { rateLimited } from '../operations/observe/warnings.ts';
 import { type Config, enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
+import { defaultSqlThreads } from '../operations/settings/options.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { sharedHeadroom } from '../runtime/process/shared-headroom.ts';
@@ -44,8 +45,11 @@ export function startSql(
   const enforcedBytes = enforcedMemoryLimit(deps);
   const headroom = enforcedBytes === undefined ? undefined : sharedHeadroom(enforcedBytes);
   // The main thread's SQLite engine lives as long as the server, and its memory never shrinks, so
-  // cap it at a fixed share of the memory budget.
-  const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
+  // cap it at a fixed share of the memory budget. That share assumes the lower limits on clients
+  // that only `--memory-limit` sets.
+  const isCapped =
+    headroom !== undefined && budget !== undefined && config.memoryLimit !== undefined;
+  const mayGrow = isCapped ? (_: number, size: number) => size <= budget.engineBytes : undefined;
   const onQuotedString = rateLimited((quoted: string) =>
     logger.warn(
       { quoted },
@@ -73,7 +77,8 @@ export function startSql(
       ),
       clock: nodeClock,
       store,
-      maxThreads: config.sqlThreads,
+      // Even with `--sql-threads 0`, a statement that would stall the server needs a thread.
+      maxThreads: config.sqlThreads || defaultSqlThreads,
       processors: availableParallelism(),
       hasRequests: busySinceLastCall(),
       waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,

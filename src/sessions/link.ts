@@ -8,6 +8,11 @@ export interface Link {
    * function that releases it. Undefined if the server has no memory limit.
    */
   readonly reserve?: ((bytes: number) => Promise<() => void>) | undefined;
+  /**
+   * Like `reserve`, within the memory for clients. Only a link to another server needs it, because
+   * that server cannot see how many rows are waiting here for slow clients.
+   */
+  readonly admit?: Link['reserve'];
   /** Sends complete messages. The caller must not modify `bytes` afterwards. */
   send(bytes: Buffer): void;
   /** Signals that all received responses have been consumed, so the server may send more. */

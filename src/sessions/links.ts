@@ -77,8 +77,11 @@ export class Links {
           },
         });
       const { address } = leader;
-      const { reserve } = gateway.shared.memoryQueue;
-      return RemoteLink.open({ address, dial, identity, isDeposed, reserve, whenSilent }, user);
+      const { admitForwarded: admit, reserve } = gateway.shared.memoryQueue;
+      return RemoteLink.open(
+        { address, admit, dial, identity, isDeposed, reserve, whenSilent },
+        user,
+      );
     };
   }
 }

@@ -28,6 +28,7 @@ export interface RemoteLinkOptions {
   readonly dial: Dial;
   readonly identity: Identity;
   readonly reserve: Link['reserve'];
+  readonly admit: Link['admit'];
   /** Returns true if another server has become the leader. */
   readonly isDeposed: () => boolean;
   /**
@@ -48,6 +49,7 @@ const CHECKS_OF_DEPOSED = 3;
 /** A connection to another server. */
 export class RemoteLink implements Link {
   readonly reserve: Link['reserve'];
+  readonly admit: Link['admit'];
   readonly #socket: Socket;
 
   /**
@@ -56,7 +58,7 @@ export class RemoteLink implements Link {
    * @throws ClientError if the server is unreachable, DqliteError if it rejects the user
    */
   static async open(
-    { address, dial, identity, isDeposed, reserve, whenSilent }: RemoteLinkOptions,
+    { address, admit, dial, identity, isDeposed, reserve, whenSilent }: RemoteLinkOptions,
     user: LinkUser,
   ): Promise<RemoteLink> {
     const socket = await connect(address, dial, whenSilent);
@@ -69,10 +71,16 @@ export class RemoteLink implements Link {
     closeWhenDeposed(socket, isDeposed);
     socket.write(handshakeWord);
     if (identity !== anybody) await introduce(socket, identity);
-    return new RemoteLink(socket, user, reserve);
+    return new RemoteLink(socket, user, reserve, admit);
   }
 
-  private constructor(socket: Socket, user: LinkUser, reserve: Link['reserve']) {
+  private constructor(
+    socket: Socket,
+    user: LinkUser,
+    reserve: Link['reserve'],
+    admit: Link['admit'],
+  ) {
+    this.admit = admit;
     this.reserve = reserve;
     this.#socket = socket;
     // Pooled links must not keep the process alive after the server has stopped.

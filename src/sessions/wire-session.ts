@@ -49,6 +49,8 @@ const MAX_ANSWER_BYTES = 1024 ** 3 + 4096;
  * is received.
  */
 const RESERVED_FROM_BYTES = 1024 ** 2;
+/** The same for `Link.admit`. */
+const ADMITTED_FROM_BYTES = 64 * 1024;
 /**
  * How many copies of a message may be allocated while it is consumed: the concatenated network
  * chunks, the decoded pieces of a string, the flattened string, and the front end's encoded output.
@@ -312,7 +314,7 @@ export class WireSession implements LinkUser {
    */
   #nextIfBuffered(): Response | undefined {
     if (this.#release !== undefined) return undefined;
-    if (this.#framer.nextBodyBytes >= Math.min(LONG_BYTES, RESERVED_FROM_BYTES)) return undefined;
+    if (this.#framer.nextBodyBytes >= Math.min(LONG_BYTES, ADMITTED_FROM_BYTES)) return undefined;
     const frame = this.#framer.next();
     return frame && this.#unlessInternal(decodeResponse(frame), frame.type);
   }
@@ -332,14 +334,10 @@ export class WireSession implements LinkUser {
     this.#release?.();
     this.#release = undefined;
     for (;;) {
-      if (this.#link?.reserve !== undefined && this.#release === undefined) {
-        // The link is not drained while waiting for memory, so backpressure keeps the rest of the
-        // message on the sender's side.
-        const bytes = this.#framer.nextBodyBytes;
-        if (bytes >= RESERVED_FROM_BYTES) {
-          this.#release = await this.#link.reserve(COPIES_OF_MESSAGE * bytes);
-        }
-      }
+      // The link is not drained while waiting for memory, so backpressure keeps the rest of the
+      // message on the sender's side.
+      const bytes = this.#framer.nextBodyBytes;
+      if (bytes >= ADMITTED_FROM_BYTES) this.#release ??= await this.#reserve(bytes);
       const frame = this.#framer.next();
       if (frame !== undefined) {
         const response =
@@ -360,6 +358,20 @@ export class WireSession implements LinkUser {
       this.#link?.drained();
       await more;
     }
+  }
+
+  /** Waits until there is memory for a message, and returns a function that releases it. */
+  async #reserve(bytes: number): Promise<() => void> {
+    const link = this.#link;
+    // Delaying the holder of the write lock would delay every writer.
+    const holdsLock = this.#hasLocked && this.inTransaction;
+    const endTurn = holdsLock ? undefined : await link?.admit?.(bytes);
+    const release =
+      bytes < RESERVED_FROM_BYTES ? undefined : await link?.reserve?.(COPIES_OF_MESSAGE * bytes);
+    return () => {
+      release?.();
+      endTurn?.();
+    };
   }
 
   #wakeUp(): void {

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute, LibsqlStream } from '../support/libsql.ts';
-import { numberSetting } from '../support/settings.ts';
+import { nightlyOnly, numberSetting } from '../support/settings.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
 import { takePeakBytes } from './memory-limit.ts';
 
@@ -75,11 +75,19 @@ const insert = 'INSERT INTO uploads VALUES (?) RETURNING length(x) AS x';
 for (const [name, run] of Object.entries(frontEnds)) {
   t.test(`${name}: under a memory limit, large requests and results wait their turn`, async (t) => {
     await burst(t, 'requests', () => run(insert, text), text.length);
+    // Reuse the pages, or ever larger snapshots would take most of the test's time.
+    await ask(url, { body: ['DELETE FROM uploads'] });
     await burst(t, 'results', () => run('SELECT x FROM large'), text);
     const read = () => run('SELECT x FROM huge');
     await burst(t, 'a value stored without the limit', read, 'x'.repeat(hugeBytes), 1);
   });
 }
+
+t.test('wide rows wait their turn', nightlyOnly, async (t) => {
+  const columns = ['x', 'a', 'b', 'c'].map((name) => `printf('%.15000000c', 'x') AS ${name}`);
+  const read = async () => (await frontEnds.dqlite(`SELECT ${columns}`)).length;
+  await burst(t, 'rows of 60 MB', read, 15e6, 5 + megabytes);
+});
 
 t.test('a transaction does not queue behind the requests that wait for its lock', async (t) => {
   const transaction = async () => {
@@ -89,4 +97,26 @@ t.test('a transaction does not queue behind the requests that wait for its lock'
   };
   await burst(t, 'transactions', transaction, text.length, 6);
   t.same(errorLines(daemon), []);
+});
+
+t.test('results that another server forwards wait their turn', async (t) => {
+  const small = ['--memory-limit', '512MiB', '--max-client-memory', `${megabytes}MiB`];
+  const leader = await daemonFor(t);
+  await ask(`http://${leader.address}/app`, { body: body[1] });
+  const follower = await startDaemon({
+    directory: await temporaryDirectory(t),
+    id: 2,
+    flags: [...small, '--join', leader.address],
+  });
+  t.teardown(() => follower.kill());
+  const read = async () => {
+    const stream = new LibsqlStream(`http://${follower.address}/app`);
+    const steps = ['BEGIN', 'SELECT x FROM large', 'COMMIT'].map((sql) => execute(sql));
+    return firstValue((await stream.send(...steps, { type: 'close' }))[1]);
+  };
+  const results = await Promise.all(Array.from({ length: CLIENTS }, read));
+  t.same(
+    results.filter((result) => result !== text),
+    [],
+  );
 });

@@ -212,6 +212,32 @@ t.test('a client that stops sending loses its turn, and queues again later', asy
   t.ok(slow.reading);
 });
 
+// A cgroup's limit leaves --max-client-memory far above the budget for pacing.
+for (const maxClientMemoryBytes of [kibibyte ** 2, kibibyte ** 3]) {
+  t.test(`reads in transactions wait for unsent rows: ${maxClientMemoryBytes}`, async (t) => {
+    const limits = { maxClientMemoryBytes };
+    const harness = new Harness({ limits, clientPacingBytes: kibibyte ** 2, moving: 'long' });
+    const writer = await harness.open();
+    await writer.exec(`CREATE TABLE t AS SELECT zeroblob(${400 * kibibyte}); BEGIN IMMEDIATE`);
+    const readers = [];
+    for (let i = 0; i < 12; i++) readers.push(await harness.open());
+    for (const reader of readers) await reader.exec('BEGIN');
+    for (const reader of readers) {
+      reader.stalled = true;
+      reader.send(request.querySql('SELECT * FROM t'));
+    }
+    await harness.advance(100);
+    const served = () => readers.filter(({ bufferedBytes }) => bufferedBytes > 0);
+    t.equal(await writer.query('SELECT 1'), '1', 'the holder of the lock does not wait');
+    for (let round = 0; round < 4; round++) {
+      t.equal(served().length, 3);
+      for (const reader of served()) reader.drain();
+      await harness.advance(100);
+    }
+    t.same(harness.memoryFull, []);
+  });
+}
+
 t.test('with pacing, unread rows are evicted only after they have delayed others', async (t) => {
   const harness = paced();
   const { clientMemory } = harness.gateway.shared;

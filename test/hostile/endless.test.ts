@@ -60,6 +60,25 @@ t.test('beside every endless statement others are served, and INTERRUPT ends it'
   for (const client of [hostile, same, other]) client.close();
 });
 
+t.test(
+  'even with --sql-threads 0, no statement stalls the server or costs its engine',
+  async (t) => {
+    const { port } = await daemonFor(t, ['--sql-threads', '0', '--statement-timeout', '0']);
+    const [hostile, other] = [await open(port, 'one'), await open(port, 'one')];
+    await other.exec('CREATE TEMP TABLE kept AS SELECT 7');
+    const sum = '+1'.repeat(900);
+    await hostile.exec(`CREATE VIEW a(x) AS SELECT v${sum} FROM t;
+    CREATE VIEW b(x) AS SELECT x${sum} FROM a; CREATE VIEW c(x) AS SELECT x${sum} FROM b`);
+    t.same(await hostile.query('SELECT x FROM b'), [[1800n]]);
+    await t.rejects(hostile.query('SELECT x FROM c'), { message: /goes too deep/ });
+    const search = "instr(printf('%.9000000c', 'a'), printf('%.4000000c', 'a') || 'b')";
+    hostile.wire.send(request.querySql(`SELECT ${search}`));
+    for (let i = 0; i < ROUNDS; i++) t.same(await other.query('SELECT * FROM kept'), [[7n]]);
+    t.equal(await endOf(hostile, 0), 'silent');
+    for (const client of [hostile, other]) client.close();
+  },
+);
+
 t.test('an operator ends every endless statement', async (t) => {
   const directory = await temporaryDirectory(t);
   const daemon = await startDaemon({ directory, flags: fewThreads });

@@ -40,7 +40,7 @@ async function finish(t: Test, load: Load): Promise<void> {
 
 t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
   // Block the main thread for longer than the election timeout. With these flags, a statement
-  // runs on the main thread for up to 5 s.
+  // runs on the main thread for 3 s.
   const times = ['--statement-timeout', '5000', '--sql-threads', '0'];
   const cluster = await TestCluster.of(t, 3, [...server.flags, ...times], dial);
   const servers = cluster.addresses;

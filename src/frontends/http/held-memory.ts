@@ -85,6 +85,7 @@ export class HeldMemory implements MemoryHolder {
 
   /** Releases everything when the request has ended: its memory, its turn and its disk space. */
   close(): void {
+    this.memory.setUnsent(0);
     this.free();
     this.upload?.end();
     this.#spooled?.close();

@@ -2,12 +2,12 @@ import { isWrite } from '../../sql/engine.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import { mayBePlainRead } from '../reads/read-connection.ts';
 import type { Steps } from '../waiting/task.ts';
-import type { Call } from './attempt.ts';
+import { type Call, streams } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 
 /*
  * Admission control for statements. A write must hold the write lock, and a read must first
- * establish that this server's data is fresh enough.
+ * establish that this server's data is fresh enough, and that there is room for its rows.
  */
 
 /**
@@ -15,7 +15,8 @@ import type { ExecutionContext } from './context.ts';
  * this returns false, the caller must call `admit`, which waits until it is.
  */
 export function tryAdmit(context: ExecutionContext, call: Call): boolean {
-  const { conditions, connection, tally, transaction, writeAccess } = context;
+  const { conditions, connection, requester, tally, transaction, writeAccess } = context;
+  if (requester.lacksRoomForRows && streams(call)) return false;
   if ('text' in call) return conditions.proven || !mayBePlainRead(call.text);
   if (!isWrite(call.statement))
     return !connection.writing && conditions.committed && conditions.proven;
@@ -30,6 +31,16 @@ export function tryAdmit(context: ExecutionContext, call: Call): boolean {
  * @throws DqliteError `busy`, `notLeader`, `leadershipLost`, `diskFull`, `tooManyDatabases`
  */
 export function* admit(context: ExecutionContext, call: Call): Steps {
+  const { requester } = context;
+  yield* untilConsistent(context, call);
+  // Check for room last, because all the reads that waited for one confirmation resume together.
+  while (requester.lacksRoomForRows && streams(call)) {
+    yield* requester.untilRoomForRows();
+    if (!tryAdmit(context, call)) yield* untilConsistent(context, call);
+  }
+}
+
+function* untilConsistent(context: ExecutionContext, call: Call): Steps {
   const { conditions, connection, transaction, writeAccess } = context;
   // Wait before borrowing a shared read connection, so that the connection stays available to other
   // sessions during the wait.

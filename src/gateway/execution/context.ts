@@ -42,6 +42,9 @@ export interface Requester {
    * backpressure.
    */
   sendSlice(ifLost: 'interrupted' | undefined): Steps;
+  /** True if a query must wait, in `untilRoomForRows`, for other clients to read their rows. */
+  readonly lacksRoomForRows: boolean;
+  untilRoomForRows(): Steps;
 }
 
 /** Counters for the current request, used in metrics and logs. */

@@ -75,11 +75,12 @@ export class Executor {
    * otherwise the remaining steps, which the caller must start immediately.
    */
   queryInTransaction(call: OwnCall): Steps<Answer> | undefined {
-    const { conditions, connection, transaction } = this.#context;
+    const { conditions, connection, requester, transaction } = this.#context;
     const mayBegin =
       !mayControl(call.statement) &&
       streams(call) &&
       conditions.proven &&
+      !requester.lacksRoomForRows &&
       // SQLite may have rolled back between statements, which `run` reports.
       !connection.autocommit &&
       this.#concurrent.planFor(call, undefined) === 'run';

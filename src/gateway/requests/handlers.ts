@@ -2,7 +2,6 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { waitFor } from '../waiting/waits.ts';
 import { backupSnapshot } from './backup.ts';
 import {
   add,
@@ -134,24 +133,19 @@ const sqlRequests: ReadonlySet<Request['kind']> = new Set([
 
 /**
  * Returns true for an SQL request outside a transaction, which may be delayed when memory is short.
- * A request in an open transaction is never delayed, because finishing the transaction frees memory
- * and locks.
+ * A request in an open transaction is not delayed here, because finishing the transaction frees
+ * memory and locks.
  */
 function beginsWork({ open }: Session, { kind }: Request): boolean {
   return sqlRequests.has(kind) && open?.transaction.state.kind === 'none';
 }
 
-/** How often a delayed request checks whether other clients have read their rows. */
-const UNSENT_POLL_MS = 25;
-
 function* handleWithMemory(session: Session, request: Request, handler: Handler<Request>): Steps {
-  const { clientMemory, clock, memoryQueue } = session.shared;
+  const { memoryQueue } = session.shared;
   if (memoryQueue.isHolding) {
     yield* session.task.pause((waiter) => memoryQueue.wait(waiter), 'notLeader');
   }
-  while (clientMemory.delaysRequest()) {
-    yield* session.task.pause((waiter) => waitFor(clock, UNSENT_POLL_MS, waiter), 'notLeader');
-  }
+  yield* session.untilRoomForRows();
   const steps = handler(session, request);
   if (steps !== undefined) yield* steps;
 }

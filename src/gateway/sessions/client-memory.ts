@@ -8,8 +8,11 @@ export const HOARDING_MS = 15_000;
  * unknown until it has been produced, so each SQL thread can overshoot the limit.
  */
 const OVERSHOOT = 3;
-/** The most that one client adds to `unsentBytes`, so that a few cannot delay all requests. */
+/** The most that one client adds to `cappedUnsentBytes`, so that a few cannot delay everyone. */
 const MAX_UNSENT_BYTES = 2 * 1024 ** 2;
+
+/** How often delayed work checks whether other clients have read their rows. */
+export const UNSENT_POLL_MS = 25;
 
 /** A client on whose behalf the server holds memory. */
 export interface MemoryHolder {
@@ -29,8 +32,9 @@ export interface MemoryHolder {
  */
 export class ClientMemory {
   readonly limitBytes: number;
-  /** The total of `MemoryShare.setUnsent`. */
+  /** The total of `MemoryShare.setUnsent`, in full and up to `MAX_UNSENT_BYTES` per client. */
   unsentBytes = 0;
+  cappedUnsentBytes = 0;
   readonly #clock: Clock;
   readonly #sessions: Iterable<MemoryHolder>;
   readonly #others = new Set<MemoryHolder>();
@@ -77,6 +81,11 @@ export class ClientMemory {
     return this.#heldBytes > this.#pacingBytes / 2;
   }
 
+  /** How many more bytes of rows may wait for their clients. */
+  get roomForRowsBytes(): number {
+    return this.#pacingBytes - this.unsentBytes;
+  }
+
   /** Queues a large request (see `Upload`). Returns undefined if clients are not paced. */
   upload(
     sizeBytes: number | undefined,
@@ -105,11 +114,22 @@ export class ClientMemory {
    * too. Only unsent rows count here, because they drain without any statement having to run.
    */
   delaysRequest(): boolean {
-    return this.unsentBytes > this.limitBytes && this.delaysRead();
+    return this.cappedUnsentBytes > this.#pacingBytes && this.delaysRead();
+  }
+
+  /** Resolves once `delaysRead` returns false. */
+  async untilReadsMayStart(): Promise<void> {
+    while (this.delaysRead()) {
+      await new Promise<void>((resolve) => this.#clock.after(UNSENT_POLL_MS, resolve));
+    }
+  }
+
+  #isBackedUp(): boolean {
+    return this.roomForRowsBytes < 0 || this.#isFull();
   }
 
   /** Admitted uploads don't count, because they may be the very reads that are waiting. */
-  #isBackedUp(): boolean {
+  #isFull(): boolean {
     if (this.#uploads === undefined) return false;
     const { locking, usual } = this.#uploads;
     return this.#heldBytes - usual.reservedBytes - locking.reservedBytes > this.limitBytes;
@@ -118,11 +138,16 @@ export class ClientMemory {
   #evictHoarders(): void {
     this.#watchesHoarders = false;
     const stalled = [...this.#holders()].filter(({ memory }) => memory.isStalled);
+    // Below the limit, only unsent rows delay anyone.
+    const isFull = this.#isFull();
+    const sizeOf = ({ memory }: MemoryHolder): number =>
+      isFull ? memory.heldBytes : memory.unsentBytes;
     // Spare them if it is the active clients that fill the memory.
-    let bytes = stalled.reduce((sum, { memory }) => sum + memory.heldBytes, 0);
-    for (const holder of stalled.sort((a, b) => b.memory.heldBytes - a.memory.heldBytes)) {
-      if (!this.#isBackedUp() || bytes <= this.limitBytes / 2) return;
-      bytes -= holder.memory.heldBytes;
+    const sparedBytes = (isFull ? this.limitBytes : this.#pacingBytes) / 2;
+    let bytes = stalled.reduce((sum, holder) => sum + sizeOf(holder), 0);
+    for (const holder of stalled.sort((a, b) => sizeOf(b) - sizeOf(a))) {
+      if (!this.#isBackedUp() || bytes <= sparedBytes) return;
+      bytes -= sizeOf(holder);
       this.#onFull(holder.memory.heldBytes);
       holder.freeMemory();
       // Failing a session's request doesn't free the rows that it has left unread.
@@ -212,11 +237,18 @@ export class MemoryShare {
     return this.#heldBytes;
   }
 
+  get unsentBytes(): number {
+    return this.#unsentBytes;
+  }
+
   /** Sets how many of the held bytes are rows that only wait for the client to read them. */
   setUnsent(bytes: number): void {
-    const counted = Math.min(bytes, MAX_UNSENT_BYTES);
-    this.#memory.unsentBytes += counted - this.#unsentBytes;
-    this.#unsentBytes = counted;
+    const before = this.#unsentBytes;
+    if (bytes === before) return;
+    this.#unsentBytes = bytes;
+    this.#memory.unsentBytes += bytes - before;
+    this.#memory.cappedUnsentBytes +=
+      Math.min(bytes, MAX_UNSENT_BYTES) - Math.min(before, MAX_UNSENT_BYTES);
   }
 
   /** Sets the number of bytes currently held for the client. */

@@ -17,9 +17,9 @@ import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
-import { waitForTurn } from '../waiting/waits.ts';
+import { waitFor, waitForTurn } from '../waiting/waits.ts';
 import { Answers } from './answers.ts';
-import { type MemoryHolder, MemoryShare } from './client-memory.ts';
+import { type MemoryHolder, MemoryShare, UNSENT_POLL_MS } from './client-memory.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
 import { OpenDatabase } from './open-database.ts';
@@ -235,6 +235,18 @@ export class Session implements MemoryHolder, Requester {
     this.input.endUpload();
     if (this.answers.full) this.updateMemory();
     yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
+  }
+
+  /** See `Requester`. The holder of a write lock is exempt, as every writer would wait with it. */
+  get lacksRoomForRows(): boolean {
+    return this.shared.clientMemory.delaysRequest() && this.#database?.holdsLock !== true;
+  }
+
+  *untilRoomForRows(): Steps {
+    const { clock } = this.shared;
+    while (this.lacksRoomForRows) {
+      yield* this.task.pause((waiter) => waitFor(clock, UNSENT_POLL_MS, waiter), 'notLeader');
+    }
   }
 
   /** Recomputes the memory held for this client. Call this after every change. */

@@ -17,6 +17,8 @@ export class MemoryQueue {
    * server has no memory limit.
    */
   reserve: ((bytes: number) => Promise<() => void>) | undefined;
+  /** The same within the memory for clients, for rows that this server forwards from the leader. */
+  admitForwarded: MemoryQueue['reserve'];
   readonly #clock: Clock;
   /** The waiting requests, oldest first. */
   readonly #waits = new Set<Wait & Waiter>();

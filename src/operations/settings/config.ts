@@ -279,7 +279,10 @@ export function enforcedMemoryLimit(server: {
   readonly config: Config;
   readonly isEmbedded?: boolean | undefined;
 }): number | undefined {
-  return server.isEmbedded === true ? undefined : server.config.memoryLimit;
+  if (server.isEmbedded === true) return undefined;
+  const { cgroupMemory = 0, memory, memoryLimit } = server.config;
+  // In a smaller cgroup, a healthy server would always be near the limit, and reject everything.
+  return memoryLimit ?? (cgroupMemory >= smallestMemoryLimit(memory) ? cgroupMemory : undefined);
 }
 
 /** Returns the memory within which clients take turns, or undefined if there is no memory limit. */

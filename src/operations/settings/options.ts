@@ -18,6 +18,9 @@ import {
 import { optional, type Setting, setting } from './setting-row.ts';
 import { webSettings } from './web-settings.ts';
 
+/** The default of `--sql-threads`. */
+export const defaultSqlThreads = 32;
+
 const hour = 3_600_000;
 const gibibyte = 1024 ** 3;
 
@@ -262,7 +265,7 @@ export const settings = {
     // Parsing accepts any size, because the smallest valid limit depends on --memory. `loadConfig`
     // checks the lower bound once both settings are known.
     kind: { ...size(leastMemoryLimit, 2 ** 44), read: size(0, 2 ** 44).read },
-    unset: 'none; the server sizes itself to the limit of its cgroup',
+    unset: 'the limit of its cgroup, if any',
     group: 'limits',
     doc: 'Memory limit for the whole process; near it, new requests wait and eventually fail',
     note: 'Setting it lowers the defaults of --memory, --sql-threads and several client limits. See [the memory limit](memory.md#the-memory-limit).',
@@ -334,10 +337,10 @@ export const settings = {
   }),
   sqlThreads: setting({
     kind: integer('COUNT', 0, 256),
-    fallback: 32,
+    fallback: defaultSqlThreads,
     group: 'operation',
-    doc: 'Maximum number of threads for long statements; 0 runs everything on the main thread',
-    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client.',
+    doc: 'Maximum number of threads for long statements; 0 uses them only as a last resort',
+    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.',
   }),
   commitDelay: setting({
     kind: time('MS', 0, 1000),

@@ -1,4 +1,5 @@
 import { system } from '../../native/system.ts';
+import type { LargeHeapTurn } from './large-heap-turn.ts';
 import { memoryMarks } from './memory-guard.ts';
 
 const KIB = 1024;
@@ -32,6 +33,8 @@ export function markForGrowth(bytes: number, sizeBytes: number): number {
  * client or the log. It is granted only if there is room for `factor` times its size.
  */
 const hugeGrowth = { stepBytes: 32 * KIB * KIB, factor: 2.5 } as const;
+/** A heap beyond this fraction of the limit needs the `LargeHeapTurn` to grow by a large step. */
+const largeHeapShare = 1 / 20;
 /** How long a thread waits for other statements to free memory, and how often it checks. */
 const headroomWait = { maxMs: 5000, pollMs: 25 } as const;
 
@@ -43,10 +46,16 @@ export interface SharedHeadroom {
    * the KiB of heap growth granted to all threads during that window.
    */
   readonly grants: Int32Array;
+  /** The shared memory of `LargeHeapTurn`. */
+  readonly turn: BigInt64Array;
 }
 
 export function sharedHeadroom(limitBytes: number): SharedHeadroom {
-  return { limitBytes, grants: new Int32Array(new SharedArrayBuffer(8)) };
+  return {
+    limitBytes,
+    grants: new Int32Array(new SharedArrayBuffer(8)),
+    turn: new BigInt64Array(new SharedArrayBuffer(8)),
+  };
 }
 
 /**
@@ -79,11 +88,15 @@ function neededFor(bytes: number): number {
  */
 export function headroomWaiter(
   headroom: SharedHeadroom,
+  turn: LargeHeapTurn,
   block: (wait: () => void) => void,
 ): (bytes: number, sizeBytes: number) => boolean {
   const neverSignaled = new Int32Array(new SharedArrayBuffer(4));
   let gaveUpAt = Number.NEGATIVE_INFINITY;
   return (bytes, sizeBytes) => {
+    const isLarge =
+      bytes > ordinaryGrowth.stepBytes && sizeBytes > largeHeapShare * headroom.limitBytes;
+    if (isLarge && !turn.tryTake()) block(() => turn.take());
     const start = performance.now();
     const canFit = sizeBytes - bytes + neededFor(bytes) < memoryMarks.reclaim * headroom.limitBytes;
     // After a refusal, SQLite's allocator asks again for less.
@@ -95,6 +108,7 @@ export function headroomWaiter(
         return false;
       }
       block(() => Atomics.wait(neverSignaled, 0, 0, headroomWait.pollMs));
+      if (isLarge) turn.tryTake();
     }
     return true;
   };

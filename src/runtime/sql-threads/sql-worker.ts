@@ -12,6 +12,7 @@ import type { PageStoreLimits } from '../../vfs/page-store.ts';
 import { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
+import { LargeHeapTurn } from '../process/large-heap-turn.ts';
 import { headroomWaiter, type SharedHeadroom } from '../process/shared-headroom.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { SliceGate } from './slice-gate.ts';
@@ -48,7 +49,9 @@ function run(port: MessagePort, data: SqlThreadData): void {
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
-  const mayGrow = headroom && headroomWaiter(headroom, (wait) => slice.withoutCpu(wait));
+  const turn = headroom && new LargeHeapTurn(headroom.turn);
+  const mayGrow =
+    headroom && turn && headroomWaiter(headroom, turn, (wait) => slice.withoutCpu(wait));
   const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
@@ -68,6 +71,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
       else if (message.type === 'rollBack') runner.rollBack();
       else runner.run(message.job);
     });
+    turn?.end();
   });
   collectWhenIdle();
   post({ type: 'ready' });

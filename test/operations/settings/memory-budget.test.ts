@@ -1,6 +1,6 @@
 import t from 'tap';
 import { largestResultBytes } from '../../../src/live/live-query.ts';
-import { loadConfig } from '../../../src/operations/settings/config.ts';
+import { enforcedMemoryLimit, loadConfig } from '../../../src/operations/settings/config.ts';
 import { createPageStore, memoryForData } from '../../../src/server/create-page-store.ts';
 import { sessionLimits } from '../../../src/server/daemon-options.ts';
 
@@ -30,6 +30,15 @@ t.test('a live result of --max-message-size fits by default', async (t) => {
   t.ok(largestResultBytes(maxLiveMemory) >= 400 * MIB);
   const explicit = loadConfig({ maxMessageSize: '400MiB', maxLiveMemory: '8MiB' }, {});
   t.equal(explicit.maxLiveMemory, 8 * MIB);
+});
+
+t.test('the limit of a cgroup is enforced if it would be a valid --memory-limit', async (t) => {
+  const enforced = (mib, flags = {}) =>
+    enforcedMemoryLimit({ config: { ...loadConfig(flags, {}), cgroupMemory: mib * MIB } });
+  t.equal(enforced(512), 512 * MIB);
+  t.equal(enforced(512, { memoryLimit: '400MiB' }), 400 * MIB);
+  t.equal(enforced(256), undefined);
+  t.equal(enforced(512, { memory: '400MiB' }), undefined);
 });
 
 t.test('the limit of a cgroup shrinks the cache, but no limit on clients', async (t) => {
