@@ -45,6 +45,20 @@ for (const otherEngine of [false, true]) {
   );
 }
 
+t.test('a transaction survives a huge join that is compiled during a step', async (t) => {
+  const { a, query } = await open({ moving: 'long' });
+  await a.exec(`CREATE VIEW w AS SELECT v FROM t ${'NATURAL JOIN t '.repeat(8)}`);
+  for (const [sql, wanted] of [
+    ["SELECT name FROM pragma_table_info('w')", 'v'],
+    ["SELECT ncol FROM pragma_table_list('w')", '1'],
+    ['SELECT v FROM w', '4'],
+  ]) {
+    await a.exec('BEGIN; UPDATE t SET v = v + 1');
+    t.same(await query(sql), [wanted, true]);
+    t.match(await a.exec('COMMIT'), /^result/);
+  }
+});
+
 t.test('without SQL threads it is refused too', async (t) => {
   const { a } = await open({ moving: 'none' });
   t.match(await a.query(doubling(40)), tooDeep);
