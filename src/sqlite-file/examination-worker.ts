@@ -16,8 +16,9 @@ async function examine(): Promise<void> {
   let given: OverlayFile | undefined;
   try {
     const examined = new ExaminedFile(sqlite, path, name, true);
-    const { conversions, image, missing } = examined;
-    if (!(force || missing.every(({ isVirtualTable }) => isVirtualTable))) {
+    const { conversions, image, isDump, missing } = examined;
+    // A dump has already been used in a cluster without these features.
+    if (!(force || isDump || missing.every(({ isVirtualTable }) => isVirtualTable))) {
       throw new Failure(
         `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
       );

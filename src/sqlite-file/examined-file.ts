@@ -4,6 +4,7 @@ import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { looksLikeDump } from '../protocol/library-version.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { isAddedByServers, type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
@@ -38,6 +39,8 @@ export class DamagedFile extends Failure {
 export class ExaminedFile {
   /** Notes for the user about the changes that were needed to make a libSQL file usable. */
   readonly conversions: string[] = [];
+  /** Whether the file comes straight from a cluster, judging by its header. */
+  readonly isDump: boolean;
   readonly #sqlite: OverlaySqlite;
   readonly #name: string;
   readonly #file: OverlayFile;
@@ -59,6 +62,7 @@ export class ExaminedFile {
       throw new UsageError(`${name} is not an SQLite database: it is empty`);
     }
     this.#file = file;
+    this.isDump = looksLikeDump(this.#header());
     this.#refuseUtf16();
     this.#database = this.#translatingErrors(() => {
       const database = sqlite.connect(path);

@@ -1,4 +1,5 @@
 import { type Page, pageBytes } from '../protocol/commands.ts';
+import { initialLibraryVersion, pageCommitLibraryVersion } from '../protocol/library-version.ts';
 
 // The first 100 bytes of page 1 are the database header
 // (https://www.sqlite.org/fileformat2.html#the_database_header).
@@ -42,7 +43,7 @@ export function emptyDatabasePage(): Buffer {
   page.writeUInt32BE(1, changeCounterAt);
   page.writeUInt32BE(1, pageCountAt);
   page.writeUInt32BE(1, versionValidForAt);
-  page.writeUInt32BE(3_040_001, libraryVersionAt);
+  page.writeUInt32BE(initialLibraryVersion, libraryVersionAt);
   // The page is an empty leaf of a table b-tree, so its cell content area starts at the end of the
   // page.
   page[headerBytes] = 0x0d;
@@ -103,6 +104,7 @@ export function advanceStoredCounter(pageOne: Uint8Array, previous: Uint8Array):
   const counter = storedCounterOf(previous) + 1;
   putWord(pageOne, changeCounterAt, counter);
   putWord(pageOne, versionValidForAt, counter);
+  putWord(pageOne, libraryVersionAt, pageCommitLibraryVersion);
 }
 
 /** Marks a page 1 written by SQLite as belonging to a WAL-mode database. */

@@ -3,6 +3,7 @@ import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import t from 'tap';
+import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -76,4 +77,24 @@ t.test("a table whose check calls an application's function can be dumped", asyn
   sqlite(path, 'CREATE TABLE t (v CHECK (sha3(v) NOT NULL)); INSERT INTO t VALUES (1)');
   await dqlited(['import', '-s', address, '--skip-check', 'function', path]);
   t.match(await sql('function', '.dump'), { code: 0, err: /^$/, out: 'VALUES(1);\nCOMMIT;' });
+});
+
+t.test("a dumped file that needs an application's function loads by default", async (t) => {
+  const path = join(directory, 'own.db');
+  const load = (...more) => dqlited(['import', '-s', address, 'own', path, ...more]);
+  const named = /needs the function sha3/;
+  sqlite(path, 'CREATE TABLE t (v); CREATE INDEX i ON t (sha3(v)); INSERT INTO t VALUES (1)');
+  await load('--force');
+  const url = (name) => `http://${address}/v1/namespaces/${name}/file`;
+  const body = await (await fetch(url('own'))).arrayBuffer();
+  t.match(await (await fetch(url('own2'), { method: 'PUT', body })).json(), { warnings: [named] });
+
+  const mapped = join(directory, 'mapped.db');
+  const insert = ['--map', `${mapped}=own`, '--', 'sqlite3', mapped, 'INSERT INTO t VALUES (2)'];
+  t.match(await builtDqlited(['run', '-s', address, ...insert]), { code: 0 });
+  await dqlited(['dump', '-s', address, 'own', path]);
+  t.equal(sqlite(path, 'SELECT sum(v) FROM t'), '3\n');
+  t.match(await load(), { code: 0, err: named });
+  sqlite(path, 'DELETE FROM t');
+  t.match(await load(), { code: 1, err: /--force/ }, 'but not once another program has changed it');
 });
