@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { openPlace } from '../../src/archive/place.ts';
@@ -28,7 +29,7 @@ async function namesIn(store, directory = '') {
 }
 
 /** Inserts the numbers from 1 on, one at a time, and returns the growing list of their times. */
-async function startWriting(t, servers) {
+async function startWriting(t, servers, pauseMs) {
   const database = await connect({ servers, database: 'app' });
   await database.exec('CREATE TABLE t (n INTEGER PRIMARY KEY)');
   const writes = [];
@@ -44,7 +45,8 @@ async function startWriting(t, servers) {
       writes.push(write);
       await until(insert, () => 'a write succeeds');
       write.acknowledgedMs = Date.now();
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      do await sleep(300);
+      while (!isOver && Date.now() - write.acknowledgedMs < pauseMs());
     }
   })();
   t.teardown(() => {
@@ -64,9 +66,15 @@ async function damageRepeatedly(t, place) {
     ...access,
     '--backup-verify-interval',
     '5s',
+    '--backup-verify-rate',
+    '1GiB',
   ]);
   const store = await openPlace(place);
-  const writes = await startWriting(t, cluster.addresses);
+  // Each round reads every object several times. At a constant write rate, a slow round would add
+  // objects in proportion to its length, and the rounds would grow exponentially.
+  let damagedMs = Date.now();
+  const pauseMs = () => (Date.now() - damagedMs) / 5;
+  const writes = await startWriting(t, cluster.addresses, pauseMs);
   const countBefore = (field, timeMs) => writes.filter((write) => write[field] < timeMs).length;
   const check = async (beforeMs, fromMs = beforeMs) => {
     const path = (await restoredFiles(t, place, beforeMs)).get('app');
@@ -83,6 +91,8 @@ async function damageRepeatedly(t, place) {
     const seen = {};
     await until(
       async () => {
+        // Frequent polling would take the CPU from the archive thread, which has a low priority.
+        await sleep(500);
         const askedMs = Date.now();
         seen.archive = (await cluster.status(node)).archive;
         return (
@@ -104,7 +114,8 @@ async function damageRepeatedly(t, place) {
       t.comment(`${bytes ? 'corrupting' : 'deleting'} ${name}`);
       await (bytes ? store.put(name, bytes) : store.remove(name));
     }
-    const [victim, damagedMs] = [round % 2 === 1 ? writer : undefined, Date.now()];
+    damagedMs = Date.now();
+    const victim = round % 2 === 1 ? writer : undefined;
     await victim?.process.kill();
     writer = await verified(cluster.nodes.find((node) => node !== victim));
     await check(undefined, damagedMs);
