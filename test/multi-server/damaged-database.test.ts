@@ -157,6 +157,9 @@ t.test('backup verify names every corrupt database', async (t) => {
     async () => (await restore('endless')).code === 0,
     () => 'both are archived',
   );
+  for (const result of [await restore('typo'), await run('dump', 'typo', scratch)]) {
+    t.match(result, { code: 0, err: /warning: .*malformed database schema/ });
+  }
   const { code, err } = await dqlited(['backup', 'verify', '--from', archive]);
   t.equal(code, 1);
   t.match(err, /"typo"/);

@@ -66,7 +66,9 @@ async function printPeriods(
   const rows = [];
   const remarks = [];
   for (const archive of archives) {
-    for (const { cause, fromMs, snapshots, timeline, untilMs } of await restorableRanges(archive)) {
+    const ranges = await restorableRanges(archive);
+    if (ranges.length === 0) remarks.push(`no time can be restored for cluster ${archive.cluster}`);
+    for (const { cause, fromMs, snapshots, timeline, untilMs } of ranges) {
       const [from, until] = [textOf(fromMs), textOf(untilMs)];
       rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause });
     }

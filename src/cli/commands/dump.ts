@@ -13,10 +13,10 @@ import { errorTable, Failure, isExpected, UsageError } from '../../base/errors.t
 import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.ts';
 import { address as anyAddress } from '../../operations/settings/setting-kinds.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
-import { describeMissing } from '../../sqlite-file/missing-features.ts';
 import { type ConfirmOptions, confirmReplacingFiles, wouldAsk, yesOption } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+import { warnOfSchema } from '../schema-warnings.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
 
 interface DumpOptions extends ServersOptions, ConfirmOptions {
@@ -229,23 +229,7 @@ async function writeFile(
 ): Promise<void> {
   const sizeBytes = await source.read(name, (image) => writeWhole(target, image));
   say(terminal, `wrote ${sizeBytes} bytes to ${target}`);
-  await warnOfAddedSql(terminal, target);
-}
-
-/** Warns if the file's schema needs functions that the servers have but plain SQLite lacks. */
-async function warnOfAddedSql(terminal: Terminal, path: string): Promise<void> {
-  const { examine } = await import('../../sqlite-file/examine.ts');
-  const added = await examine(path, (file) => file.added).catch((error: unknown) => {
-    // The file is an exact copy of the server's database, so don't fail the dump if SQLite rejects
-    // it.
-    if (!isExpected(error)) throw error;
-    return [];
-  });
-  if (added.length === 0) return;
-  say(
-    terminal,
-    `${path} needs ${describeMissing(added)}, which plain SQLite lacks: statements that use this will fail there`,
-  );
+  await warnOfSchema(terminal, target);
 }
 
 /**

@@ -10,6 +10,7 @@ import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../c
 import { exitCode } from '../failure.ts';
 import { parseMoment } from '../moment.ts';
 import { say, type Terminal } from '../output/terminal.ts';
+import { warnOfSchema } from '../schema-warnings.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
 import { importFile, importTimeoutMs } from './import.ts';
 
@@ -77,6 +78,7 @@ Examples:
       else {
         const restored = await restoreOne(terminal, path, database, options);
         report(terminal, `wrote ${path}`, restored);
+        await warnOfSchema(terminal, path);
       }
     },
   );
