@@ -327,10 +327,10 @@ export class ArchiveWriter {
     this.#current = undefined;
   }
 
-  /** Stops writing in archive format 1 once all members support format 2. */
+  /** Stops writing in archive format 1 once it has caught up and all members support format 2. */
   async #upgrade(): Promise<void> {
     const tenure = this.#tenure();
-    if (tenure === undefined || tenure.plan.chain !== undefined) return;
+    if (tenure?.proof === undefined || tenure.plan.chain !== undefined) return;
     if ((await this.#deps.membersKnowFormat()) && tenure === this.#tenure()) this.#endTenure();
   }
 

@@ -1,5 +1,5 @@
 import type { Index } from '../base/ids.ts';
-import { firstTimeline } from './names.ts';
+import { firstTimeline, precedes, type SnapshotName } from './names.ts';
 import { spanAfter, spansOf } from './periods.ts';
 import type { TenurePlan } from './tenure-plan.ts';
 import { listingsToConfirm } from './timeline.ts';
@@ -7,13 +7,21 @@ import { listingsToConfirm } from './timeline.ts';
 /**
  * Checks, from listings and manifests alone, that the log of a timeline leads from its snapshots to
  * entry `last`. Returns a description of the break, or undefined if there is none.
+ * @param known a snapshot that has been in the timeline. It expires only in favor of a later one.
  */
-export async function findBreak(plan: TenurePlan, last: Index): Promise<string | undefined> {
+export async function findBreak(
+  plan: TenurePlan,
+  last: Index,
+  known: SnapshotName | undefined,
+): Promise<string | undefined> {
   const { timeline } = plan;
   if (timeline.name !== firstTimeline && !(await timeline.isPublished())) {
     return 'the record of the timeline is missing';
   }
   const newest = (await timeline.snapshots()).at(-1);
+  if (known !== undefined && (newest === undefined || precedes(newest, known))) {
+    return missingSnapshot(known);
+  }
   if (newest !== undefined && !(await timeline.hasAllParts(newest))) {
     return `the snapshot at log entry ${newest.index} is incomplete`;
   }
@@ -25,6 +33,10 @@ export async function findBreak(plan: TenurePlan, last: Index): Promise<string |
     reached = index;
   }
   return reached === 0 ? 'its oldest objects are missing' : `log entry ${reached + 1} is missing`;
+}
+
+export function missingSnapshot({ index }: SnapshotName): string {
+  return `the snapshot at log entry ${index} is missing`;
 }
 
 async function reachableIndex({ chain, timeline }: TenurePlan): Promise<number> {

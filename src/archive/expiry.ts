@@ -55,7 +55,8 @@ async function shorten(timeline: Timeline, sinceMs: number, nowMs: number): Prom
       index <= (firstKept?.index ?? index) &&
       Math.abs(nowMs - uploadTimeOf(id)) >= graceMs,
   );
-  if (oldest !== undefined) {
+  // Restores fall back on earlier objects if the snapshot is incomplete.
+  if (oldest !== undefined && (await timeline.hasAllParts(oldest))) {
     for (const snapshot of snapshots.slice(0, snapshots.indexOf(oldest))) {
       await timeline.removeSnapshot(snapshot);
     }

@@ -130,6 +130,11 @@ export function parseSnapshotName(name: string): SnapshotName | undefined {
   return timeMs === undefined ? undefined : { index: Number(index) as Index, timeMs, id };
 }
 
+/** Returns true if `one` comes before `other` in a listing. */
+export function precedes(one: SnapshotName, other: SnapshotName): boolean {
+  return snapshotName('', one) < snapshotName('', other);
+}
+
 /** Returns when a snapshot's upload began, which its id records. */
 export function uploadTimeOf(id: string): number {
   return Number.parseInt(id, 10);

@@ -5,7 +5,7 @@ import type { Archive } from './archive.ts';
 import { type Stretch, stretchesOf } from './clock-jumps.ts';
 import { type Holder, holderOf } from './holder.ts';
 import { type ClockJump, firstTimeline, numberOf, textOf } from './names.ts';
-import type { Timeline } from './timeline.ts';
+import type { Timeline, TimelineStart } from './timeline.ts';
 
 /** How long a restore waits for the archive to catch up with a very recent target time. */
 export const catchUpTimeoutMs = 10_000;
@@ -157,20 +157,32 @@ async function currentAt(
 ): Promise<Timeline> {
   const start = await timeline.start();
   if (start === undefined) return timeline;
+  const isEarlier = timeMs <= (await takeoverTimeOf(timeline, start));
   const previous = all.find(({ name }) => name === start.previous.timeline && name < timeline.name);
   if (previous === undefined) {
     // The previous timeline has expired or is lost. In the latter case, earlier ones remain.
     const earlier = all.findLast(({ name }) => name < start.previous.timeline);
-    return earlier && timeMs <= start.currentFromMs
-      ? currentAt(timeMs, earlier, all, force)
-      : timeline;
+    return earlier && isEarlier ? currentAt(timeMs, earlier, all, force) : timeline;
   }
-  if (timeMs <= start.currentFromMs) return currentAt(timeMs, previous, all, force);
+  if (isEarlier) return currentAt(timeMs, previous, all, force);
   if (force || timeMs > start.previous.completeMs) return timeline;
   const [older, newer] = [numberOf(previous.name), numberOf(timeline.name)];
   throw new Failure(
     `two clusters were running at ${textOf(timeMs)}, with different data: pass --timeline ${newer} for the one that wrote the archive last, or --timeline ${older} for the other`,
   );
+}
+
+/**
+ * Returns the last time for which a restore uses an earlier timeline. If the lease was lost along
+ * with the end of the previous timeline, the recorded time is too early, or even 0, and would hide
+ * what the earlier timelines can still restore.
+ */
+async function takeoverTimeOf(timeline: Timeline, start: TimelineStart): Promise<number> {
+  const { beganMs, cause, currentFromMs, previous } = start;
+  if (cause !== 'gap' || previous.completeMs > 0) return currentFromMs;
+  if (await timeline.hasFirstEntry()) return currentFromMs;
+  const [first] = await timeline.snapshots();
+  return Math.max(currentFromMs, Math.min(beganMs, first?.timeMs ?? beganMs));
 }
 
 /**

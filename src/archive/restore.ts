@@ -167,16 +167,17 @@ async function replayPlanned(
     const chunks = timeline.readSnapshot(snapshot);
     await restoreDatabases(chunks, (name) => databases.open(name), clock).catch(blameSnapshot);
   }
+  const intact = snapshots.filter(({ id }) => !plan.damagedIds?.includes(id));
   const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain: manifest?.chain });
   let comparedMs: number | undefined;
   if (mark !== undefined) {
-    await replayUpTo(mark.index, plan, replay, snapshots);
+    await replayUpTo(mark.index, plan, replay, intact);
     if (replay.index === mark.index) {
       await compare(expected, mark, databases);
       comparedMs = mark.timeMs;
     }
   }
-  const hasEnded = await replayUpTo(stretch.last, plan, replay, snapshots);
+  const hasEnded = await replayUpTo(stretch.last, plan, replay, intact);
   if (!hasEnded) refuseIfShort(plan, replay, snapshots);
   const { index, timeMs } = replay;
   return { timeline: numberOf(timeline.name), index, timeMs, comparedMs, skipped: [] };
@@ -253,7 +254,9 @@ function refuseIfShort(
 function gapOf(replay: Replay, resumes: Index, snapshots: readonly SnapshotName[]): GapError {
   if (replay.index === 0) {
     return new GapError(
-      'the archive begins later: `dqlited backup list` shows the times that it covers',
+      snapshots.length === 0
+        ? 'the archive begins later than the first log entry, and has no usable snapshot: objects are missing, so nothing in this timeline can be restored'
+        : 'the archive begins later: `dqlited backup list` shows the times that it covers',
       true,
     );
   }

@@ -1,16 +1,18 @@
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import type { Snapshot } from '../raft/types.ts';
+import type { Archive } from './archive.ts';
 import type { Chain } from './chain.ts';
 import { findAnchor } from './continuity.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
-import { type SnapshotName, uploadTimeOf } from './names.ts';
+import { type SnapshotName, uploadTimeOf, writerName } from './names.ts';
 import { MissingObject } from './packing.ts';
 import { sleep } from './repeated-work.ts';
 import type { TenurePlan } from './tenure-plan.ts';
 
 export interface SnapshotUploadDependencies {
+  readonly archive: Archive;
   readonly source: LogSource;
   readonly clock: Clock;
   readonly wallClockMs: () => number;
@@ -60,6 +62,8 @@ export class SnapshotUpload {
   coversUntil = Number.NEGATIVE_INFINITY as Instant;
   /** The time of the last transaction in the timeline's newest snapshot, if known. */
   timeMs: number | undefined;
+  /** The snapshot that this server last uploaded, or else the newest one that it found. */
+  newest: SnapshotName | undefined;
   /** Whether a snapshot cannot be uploaded until more of the log has been. */
   isWaitingForLog = false;
   /** The error that is stalling the current upload, if any. */
@@ -102,6 +106,7 @@ export class SnapshotUpload {
     this.#plan = plan;
     this.#pauseMs = Math.min(longestMs, deps.keepMs * partOfKeep);
     this.#logEnd = plan.after.index;
+    this.newest = newest;
     this.timeMs = newest?.timeMs;
     this.#dueMs = Math.min(lastMs, deps.wallClockMs()) + this.#pauseMs;
   }
@@ -159,7 +164,9 @@ export class SnapshotUpload {
         snapshot.meta.index >= minIndex &&
         (await this.#untilUseful(snapshot.meta.index))
       ) {
-        const readsBack = this.#isRequested;
+        // Storage that has just lost data is not trusted with the repair.
+        const isRepair = !this.complete && this.#plan.start?.damage !== undefined;
+        const readsBack = this.#isRequested || isRepair;
         await this.#store(snapshot, readsBack);
         if (readsBack) this.coversUntil = due?.since ?? this.coversUntil;
         this.#isRequested = false;
@@ -239,13 +246,15 @@ export class SnapshotUpload {
     const { anchor, timeMs = wallClockMs() } = (await findAnchor(source, meta.index)) ?? {};
     const before = this.#logBytes;
     const at = { index: meta.index, timeMs, anchor, chain: await this.#chainAt(meta.index) };
-    this.#storedBytes = await this.#plan.timeline.writeSnapshot(
+    const { name, storedBytes } = await this.#plan.timeline.writeSnapshot(
       at,
       this.#counted(data),
       wallClockMs(),
       (upload) => this.#persist(upload),
       readsBack,
     );
+    this.newest = name;
+    this.#storedBytes = storedBytes;
     await this.#persist(() => this.#rewriteStart());
     this.#logEnd = Math.max(this.#logEnd, meta.index) as Index;
     this.#dueMs = wallClockMs() + this.#pauseMs;
@@ -283,9 +292,20 @@ export class SnapshotUpload {
     return chain;
   }
 
+  /**
+   * A location without a lease may be an empty mount point. A snapshot there would make the next
+   * writer mistake it for the old archive, and hide that the archive has vanished.
+   */
+  async #requireLease(): Promise<void> {
+    const { cluster, store } = this.#deps.archive;
+    if ((await store.get(writerName(cluster))) !== undefined) return;
+    throw new Error("the archive's lease object has disappeared");
+  }
+
   async #persist(upload: () => Promise<void>): Promise<void> {
     for (let attempt = 1; !this.#isOver; attempt++) {
       try {
+        await this.#requireLease();
         await upload();
         this.problem = undefined;
         return;

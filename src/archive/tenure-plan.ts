@@ -42,6 +42,8 @@ export interface Inheritance {
  * wait allows for a leader that has yet to apply an entry that another server has already archived.
  */
 const applyMs = 2000;
+/** A very busy server's snapshot is always ahead of the archive, so an upgrade cannot wait forever. */
+const maxUpgradeDeferrals = 10;
 const nothing = { index: 0 as Index, timeMs: 0 };
 
 /** Decides whether a server continues the newest timeline or starts a new one. */
@@ -49,6 +51,7 @@ export class TenurePlanner {
   readonly #deps: ArchiveWriterDependencies;
   /** When this server first noticed that the cluster's log ends before the archived log does. */
   #shorterSince: Instant | undefined;
+  #upgradeDeferrals = 0;
 
   constructor(deps: ArchiveWriterDependencies) {
     this.#deps = deps;
@@ -139,12 +142,25 @@ export class TenurePlanner {
     const chain = await timeline.chainAt(end.index);
     const hasLostStart = end.index === 0 && (await membersKnowFormat());
     if (chain === undefined && !hasLostStart && timeline.name === firstTimeline) {
-      return (await membersKnowFormat()) ? 'upgrade' : { chain };
+      if (!(await membersKnowFormat())) return { chain };
+      const canContinue = continuity === 'continues' && hasNext;
+      return canContinue && (await this.#defersUpgrade(end)) ? { chain } : 'upgrade';
     }
     if (chain === undefined || end.hasMore || end.index < provenIndex) {
       throw new MissingObject(`log entry ${end.index + 1} is missing`);
     }
     return continuity === 'continues' && hasNext ? { chain } : 'gap';
+  }
+
+  /**
+   * An upgrade starts a timeline at this server's snapshot, which would leave a gap unless the old
+   * timeline reaches that snapshot.
+   */
+  async #defersUpgrade(end: TimelineEnd): Promise<boolean> {
+    const snapshot = await this.#deps.source.openSnapshot();
+    snapshot?.data.release();
+    const isAhead = (snapshot?.meta.index ?? 0) > end.index;
+    return isAhead && this.#upgradeDeferrals++ < maxUpgradeDeferrals;
   }
 
   /** Returns true if the cluster has never committed the archive's last entry. */

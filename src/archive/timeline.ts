@@ -320,7 +320,7 @@ export class Timeline {
    * (undefined in format 1)
    * @param persist runs one upload, with retries
    * @param readsBack whether an upload counts only if the store returns the same bytes
-   * @returns the snapshot's size in the archive
+   * @returns the snapshot's name, and its size in the archive
    */
   async writeSnapshot(
     at: names.MarkName & {
@@ -331,7 +331,7 @@ export class Timeline {
     nowMs: number,
     persist: (upload: () => Promise<void>) => Promise<void>,
     readsBack = false,
-  ): Promise<number> {
+  ): Promise<{ readonly name: names.SnapshotName; readonly storedBytes: number }> {
     const put = (name: string, bytes: Buffer): Promise<void> =>
       persist(async () => {
         await this.#store.put(name, bytes);
@@ -356,8 +356,9 @@ export class Timeline {
       chain === undefined
         ? { format: 1, ...sizes }
         : { format: 2, ...sizes, index, chain: chain.toString(16), digests };
-    await put(names.snapshotName(this.#folder, { ...at, id }), await this.#packJson(list));
-    return storedBytes;
+    const name = { index, timeMs: at.timeMs, id };
+    await put(names.snapshotName(this.#folder, name), await this.#packJson(list));
+    return { name, storedBytes };
   }
 
   /** Reads a snapshot's manifest. */

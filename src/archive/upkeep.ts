@@ -1,8 +1,10 @@
 import type { Clock } from '../base/clock.ts';
-import { findBreak } from './chain-check.ts';
+import { findBreak, missingSnapshot } from './chain-check.ts';
 import { removeExpired } from './expiry.ts';
+import type { SnapshotName } from './names.ts';
 import { findPredecessor } from './predecessor.ts';
 import { ReadBack } from './read-back.ts';
+import type { Timeline } from './timeline.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { WriterLease } from './writer-lease.ts';
 import type { WritingTenure } from './writing-tenure.ts';
@@ -98,6 +100,8 @@ export class Upkeep {
   readonly #verifications: Schedule;
   /** When the last verification began, on the wall clock. */
   #readMs: number | undefined;
+  /** The snapshots that the last check left in the timeline. */
+  #kept: { readonly timeline: Timeline; readonly snapshots: SnapshotName[] } | undefined;
 
   constructor(deps: ArchiveWriterDependencies, host: UpkeepHost) {
     const { clock, keepMs, verifyIntervalMs } = deps;
@@ -151,18 +155,22 @@ export class Upkeep {
     const [tenure, readMs] = [this.#host.tenure(), this.#readMs];
     const last = tenure?.restorableIndex;
     if (tenure === undefined || last === undefined) return false;
-    const { name } = tenure.plan.timeline;
-    for (const timeline of await archive.laterTimelines())
-      await timeline.repairStart(wallClockMs());
+    const { timeline } = tenure.plan;
+    const { name } = timeline;
+    for (const later of await archive.laterTimelines()) await later.repairStart(wallClockMs());
     // If the store ignores conditional writes, two servers may have started timelines concurrently.
     const isOvertaken = (await archive.newestTimeline()).name > name;
-    const damage = isOvertaken ? undefined : await findBreak(tenure.plan, last);
+    const damage = isOvertaken
+      ? undefined
+      : await findBreak(tenure.plan, last, tenure.newestSnapshot);
     if (isOvertaken || damage !== undefined) this.#host.abandon(tenure, damage);
     if (tenure !== this.#host.tenure()) return false;
     health.damage = undefined;
     health.verifiedMs = readMs ?? health.verifiedMs;
     const nowMs = this.#host.cautiousNowMs();
+    await this.#reportLostSnapshots();
     await removeExpired(archive, name, nowMs - keepMs, nowMs);
+    this.#kept = { timeline, snapshots: await timeline.snapshots() };
     if (health.createdMs !== undefined && health.createdMs < nowMs - keepMs)
       health.createdMs = undefined;
     if (health.createdMs !== undefined) {
@@ -174,8 +182,22 @@ export class Upkeep {
     return true;
   }
 
+  /** The newest state does not need the older snapshots, but earlier restore points may. */
+  async #reportLostSnapshots(): Promise<void> {
+    if (this.#kept === undefined) return;
+    const ids = new Set((await this.#kept.timeline.snapshots()).map(({ id }) => id));
+    const lost = this.#kept.snapshots.find(({ id }) => !ids.has(id));
+    this.#kept = undefined;
+    if (lost !== undefined) this.#report(missingSnapshot(lost));
+  }
+
+  #report(damage: string): void {
+    this.#deps.onDamage(damage);
+    this.#host.lease.health.damagedMs = this.#deps.wallClockMs();
+  }
+
   async #verify(): Promise<boolean> {
-    const { archive, clock, onDamage, wallClockMs } = this.#deps;
+    const { archive, clock, wallClockMs } = this.#deps;
     const { lease } = this.#host;
     const { health } = lease;
     const beganMs = wallClockMs();
@@ -187,8 +209,7 @@ export class Upkeep {
           if (lease.leaseNumber !== this.leaseNumber) throw new Error('the lease has ended');
         },
         setAside: (what) => {
-          onDamage(what);
-          health.damagedMs = wallClockMs();
+          this.#report(what);
           this.ensureChecked(clock.now());
         },
         unencrypted: () => {

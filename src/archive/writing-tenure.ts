@@ -2,6 +2,7 @@ import { Failure } from '../base/errors.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import { DigestUpload } from './digest-upload.ts';
 import { type CollectorPace, LogCollector, type PackedPiece } from './log-collector.ts';
+import type { SnapshotName } from './names.ts';
 import { PieceMerger } from './piece-merger.ts';
 import { SnapshotUpload, type UploadProgress } from './snapshot-upload.ts';
 import type { TenurePlan } from './tenure-plan.ts';
@@ -102,6 +103,11 @@ export class WritingTenure {
   /** The progress of the snapshot that is being uploaded, if any. */
   get upload(): UploadProgress | undefined {
     return this.#snapshots.progress;
+  }
+
+  /** The snapshot that a restore of the newest state should find. */
+  get newestSnapshot(): SnapshotName | undefined {
+    return this.#snapshots.newest;
   }
 
   /** The entry that a restore must be able to reach. Undefined while the timeline is incomplete. */

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { removeExpired } from '../../src/archive/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { numberSetting } from '../support/settings.ts';
 import { damaged, pickObject } from './random-damage.ts';
@@ -28,6 +29,63 @@ t.test('a missing object is reported, and a new snapshot replaces it', async (t)
   t.equal(writer.progress.health.damage, undefined);
   t.equal(await site.restore(), 10);
   t.match(await site.restoreRanges(), [{ timeline: 2, snapshots: 1 }]);
+});
+
+async function siteWithTwoSnapshots(settings) {
+  const found = await siteWithWrites(settings);
+  const { site, writer } = found;
+  for (const id of ['a', 'b']) {
+    await site.write(2);
+    await site.until(() => writer.snapshot({ id }).state === 'done', 'a snapshot is uploaded');
+  }
+  return found;
+}
+
+t.test('a deleted manifest is reported, and replaced if it was the newest', async (t) => {
+  for (const at of [0, 1]) {
+    const { objects, site, writer } = await siteWithTwoSnapshots();
+    t.equal(writer.progress.health.damagedMs, undefined);
+    objects.delete(site.names(/snapshots\//)[at]);
+    await site.until(() => writer.progress.health.damagedMs, 'the loss is reported');
+    await site.run(10_000);
+    t.equal(site.names(/timelines.*snapshots\//).length, at);
+    t.equal(await site.restore(), 14);
+  }
+});
+
+t.test('nothing expires in favor of an incomplete snapshot', async (t) => {
+  const { objects, site } = await siteWithTwoSnapshots();
+  objects.delete(site.names(/parts\//)[0]);
+  const archive = site.copy();
+  const timeline = await archive.newestTimeline();
+  const [, { timeMs }] = await timeline.snapshots();
+  await removeExpired(archive, timeline.name, timeMs, timeMs + day);
+  t.ok(await timeline.hasFirstEntry());
+});
+
+t.test('losing a timeline along with the lease does not hide the earlier ones', async (t) => {
+  const { objects, site } = await siteWithWrites();
+  objects.delete(site.names(/log\//).at(-2));
+  for (const lost of [/writer/, /writer|000002-\w+\/snapshots/]) {
+    for (const name of site.names(lost)) objects.delete(name);
+    site.start();
+    await site.write(10);
+  }
+  t.match(await site.restoreRanges(), [{ timeline: 1 }, { timeline: 3 }]);
+});
+
+t.test('an outage just before the upgrade of the format leaves no gap', async (t) => {
+  const { site } = await siteWithWrites({ membersKnowFormat: async () => false });
+  const [server] = site.servers;
+  server.isAlive = false;
+  await site.write(10);
+  const { acknowledgedMs, index } = site.log.writes.at(-3);
+  server.source.hear(20);
+  server.source.takeSnapshot();
+  site.start(0, { membersKnowFormat: async () => true });
+  await site.write(10);
+  t.equal(await site.restore({ beforeMs: acknowledgedMs + 1 }), index);
+  t.match(await site.restoreRanges(), [{ timeline: 1 }, { cause: 'upgrade' }]);
 });
 
 t.test('a corrupt object is found at startup, and kept out of the listed ranges', async (t) => {
@@ -117,6 +175,7 @@ t.test(
         `the oldest object was ${(oldestMs / keepMs).toFixed(2)} times \`keep\``,
       );
       t.equal(site.names(/timeline$/).length, 1);
+      t.notOk(site.servers.some(({ writer }) => writer.progress.health.damagedMs));
     }
   },
 );
@@ -159,6 +218,18 @@ t.test('a vanished archive is reported until it is back or the loss is acknowled
   t.equal(await hasVanished(), true);
   writer.snapshot({ id: 'a', acknowledges: true });
   t.equal(await hasVanished(), false);
+});
+
+t.test('a snapshot that is under way does not hide that the archive has vanished', async (t) => {
+  const { objects, site, writer } = await siteWithWrites();
+  site.bucket.deathAt = (step) => {
+    if (step !== 'put parts') return;
+    objects.clear();
+    site.bucket.deathAt = () => {};
+  };
+  await site.until(() => writer.snapshot({ id: 'a' })?.state === 'done', 'a snapshot is uploaded');
+  t.equal(writer.progress.hasVanished, true);
+  t.equal(await site.restore(), 10);
 });
 
 t.test('only a neighbor that had stopped counts as a predecessor', async (t) => {

@@ -1,4 +1,12 @@
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';
 import t from 'tap';
@@ -7,8 +15,9 @@ import { askControl } from '../../src/operations/observe/control.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
-import { temporaryDirectory } from '../support/daemon.ts';
-import { steadyCluster } from '../support/steady-clock.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { lastingPort } from '../support/ports.ts';
+import { steadyCluster, steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, restoredFiles, sqlite3 } from './restored.ts';
 
@@ -128,6 +137,32 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   await untilConditions(node, ['archive_predecessor']);
   await snapshot('--acknowledge');
   await untilConditions(node, []);
+});
+
+t.test('a copy that was recovered with --new-archive is backed up separately', async (t) => {
+  const { cluster, node, snapshot, to, write } = await site(t, 1);
+  await write(3);
+  await snapshot();
+  await node.process.stop();
+  const [original] = readdirSync(to);
+  const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
+  cpSync(node.directory, directory, { recursive: true });
+  await cluster.start(node);
+  const member = `${node.id}=127.0.0.1:${port}`;
+  t.match(await dqlited(['recover', directory, '--member', member, '--new-archive']), { code: 0 });
+  const flags = ['--backup-to', to];
+  const copy = await startDaemon({ command: steadyProgram, directory, port, flags });
+  t.teardown(() => copy.kill());
+  await dqlited(['sql', '-s', copy.address, 'app', 'DELETE FROM t WHERE rowid = 1']);
+  await write(1);
+  await Promise.all([snapshot(), dqlited(['backup', 'snapshot', '-s', copy.address])]);
+  t.equal(readdirSync(to).length, 2);
+  for (const name of readdirSync(to)) {
+    const path = `${to}-${name}.db`;
+    await dqlited(['restore', '--from', to, '--cluster', name, '--database', 'app', path]);
+    t.equal(sqlite3(path, 'SELECT count(*) FROM t'), name === original ? '4' : '2');
+  }
+  for (const one of [node, { directory }]) await untilConditions(one, []);
 });
 
 t.test('an outage leaves no gap, even across a restart, up to --backup-max-log', async (t) => {

@@ -90,7 +90,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'a restore ends at the first time from the future',
     test: 'simulation',
-    seed: 4,
+    seed: 10,
     fails: /was restored up to entry/,
   },
 };
