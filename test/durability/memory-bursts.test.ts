@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -99,24 +100,23 @@ t.test('a transaction does not queue behind the requests that wait for its lock'
   t.same(errorLines(daemon), []);
 });
 
-t.test('results that another server forwards wait their turn', async (t) => {
-  const small = ['--memory-limit', '512MiB', '--max-client-memory', `${megabytes}MiB`];
+t.test('results that another server forwards wait for slow clients', nightlyOnly, async (t) => {
   const leader = await daemonFor(t);
-  await ask(`http://${leader.address}/app`, { body: body[1] });
   const follower = await startDaemon({
     directory: await temporaryDirectory(t),
     id: 2,
-    flags: [...small, '--join', leader.address],
+    flags: ['--memory-limit', '512MiB', '--max-client-memory', '1MiB', '--join', leader.address],
   });
   t.teardown(() => follower.kill());
-  const read = async () => {
-    const stream = new LibsqlStream(`http://${follower.address}/app`);
-    const steps = ['BEGIN', 'SELECT x FROM large', 'COMMIT'].map((sql) => execute(sql));
-    return firstValue((await stream.send(...steps, { type: 'close' }))[1]);
+  // The row is larger than a socket's buffers, so it stays in the server until the client reads.
+  const readSlowly = async () => {
+    const response = await fetch(`http://${follower.address}/app`, {
+      method: 'POST',
+      headers: { accept: 'application/json' },
+      body: "SELECT printf('%.8000000c', 'x') AS x",
+    });
+    await delay(2000);
+    return (await response.json())[0].x.length;
   };
-  const results = await Promise.all(Array.from({ length: CLIENTS }, read));
-  t.same(
-    results.filter((result) => result !== text),
-    [],
-  );
+  t.same(await Promise.all(Array.from({ length: 4 }, readSlowly)), Array(4).fill(8e6));
 });
