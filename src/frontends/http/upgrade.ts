@@ -56,8 +56,10 @@ export class UpgradeOnlyToWebSocket extends IncomingMessage {
   declare [wantsUpgrade]: boolean;
 
   get upgrade(): boolean {
-    // A WebSocket starts only with a GET, and HTTP/1.0 has no upgrades (RFC 9110, section 7.8).
-    const isPossible = this.method === 'GET' && this.httpVersion === '1.1';
+    // RFC 9110 (section 7.8) has servers ignore an upgrade in HTTP/1.0. A complete handshake is
+    // served anyway, because nginx forwards it with that version by default, and then tunnels it.
+    const isOffered = this.httpVersion === '1.1' || this.headers['sec-websocket-key'] !== undefined;
+    const isPossible = this.method === 'GET' && isOffered;
     return this[wantsUpgrade] && isPossible && this.headers.upgrade?.toLowerCase() === 'websocket';
   }
 

@@ -100,6 +100,13 @@ for (const isSecure of [false, true]) {
     }
   });
 
+  t.test(`${transport}, only a complete handshake upgrades an HTTP/1.0 request`, async (t) => {
+    const offer = h2c.replace('h2c', 'websocket');
+    const handshake = `${offer}Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n`;
+    t.match(await exchange(await open(t), http10(head('GET /livez', offer))), ' 200 ');
+    t.match(await exchange(await open(t), http10(head('GET /app', handshake))), ' 101 ');
+  });
+
   t.test(`${transport}, 100 Continue asks for a body that will be read`, async (t) => {
     for (const line of ['POST /app', 'PUT /v1/namespaces/a/file']) {
       const client = await open(t);
