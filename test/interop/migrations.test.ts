@@ -11,7 +11,7 @@ import { seededRandom } from '../../src/base/random.ts';
 import { Servers } from '../judge/servers.ts';
 import { program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { nightlyOnly, numberSetting, textSetting } from '../support/settings.ts';
+import { numberSetting, textSetting } from '../support/settings.ts';
 import { nodePackages, type Tool } from './tools.ts';
 
 const rounds = numberSetting('MIGRATION_ROUNDS', 2);
@@ -168,7 +168,9 @@ async function rebuilds(
   t.comment(`told: ${name}: ${rounds} disturbed rounds, the tool succeeded in ${successes}`);
 }
 
+// Installing blocks the event loop, so it must be over before the first test starts.
 const drizzle = installed('migrations');
+const payload = installed('payload');
 
 t.test("Drizzle's migrate() loses no row", { skip: drizzle.missing ?? false }, (t) =>
   rebuilds(t, 'migrate', drizzleSchema, (url) => run(drizzle, ['migrate.mjs', url])),
@@ -192,8 +194,6 @@ for (const dialect of ['turso', 'sqlite']) {
     },
   );
 }
-
-const payload = nightlyOnly.skip ? { missing: nightlyOnly.skip } : installed('payload');
 
 t.test("Payload's push loses no row", { skip: payload.missing ?? false }, async (t) => {
   balancer.onRequest = () => {};
