@@ -130,7 +130,7 @@ export class Daemon {
       slowStatements,
     });
     const { memoryQueue: queue } = gateway.shared;
-    this.#memoryGuard = guardMemory(deps, { queue, store, threads: sql.threads });
+    this.#memoryGuard = guardMemory(deps, { queue, store, sql });
     this.#duties = new LeaderDuties({
       config,
       self: identity.id,

@@ -6,15 +6,16 @@ import { enforcedMemoryLimit, memoryBudget } from '../operations/settings/config
 import { collectGarbage } from '../runtime/process/idle-garbage.ts';
 import { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import type { ThreadPool } from '../sql/thread/thread-pool.ts';
+import { takeDemand } from '../runtime/process/shared-headroom.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import type { StartedSql } from './start-sql.ts';
 
 /** The modules that can release memory or stop allocating it. */
 interface GuardedModules {
   readonly queue: MemoryQueue;
   readonly store: PageStore;
-  readonly threads: ThreadPool;
+  readonly sql: StartedSql;
 }
 
 /**
@@ -23,7 +24,7 @@ interface GuardedModules {
  */
 export function guardMemory(
   deps: DaemonDependencies,
-  { queue, store, threads }: GuardedModules,
+  { queue, store, sql: { headroom, threads } }: GuardedModules,
 ): MemoryGuard | undefined {
   const { config, isEmbedded, logger } = deps;
   const budget = memoryBudget(config);
@@ -42,6 +43,7 @@ export function guardMemory(
       await collectGarbage();
       loadNativeAddon().addon?.releaseFreeMemory();
     },
+    hasDemand: () => headroom !== undefined && takeDemand(headroom),
     queue: enforcedMemoryLimit(deps) === undefined ? undefined : queue,
     onThrottle: rateLimited((residentBytes) =>
       logger.warn(

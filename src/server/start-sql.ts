@@ -5,7 +5,7 @@ import { type Config, enforcedMemoryLimit, memoryBudget } from '../operations/se
 import { defaultSqlThreads } from '../operations/settings/options.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import { sharedHeadroom } from '../runtime/process/shared-headroom.ts';
+import { type SharedHeadroom, sharedHeadroom } from '../runtime/process/shared-headroom.ts';
 import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
 import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
 import type { Engine } from '../sql/engine.ts';
@@ -26,6 +26,8 @@ export interface StartedSql {
   readonly currentEngine: () => Engine;
   /** The threads that run long statements. */
   readonly threads: ThreadPool;
+  /** Undefined unless the server enforces a memory limit. */
+  readonly headroom: SharedHeadroom | undefined;
 }
 
 /**
@@ -70,6 +72,7 @@ export function startSql(
       return engine;
     },
     currentEngine: () => engine,
+    headroom,
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
         { engine: compiled, limits, pageLimits: store.limits, directory, headroom },

@@ -48,6 +48,8 @@ export interface MemoryGuardDependencies {
   readonly residentBytes: () => number;
   /** Frees garbage, idle threads and spare buffers. */
   readonly reclaim: () => Promise<void>;
+  /** Returns true if a statement waits for more memory than is left, however little is in use. */
+  readonly hasDemand?: () => boolean;
   /**
    * The queue in which requests wait for memory. Undefined if the server applies no backpressure.
    */
@@ -99,7 +101,7 @@ export class MemoryGuard {
   }
 
   #check(): void {
-    const { clock, limitBytes, onThrottle, queue } = this.#deps;
+    const { clock, hasDemand, limitBytes, onThrottle, queue } = this.#deps;
     this.#timer = clock.after(guardIntervalMs, () => this.#check());
     const bytes = this.#resident();
     const share = (bytes + this.reservations.reservedBytes) / limitBytes;
@@ -107,7 +109,7 @@ export class MemoryGuard {
     // and should not spend all its time on garbage collection.
     const pauseMs = share >= memoryMarks.throttle ? reclaimPauseMs.urgent : reclaimPauseMs.usual;
     const isDue = clock.now() - this.#reclaimedAt >= pauseMs;
-    if (share >= memoryMarks.reclaim && isDue) void this.#reclaim();
+    if (isDue && (hasDemand?.() || share >= memoryMarks.reclaim)) void this.#reclaim();
     if (queue === undefined) return;
     if (share < memoryMarks.throttle) {
       this.#throttlingSince = undefined;

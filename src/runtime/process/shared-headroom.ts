@@ -48,6 +48,8 @@ export interface SharedHeadroom {
   readonly grants: Int32Array;
   /** The shared memory of `LargeHeapTurn`. */
   readonly turn: BigInt64Array;
+  /** A flag that each waiting thread keeps setting, and `takeDemand` clears. */
+  readonly demand: Int32Array;
 }
 
 export function sharedHeadroom(limitBytes: number): SharedHeadroom {
@@ -55,25 +57,30 @@ export function sharedHeadroom(limitBytes: number): SharedHeadroom {
     limitBytes,
     grants: new Int32Array(new SharedArrayBuffer(8)),
     turn: new BigInt64Array(new SharedArrayBuffer(8)),
+    demand: new Int32Array(new SharedArrayBuffer(4)),
   };
 }
 
+/** Returns true if a thread has waited for headroom since the last call. */
+export function takeDemand({ demand }: SharedHeadroom): boolean {
+  return Atomics.exchange(demand, 0, 0) === 1;
+}
+
 /**
- * Returns true if a SQLite heap may grow by `bytes` to `sizeBytes`, and records the grant. New
+ * Returns true if a SQLite heap may grow by `bytes` without passing `mark`, and records that. New
  * memory is not resident until it is written, so recent grants are counted too. Otherwise several
  * threads could claim the same headroom.
  */
 function takeHeadroom(
   { grants, limitBytes }: SharedHeadroom,
   bytes: number,
-  sizeBytes: number,
+  mark: number,
 ): boolean {
   const period = Number(process.hrtime.bigint() / BigInt(fillMs * 1e6)) | 0;
   if (Atomics.exchange(grants, 0, period) !== period) Atomics.store(grants, 1, 0);
   const size = Math.ceil(neededFor(bytes) / KIB);
   const grantedBytes = (Atomics.add(grants, 1, size) + size) * KIB;
-  if (system.residentBytes() + grantedBytes <= markForGrowth(bytes, sizeBytes) * limitBytes)
-    return true;
+  if (system.residentBytes() + grantedBytes <= mark * limitBytes) return true;
   Atomics.sub(grants, 1, size);
   return false;
 }
@@ -101,12 +108,16 @@ export function headroomWaiter(
     const canFit = sizeBytes - bytes + neededFor(bytes) < memoryMarks.reclaim * headroom.limitBytes;
     // After a refusal, SQLite's allocator asks again for less.
     const mayWait = canFit && start - gaveUpAt > headroomWait.maxMs;
-    while (!takeHeadroom(headroom, bytes, sizeBytes)) {
+    while (!takeHeadroom(headroom, bytes, markForGrowth(bytes, sizeBytes))) {
       if (!mayWait) return false;
       if (performance.now() - start > headroomWait.maxMs) {
+        // Nothing is left to reclaim. A full page cache must not make a stored value unreadable.
+        const isHuge = bytes > hugeGrowth.stepBytes;
+        if (isHuge && takeHeadroom(headroom, bytes, memoryMarks.stop)) return true;
         gaveUpAt = performance.now();
         return false;
       }
+      Atomics.store(headroom.demand, 0, 1);
       block(() => Atomics.wait(neverSignaled, 0, 0, headroomWait.pollMs));
       if (isLarge) turn.tryTake();
     }

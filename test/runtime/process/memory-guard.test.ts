@@ -10,12 +10,14 @@ t.test('near the limit requests slow down, then stop and fail, and then go on', 
   const outcomes: string[] = [];
   let resident = 50;
   let reclaims = 0;
+  let hasDemand = false;
   const guard = new MemoryGuard({
     clock,
     queue,
     limitBytes: 100,
     residentBytes: () => resident,
     reclaim: async () => void reclaims++,
+    hasDemand: () => hasDemand,
     onThrottle: () => {},
   });
   t.teardown(() => guard.stop());
@@ -46,6 +48,12 @@ t.test('near the limit requests slow down, then stop and fail, and then go on', 
   t.same(await runAt(60), ['c', 'd']);
   t.notOk(queue.isHolding);
   t.notOk(guard.isExhausted);
+
+  reclaims = 0;
+  await runAt(50, 2000);
+  hasDemand = true;
+  await runAt(50);
+  t.equal(reclaims, 1, 'a statement that waits for memory has it reclaimed below the mark');
 });
 
 t.test('only small steps of a small heap may pass the throttle mark', async (t) => {
