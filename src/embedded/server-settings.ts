@@ -329,7 +329,7 @@ export interface ServerSettings {
    */
   readonly busyTimeout?: number | string;
   /**
-   * Roll back a transaction that has been idle for this long; 0 disables the timeout.
+   * Roll back a transaction that has been idle for this long (over HTTP, 10 s unless this is set); 0 disables the timeout.
    * An open transaction blocks other writers, or pins old pages in memory.
    * Default: `30000`
    */

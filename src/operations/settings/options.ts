@@ -163,7 +163,7 @@ export const settings = {
     kind: time('MS', 0, 24 * hour),
     fallback: 30_000,
     group: 'limits',
-    doc: 'Roll back a transaction that has been idle for this long; 0 disables the timeout',
+    doc: 'Roll back a transaction that has been idle for this long (over HTTP, 10 s unless this is set); 0 disables the timeout',
     note: 'An open transaction blocks other writers, or pins old pages in memory.',
     live: true,
   }),
