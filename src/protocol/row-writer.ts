@@ -59,10 +59,11 @@ export const storageClass = { integer: 1, float: 2, text: 3, blob: 4, null: 5 } 
 /**
  * How rows are encoded:
  * - `declared`: a column's declared type affects the wire type of its values, as in C dqlite.
+ * - `nullable`: like `declared`, but NULL keeps its own type.
  * - `plain`: the wire type depends only on the storage class.
  * - `described`: like `plain`, but the message also lists the declared types.
  */
-export type RowFormat = 'declared' | 'plain' | 'described';
+export type RowFormat = 'declared' | 'nullable' | 'plain' | 'described';
 
 /** The classes of declared column types that affect the wire type of a value. */
 type Declared = 'plain' | 'date' | 'boolean';
@@ -111,10 +112,11 @@ export class RowShape {
     for (const [column, { name, type }] of columns.entries()) {
       textBytes.write(preamble, name, 0);
       if (isDescribed) textBytes.write(preamble, Buffer.from(type ?? ''), 0);
-      const declared = format === 'declared' ? declaredAs(type) : 'plain';
+      const declared = format === 'declared' || format === 'nullable' ? declaredAs(type) : 'plain';
       for (const storage of Object.values(storageClass)) {
         this.codes[8 * column + storage] = codeOf(storage, declared);
       }
+      if (format === 'nullable') this.codes[8 * column + storageClass.null] = valueCode.null;
     }
     this.preamble = preamble.takeBytes();
   }

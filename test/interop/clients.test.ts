@@ -44,7 +44,7 @@ const programs: readonly Program[] = [
     name: 'dqlite-client, dqlite-dbapi and sqlalchemy-dqlite 0.8.0',
     tool: pythonProgram(),
     report: pythonReport,
-    onCNode: {},
+    onCNode: { booleans: ['False', 'False'] },
   },
 ];
 

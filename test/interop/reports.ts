@@ -45,6 +45,7 @@ export function goReport(database: string, parameters: number): Record<string, u
 /** Returns the expected report of the Python program. */
 export function pythonReport(database: string): Record<string, unknown> {
   return {
+    booleans: ['None', 'False'],
     client: {
       insert: [1, 1],
       types: [...values, null, true, false],

@@ -16,7 +16,7 @@ const heartbeatTimeoutMs = 15_000;
 
 export function client(session: Session, { id }: RequestOf<'client'>): undefined {
   // The protocol does not name the driver, but only the Python drivers register an id other than 0.
-  session.replies.infersRollback = id !== 0n;
+  session.replies.isPythonDriver = id !== 0n;
   session.reply({ kind: 'welcome', heartbeatTimeoutMs });
 }
 
@@ -67,7 +67,7 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const mayFollow = machine.follows && machine.replicas.has(filename);
   const follows = mayFollow && (flags & openFlag.readsAnywhere) !== 0n;
   if (!follows && !session.ready) yield* session.untilReady();
-  const format = formatOf(flags);
+  const format = formatOf(flags, session.replies.isPythonDriver);
   session.openDatabase(filename, { follows, format });
   const isDescribed = format === 'described';
   const tellsState = isDescribed && (flags & openFlag.toldState) !== 0n;
@@ -85,7 +85,9 @@ export function accept(session: Session, request: RequestOf<'accept'>): undefine
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-function formatOf(flags: bigint): RowFormat {
+/** Go programs scan a NULL boolean into a `bool`, which works only because they receive false. */
+function formatOf(flags: bigint, isPython: boolean): RowFormat {
   if ((flags & openFlag.describedRows) !== 0n) return 'described';
-  return (flags & openFlag.plainValues) !== 0n ? 'plain' : 'declared';
+  if ((flags & openFlag.plainValues) !== 0n) return 'plain';
+  return isPython ? 'nullable' : 'declared';
 }

@@ -20,11 +20,11 @@ export class Replies {
    */
   describes = false;
   /**
-   * True if the driver takes the `rollbackCodes` for the end of the transaction. Its `commit()` would
+   * A Python driver takes the `rollbackCodes` for the end of the transaction. Its `commit()` would
    * then report success and its `rollback()` would release nothing, because neither sends a request.
    * While it has a transaction to end, such a driver gets SQLITE_ERROR instead of these codes.
    */
-  infersRollback = false;
+  isPythonDriver = false;
   /**
    * The session state last reported to the client. Undefined unless the client asked for
    * `sessionState` messages.
@@ -70,7 +70,7 @@ export class Replies {
   }
 
   #codeFor(wire: number, open: OpenDatabase | undefined): number {
-    if (!this.infersRollback || open?.transaction.needsEnd !== true) return wire;
+    if (!this.isPythonDriver || open?.transaction.needsEnd !== true) return wire;
     // These two are kinds of SQLITE_IOERR, but they make the driver reconnect.
     if (wire === errorTable.notLeader.wire || wire === errorTable.leadershipLost.wire) return wire;
     return rollbackCodes.has(wire & 0xff) ? errorTable.transactionAborted.wire : wire;

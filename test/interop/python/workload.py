@@ -189,12 +189,22 @@ def with_sqlalchemy(address, database):
     return result
 
 
+async def with_booleans(address, database):
+    connection = await connect(address, database=database, timeout=NEVER)
+    await connection.execute("CREATE TABLE flags (b BOOLEAN)")
+    await connection.execute("INSERT INTO flags VALUES (NULL), (0)")
+    rows = await connection.fetchall("SELECT b FROM flags")
+    await connection.close()
+    return [repr(b) for [b] in rows]
+
+
 def main():
     address, database = sys.argv[1:3]
     print(json.dumps({
         "client": asyncio.run(with_client(address, database)),
         "writers": asyncio.run(with_pool(address, database)),
         "cluster": asyncio.run(with_cluster(address, database)),
+        "booleans": asyncio.run(with_booleans(address, database)),
         "dbapi": with_dbapi(address, database + "-dbapi"),
         "sqlalchemy": with_sqlalchemy(address, database + "-orm"),
     }))
