@@ -33,11 +33,11 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
   const ranges: RestorableRange[] = [];
   for (const timeline of timelines) {
     const { cause = 'first', currentFromMs = 0, previous } = (await timeline.start()) ?? {};
-    const { completeMs, index } = await extentOf(timeline, timelines, holder);
+    const { completeMs, index, isClosed } = await extentOf(timeline, timelines, holder);
     // Where two timelines hold the same history, a restore uses the earlier one.
     const isShadowed =
       cause !== 'diverged' && timelines.some(({ name }) => name <= (previous?.timeline ?? ''));
-    for (const period of await periodsOf(timeline, completeMs, index)) {
+    for (const period of await periodsOf(timeline, completeMs, index, isClosed)) {
       const fromMs = Math.max(period.fromMs, isShadowed ? currentFromMs + 1 : 0);
       if (fromMs > period.untilMs) continue;
       ranges.push({ ...period, fromMs, timeline: numberOf(timeline.name), cause });
@@ -51,19 +51,25 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
  * its log has gaps. This mirrors a restore, which starts from the last intact snapshot before
  * its target.
  * @param completeMs the entries up to `completeIndex` hold every write acknowledged before this time
+ * @param isClosed see `Extent`
  */
 export async function periodsOf(
   timeline: Timeline,
   completeMs: number,
   completeIndex = 0,
+  isClosed = false,
 ): Promise<Period[]> {
   const listed = await timeline.snapshots();
   const snapshots: SnapshotName[] = [];
   for (const one of listed) if (await timeline.hasAllParts(one)) snapshots.push(one);
   const spans = await spansOf(timeline);
-  const lastIndex = Math.max(completeIndex, spans.at(-1)?.last ?? 0, listed.at(-1)?.index ?? 0);
+  const lastIndex = isClosed
+    ? completeIndex
+    : Math.max(completeIndex, spans.at(-1)?.last ?? 0, listed.at(-1)?.index ?? 0);
   const endOf = (index: number, next: SnapshotName | undefined): number => {
-    const { last = index, untilMs = 0 } = spanAfter(spans, index) ?? {};
+    const span = spanAfter(spans, index) ?? spans.find(({ last }) => last === index);
+    // A restore stops before its target time, so the last write needs the next millisecond.
+    const [last, untilMs] = span === undefined ? [index, 0] : [span.last, span.untilMs + 1];
     const endMs = last >= lastIndex ? Math.max(untilMs, completeMs) : untilMs;
     return Math.min(endMs, next?.timeMs ?? endMs);
   };

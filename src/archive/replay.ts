@@ -38,6 +38,8 @@ export class Replay {
   timeMs: number | undefined;
   /** Whether the replay has stopped because the next entry is past the target time. */
   isAtMoment = false;
+  /** Whether the databases include a transaction from the millisecond before the target time. */
+  isInLastMillisecond = false;
   readonly #databases: Databases;
   readonly #plan: RestorePlan;
   /**
@@ -58,7 +60,7 @@ export class Replay {
     this.#databases = databases;
     this.#plan = plan;
     this.index = start?.index ?? (0 as Index);
-    this.timeMs = start?.timeMs;
+    if (start !== undefined) this.#reach(start.index, start.timeMs);
     this.#chain = start?.chain;
   }
 
@@ -104,13 +106,19 @@ export class Replay {
         if (timeMs >= beforeMs && entry.index >= stretch.first) this.isAtMoment = true;
         else {
           this.#applyPages(command);
-          this.timeMs = timeMs;
+          this.#reach(entry.index, timeMs);
         }
         return;
       }
       default:
         unreachable(command);
     }
+  }
+
+  #reach(index: Index, timeMs: number): void {
+    const { beforeMs, stretch } = this.#plan;
+    this.timeMs = timeMs;
+    if (index >= stretch.first && timeMs + 1 === beforeMs) this.isInLastMillisecond = true;
   }
 
   #applyPages(command: CommandOf<'frames'> | CommandOf<'part'>): void {

@@ -48,6 +48,11 @@ export interface Extent {
   readonly index: Index;
   /** The timeline contained every write acknowledged before this time. */
   readonly completeMs: number;
+  /**
+   * Whether a later timeline took over at this point. Objects beyond it, such as those that a writer
+   * leaves when a share is remounted under it, are then no evidence of a loss.
+   */
+  readonly isClosed?: boolean;
 }
 
 /** The timeline to restore and the point at which to stop. */
@@ -117,7 +122,9 @@ export async function extentOf(
   }
   for (const later of timelines.filter(({ name }) => name > timeline.name).reverse()) {
     const previous = (await later.start())?.previous;
-    if (previous?.timeline === timeline.name) return previous;
+    if (previous?.timeline === timeline.name) {
+      return { ...previous, isClosed: previous.index > 0 && previous.completeMs > 0 };
+    }
   }
   return { index: 0 as Index, completeMs: 0 };
 }

@@ -33,6 +33,9 @@ export class GapError extends Failure {
   }
 }
 
+/** Thrown when the target time is after the end of a timeline. */
+class EndError extends Failure {}
+
 /** The result of a restore. */
 export interface Restored {
   /** The number of the restored timeline. */
@@ -48,6 +51,11 @@ export interface Restored {
   readonly comparedMs: number | undefined;
   /** What is wrong with each snapshot that the restore had to do without, newest first. */
   readonly skipped: readonly string[];
+  /**
+   * Whether the intact log ends in the millisecond before the target time, so that the archive
+   * cannot tell whether another write followed within that millisecond.
+   */
+  readonly isAtEdge: boolean;
 }
 
 /** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
@@ -80,6 +88,23 @@ export async function restore(
   clock: Clock,
 ): Promise<Restored> {
   const plan = await planRestore(archive, wish, clock);
+  try {
+    return await restoreFromIntact(plan, databases, clock);
+  } catch (error) {
+    const { beforeMs } = wish;
+    if (!(error instanceof GapError && error.isAtStart) || beforeMs === undefined) throw error;
+    // A timeline may count as current from the very millisecond of its predecessor's last write.
+    const earlier = await planRestore(archive, { ...wish, beforeMs: beforeMs - 1 }, clock);
+    if (earlier.timeline.name === plan.timeline.name) throw error;
+    return restoreFromIntact({ ...earlier, beforeMs }, databases, clock);
+  }
+}
+
+async function restoreFromIntact(
+  plan: RestorePlan,
+  databases: Databases,
+  clock: Clock,
+): Promise<Restored> {
   const damaged: SnapshotDamage[] = [];
   for (;;) {
     try {
@@ -121,7 +146,11 @@ async function gapBeforeTimeline({
   beforeMs,
   timeline,
 }: RestorePlan): Promise<GapError | undefined> {
-  const fromMs = (await timeline.start())?.previous.completeMs;
+  const start = await timeline.start();
+  const completeMs = start?.previous.completeMs;
+  const endsWithWrite =
+    completeMs && start.cause !== 'diverged' && start.currentFromMs > completeMs;
+  const fromMs = endsWithWrite ? start.currentFromMs + 1 : completeMs;
   const [first] = await timeline.snapshots();
   if (!fromMs || first === undefined || beforeMs === undefined) return undefined;
   if (beforeMs <= fromMs || beforeMs > first.timeMs) return undefined;
@@ -137,7 +166,7 @@ async function replayPlanned(
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
-  const { beforeMs = Number.POSITIVE_INFINITY, stretch, timeline } = plan;
+  const { beforeMs = Number.POSITIVE_INFINITY, extent, stretch, timeline } = plan;
   const isIncluded = ({ index, timeMs }: MarkName): boolean =>
     index < stretch.first || (index <= stretch.last && timeMs < beforeMs);
   const snapshots = await timeline.snapshots();
@@ -151,7 +180,12 @@ async function replayPlanned(
       : error;
   };
   const marks = plan.force ? [] : await timeline.digestMarks();
-  const mark = marks.findLast((one) => isIncluded(one) && one.index >= (snapshot?.index ?? 0));
+  const lastMark = extent.isClosed
+    ? Math.max(extent.index, (await timeline.end()).index)
+    : stretch.last;
+  const mark = marks.findLast(
+    (one) => isIncluded(one) && one.index >= (snapshot?.index ?? 0) && one.index <= lastMark,
+  );
   const manifest = snapshot && (await timeline.describeSnapshot(snapshot).catch(blameSnapshot));
   const recorded = mark === undefined ? [] : (await timeline.readDigests(mark)).databases;
   const expected = recorded.filter(({ name }) => name === (databases.only ?? name));
@@ -170,17 +204,26 @@ async function replayPlanned(
   const intact = snapshots.filter(({ id }) => !plan.damagedIds?.includes(id));
   const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain: manifest?.chain });
   let comparedMs: number | undefined;
-  if (mark !== undefined) {
-    await replayUpTo(mark.index, plan, replay, intact);
-    if (replay.index === mark.index) {
-      await compare(expected, mark, databases);
-      comparedMs = mark.timeMs;
+  let isAtEdge = false;
+  try {
+    if (mark !== undefined) {
+      await replayUpTo(mark.index, plan, replay, intact);
+      if (replay.index === mark.index) {
+        await compare(expected, mark, databases);
+        comparedMs = mark.timeMs;
+      }
     }
+    const hasEnded = await replayUpTo(stretch.last, plan, replay, intact);
+    if (!hasEnded) refuseIfShort(plan, replay, snapshots);
+  } catch (error) {
+    // No other target time restores the last intact write.
+    isAtEdge =
+      replay.isInLastMillisecond &&
+      (error instanceof GapError || error instanceof EndError || (await timeline.isDamage(error)));
+    if (!isAtEdge) throw error;
   }
-  const hasEnded = await replayUpTo(stretch.last, plan, replay, intact);
-  if (!hasEnded) refuseIfShort(plan, replay, snapshots);
   const { index, timeMs } = replay;
-  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs, skipped: [] };
+  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs, skipped: [], isAtEdge };
 }
 
 /**
@@ -222,8 +265,10 @@ async function replayUpTo(
     ) {
       return false;
     }
-    if (unreached !== undefined && inVain >= maxListingsWithoutProgress)
+    if (unreached !== undefined && inVain >= maxListingsWithoutProgress) {
+      if (extent.isClosed && replay.index >= extent.index) return false;
       throw gapOf(replay, unreached, snapshots);
+    }
   }
   return true;
 }
@@ -238,14 +283,15 @@ function refuseIfShort(
   snapshots: readonly SnapshotName[],
 ): void {
   const later = snapshots.find(({ index }) => index > replay.index);
-  if (later !== undefined || replay.index < extent.index) {
+  const isCovered = extent.isClosed && beforeMs !== undefined && beforeMs <= extent.completeMs;
+  if ((later !== undefined && !isCovered) || replay.index < extent.index) {
     throw gapOf(replay, later?.index ?? extent.index, snapshots);
   }
   if (replay.index === 0) throw new Failure('the archive holds nothing yet');
   const isLastStretch = stretch.last === Number.POSITIVE_INFINITY;
   if (beforeMs === undefined || (isLastStretch && beforeMs <= extent.completeMs)) return;
-  const endMs = extent.completeMs || (replay.timeMs ?? 0);
-  throw new Failure(
+  const endMs = Math.max(extent.completeMs, (replay.timeMs ?? 0) + 1);
+  throw new EndError(
     `the archive ends at ${textOf(endMs)} in timeline ${numberOf(timeline.name)}: choose an earlier time, or omit --at for the newest state`,
   );
 }
@@ -260,12 +306,12 @@ function gapOf(replay: Replay, resumes: Index, snapshots: readonly SnapshotName[
       true,
     );
   }
-  const fromMs = replay.timeMs ?? 0;
+  const fromMs = (replay.timeMs ?? 0) + 1;
   // Entries after a gap can be restored only from the next snapshot onward.
   const next = snapshots.find(({ index }) => index > replay.index && index >= resumes - 1);
   return new GapError(
     next === undefined
-      ? `the archive is missing the writes after ${textOf(fromMs)}: choose an earlier time`
+      ? `the archive is missing the writes after ${textOf(fromMs)}: choose an earlier time, or restore --at exactly that time for everything up to the gap`
       : missingBetween(fromMs, next.timeMs),
   );
 }

@@ -19,4 +19,6 @@ export type SnapshotProgress = {
   readonly totalBytes?: number;
   /** What is holding up the request, why it was refused, or what remains wrong once it is done. */
   readonly problem?: string | undefined;
+  /** Whether the snapshot went to a substitute for a vanished archive, or to one of several. */
+  readonly isMisplaced?: boolean;
 };

@@ -2,6 +2,7 @@ import type { Dial } from '../../packages/client/src/socket.ts';
 import { pollSnapshot } from '../admin/backup.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { lossConditions } from '../operations/observe/archive-conditions.ts';
+import type { Condition } from '../operations/observe/condition-table.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Server } from '../protocol/log.ts';
 
@@ -14,10 +15,24 @@ interface SnapshotDependencies {
   readonly address: string;
   readonly members: readonly Server[];
   readonly dial: Dial;
+  /** Asks all members for the conditions of the cluster. */
+  readonly conditions: () => Promise<readonly Condition[]>;
+}
+
+/** Requests a snapshot and, once it is done, checks that the members share one archive. */
+export async function requestSnapshot(
+  request: SnapshotRequest,
+  deps: SnapshotDependencies,
+): Promise<SnapshotProgress> {
+  const progress = await askWriter(request, deps);
+  if (progress.state !== 'done' || request.isForwarded) return progress;
+  const differs = (await deps.conditions()).find(({ name }) => name === 'archive_differs');
+  if (differs === undefined) return progress;
+  return { ...progress, isMisplaced: true, problem: `${differs.cause}: ${differs.next}` };
 }
 
 /** Passes a request for a snapshot to the archive's writer, on this server or another member. */
-export async function requestSnapshot(
+async function askWriter(
   request: SnapshotRequest,
   { address, archive, dial, isEnabled, members }: SnapshotDependencies,
 ): Promise<SnapshotProgress> {
@@ -29,7 +44,8 @@ export async function requestSnapshot(
     const progress = await archive.snapshot(request);
     if (progress?.state === 'done') {
       const [loss] = lossConditions(address, archive.status);
-      return { ...progress, problem: loss && `${loss.cause}: ${loss.next}` };
+      const isMisplaced = loss?.name === 'archive_vanished';
+      return { ...progress, isMisplaced, problem: loss && `${loss.cause}: ${loss.next}` };
     }
     if (progress !== undefined) return progress;
     const { problem = 'no member is writing the archive', writer } = archive.status;

@@ -313,6 +313,7 @@ export class ServerOperations implements Operations {
       address: resources.identity.address,
       members: replication.raft.consensus.latest.configuration.servers,
       dial: resources.dial,
+      conditions: async () => (await this.overview()).conditions ?? [],
     });
   }
 

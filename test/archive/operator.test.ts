@@ -105,6 +105,7 @@ t.test('a cluster of three', async (t) => {
     await node.process.stop();
     await cluster.start(node, ['--backup-to', `${to}-local`]);
     await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
+    t.match(await snapshot(), { code: 1, err: /each write a separate archive/ });
   });
 });
 
@@ -123,12 +124,19 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
 
   await node.process.stop();
   renameSync(to, `${to}-unmounted`);
+  for (const name of readdirSync(`${to}-unmounted`, { recursive: true })) {
+    if (/snapshots\/0/.test(name)) writeFileSync(join(`${to}-unmounted`, name), 'damaged');
+  }
+  t.match(await builtDqlited(['backup', 'verify', '--from', `${to}-unmounted`]), {
+    code: 1,
+    err: /`dqlited backup snapshot`/,
+  });
   mkdirSync(to);
   await cluster.start(node);
   await untilConditions(node, ['archive_vanished']);
-  t.match(await snapshot(), { code: 0, err: /warning: the archive that was in .* is gone/ });
+  t.match(await snapshot(), { code: 1, err: /the archive that was in .* is gone.*--acknowledge/ });
   t.equal(await rows(), 3);
-  await snapshot('--acknowledge');
+  t.match(await snapshot('--acknowledge'), { code: 0 });
   await untilConditions(node, []);
 
   await node.process.kill();

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
-import { firstTimeline } from '../../src/archive/names.ts';
-import { periodsOf } from '../../src/archive/periods.ts';
+import { firstTimeline, newTimelineName } from '../../src/archive/names.ts';
+import { periodsOf, restorableRanges } from '../../src/archive/periods.ts';
 import { restore } from '../../src/archive/restore.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
@@ -40,10 +40,56 @@ async function archiveOf(transactions: number): Promise<Archive> {
 
 t.test('a log in one piece covers the time from its first transaction on', async (t) => {
   const archive = await archiveOf(5);
-  const untilMs = firstMs + 4 * minute;
+  const untilMs = firstMs + 4 * minute + 1;
   t.strictSame(await periodsOf(archive.timeline(firstTimeline), 0), [
     { fromMs: firstMs, untilMs, snapshots: 0 },
   ]);
+});
+
+const discarded = { open: () => ({ applyRemote() {} }) };
+const lastMs = firstMs + minute;
+
+async function addPiece(timeline, index) {
+  const entries = [{ index, term: 1, type: 'barrier', data: Buffer.alloc(8) }];
+  const piece = { first: index, last: index, timeMs: lastMs + minute };
+  await timeline.writeLog(piece, await timeline.packLog({ entries }));
+}
+
+async function close(archive, completeMs) {
+  const next = archive.timeline(newTimelineName(2));
+  await addPiece(next, 20);
+  await next.publish({
+    cause: 'gap',
+    beganMs: lastMs + minute,
+    currentFromMs: Math.max(lastMs, completeMs),
+    previous: { timeline: firstTimeline, index: 3, completeMs },
+  });
+}
+
+for (const [what, prepare] of [
+  ['the end of the log', () => {}],
+  ['a gap', (archive) => addPiece(archive.timeline(firstTimeline), 10)],
+  ['the next timeline', (archive) => close(archive, firstMs)],
+]) {
+  t.test(`the end of a range restores the last write before ${what}`, async (t) => {
+    const archive = await archiveOf(2);
+    await prepare(archive);
+    const [{ untilMs }] = await restorableRanges(archive);
+    const at = (beforeMs) => restore(archive, { beforeMs }, discarded, hurriedClock);
+    t.match(await at(untilMs), { index: 3, isAtEdge: true });
+    t.match(await at(untilMs - 1), { index: 2, isAtEdge: false });
+    await t.rejects(at(untilMs + 1), /the archive (ends|is missing|begins)/);
+  });
+}
+
+t.test('a stray object does not harm a closed timeline', async (t) => {
+  const archive = await archiveOf(2);
+  await close(archive, lastMs + 500);
+  await addPiece(archive.timeline(firstTimeline), 10);
+  t.match(await restorableRanges(archive), [{ untilMs: lastMs + 500 }]);
+  for (const wish of [{ timeline: 1 }, { beforeMs: lastMs + 500 }]) {
+    t.match(await restore(archive, wish, discarded, hurriedClock), { index: 3, isAtEdge: false });
+  }
 });
 
 t.test('a moment in a gap is refused, with the moments that can be restored', async (t) => {
@@ -60,9 +106,9 @@ t.test('a moment in a gap is refused, with the moments that can be restored', as
   const database = { applyRemote() {}, applyPart() {}, applyParts() {}, dropParts() {} };
   const restoreGap = () =>
     restore(archive, { beforeMs: firstMs + 3 * minute }, { open: () => database }, hurriedClock);
-  await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.000Z: choose an earlier time$/);
+  await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.001Z: choose an earlier time/);
 
   const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
   await timeline.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs, (put) => put());
-  await t.rejects(restoreGap(), /between 2026-01-01T00:01:00.000Z and 2026-01-01T00:07:00.000Z/);
+  await t.rejects(restoreGap(), /between 2026-01-01T00:01:00.001Z and 2026-01-01T00:07:00.000Z/);
 });

@@ -43,7 +43,12 @@ Example:
   dqlited backup snapshot --servers 10.0.0.1:9001`,
     );
   withServers(command, TIMEOUT_MS).action(async (options: SnapshotOptions) => {
-    const { problem } = await takeSnapshot(options, terminal);
+    const { isMisplaced, problem } = await takeSnapshot(options, terminal);
+    if (isMisplaced && !options.acknowledge) {
+      throw new Failure(
+        `the snapshot was uploaded, but possibly to the wrong storage, because ${problem}`,
+      );
+    }
     say(
       terminal,
       'the snapshot is in the archive, with every write acknowledged before this command',

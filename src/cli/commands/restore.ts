@@ -159,6 +159,12 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
       `warning: skipped a damaged snapshot, and replayed the log from an earlier point instead (${damage})`,
     );
   }
+  if (restored.isAtEdge) {
+    say(
+      terminal,
+      'warning: the intact log ends here: any write that followed the last restored one is missing, even if it was made in the same millisecond',
+    );
+  }
   say(terminal, `${outcome}${newestIn(restored)}`);
 }
 

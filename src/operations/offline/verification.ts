@@ -4,7 +4,7 @@ import { withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { numberOf } from '../../archive/names.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
-import { type Restored, restorePlanned } from '../../archive/restore.ts';
+import { GapError, type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
@@ -53,7 +53,15 @@ export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Ver
   const isEvery = request.all && request.timeline === undefined;
   const older = isEvery ? (await archive.timelines()).slice(0, -1).reverse() : [];
   for (const timeline of [request.timeline, ...older.map(({ name }) => numberOf(name))]) {
-    yield verifyTimeline(await planRestore(archive, { timeline }, nodeClock), request);
+    const plan = await planRestore(archive, { timeline }, nodeClock);
+    yield verifyTimeline(plan, request).catch(async (error: Error) => {
+      const isLoss = error instanceof GapError || (await plan.timeline.isDamage(error));
+      // A snapshot does nothing for an earlier timeline.
+      if (!isLoss || timeline !== undefined) throw error;
+      throw new Failure(
+        `${error.message}. If the cluster is running, \`dqlited backup snapshot\` makes its current state restorable`,
+      );
+    });
   }
 }
 

@@ -100,6 +100,9 @@ function Summary({
 }
 
 function Progress({ doneBytes = 0, problem, state, totalBytes }: SnapshotProgress) {
+  if (state === 'done' && problem) {
+    return <Notice tone="warn">The snapshot was uploaded, but {problem}</Notice>;
+  }
   if (state === 'done') return <Notice tone="good">The snapshot is in the archive.</Notice>;
   if (state === 'refused') return <Notice tone="bad">The snapshot failed: {problem}</Notice>;
   if (problem) return <Notice tone="warn">Waiting: {problem}</Notice>;
