@@ -84,8 +84,11 @@ export class PeerLink {
    */
   send(message: WirePeerMessage): void {
     if (this.#state === 'closed') return;
-    if (this.#streaming !== undefined && message.term > this.#streaming.term)
-      this.abandonSnapshot();
+    if (this.#streaming !== undefined && message.term > this.#streaming.term) {
+      // The response to a pre-vote echoes the proposed term, which nobody has entered. A follower
+      // that times out during a slow transfer must not make the leader start over.
+      if (!(message.kind === 'requestVoteResult' && message.preVote)) this.abandonSnapshot();
+    }
     if (!this.#queue.push(message, this.#outlet?.writing === true)) {
       this.#deps.unreachable(this.#id);
       return;

@@ -214,6 +214,16 @@ t.test('after a snapshot the newest of the waiting messages are sent', async (t)
   );
 });
 
+t.test('rejecting a pre-vote of the receiver does not abort its snapshot', async (t) => {
+  const peer = await listen(t);
+  const world = worldFor(t);
+  const to = { id: 2n, address: peer.address, role: 'voter' };
+  const sending = world.peers.sendSnapshot(to, 1, { meta, data: dataOf([Buffer.alloc(64)]) });
+  const message = { kind: 'requestVoteResult', term: 2, granted: false, preVote: true, denial: 0 };
+  world.peers.send({ to, message });
+  t.equal(await sending, true);
+});
+
 t.test(
   'a snapshot ends early after a message of a newer term, or by `abandonSnapshots`',
   async (t) => {
