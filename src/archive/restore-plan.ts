@@ -53,6 +53,8 @@ export interface Extent {
    * leaves when a share is remounted under it, are then no evidence of a loss.
    */
   readonly isClosed?: boolean;
+  /** Set if the object that records the extent is missing. */
+  readonly isUnknown?: boolean;
 }
 
 /** The timeline to restore and the point at which to stop. */
@@ -126,7 +128,7 @@ export async function extentOf(
       return { ...previous, isClosed: previous.index > 0 && previous.completeMs > 0 };
     }
   }
-  return { index: 0 as Index, completeMs: 0 };
+  return { index: 0 as Index, completeMs: 0, isUnknown: true };
 }
 
 async function chooseTimeline(

@@ -56,6 +56,8 @@ export interface Restored {
    * cannot tell whether another write followed within that millisecond.
    */
   readonly isAtEdge: boolean;
+  /** Whether the restore ran to the end of the log, with no record of where that log should end. */
+  readonly isEndUnconfirmed: boolean;
 }
 
 /** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
@@ -222,8 +224,15 @@ async function replayPlanned(
       (error instanceof GapError || error instanceof EndError || (await timeline.isDamage(error)));
     if (!isAtEdge) throw error;
   }
-  const { index, timeMs } = replay;
-  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs, skipped: [], isAtEdge };
+  return {
+    timeline: numberOf(timeline.name),
+    index: replay.index,
+    timeMs: replay.timeMs,
+    comparedMs,
+    skipped: [],
+    isAtEdge,
+    isEndUnconfirmed: plan.beforeMs === undefined && extent.isUnknown === true,
+  };
 }
 
 /**

@@ -82,6 +82,16 @@ for (const [what, prepare] of [
   });
 }
 
+t.test('a restore says if nothing vouches for the end of the log', async (t) => {
+  const archive = await archiveOf(2);
+  const isUnconfirmed = async (wish) =>
+    (await restore(archive, wish, discarded, hurriedClock)).isEndUnconfirmed;
+  t.equal(await isUnconfirmed({}), true);
+  t.equal(await isUnconfirmed({ beforeMs: lastMs }), false);
+  await close(archive, lastMs + 500);
+  t.equal(await isUnconfirmed({ timeline: 1 }), false);
+});
+
 t.test('a stray object does not harm a closed timeline', async (t) => {
   const archive = await archiveOf(2);
   await close(archive, lastMs + 500);

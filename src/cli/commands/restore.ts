@@ -165,6 +165,12 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
       'warning: the intact log ends here: any write that followed the last restored one is missing, even if it was made in the same millisecond',
     );
   }
+  if (restored.isEndUnconfirmed) {
+    say(
+      terminal,
+      'warning: the archive has lost the record of where its log ends, so later writes may be missing too: if this is a copy of the archive, check that it is complete',
+    );
+  }
   say(terminal, `${outcome}${newestIn(restored)}`);
 }
 
