@@ -9,13 +9,15 @@ const FAILED_FOREIGN_KEY = 787;
 export interface ForeignKey {
   readonly child: string;
   readonly parent: string;
+  /** Whether it has the action ON DELETE CASCADE. */
+  readonly cascades: boolean;
   readonly from: string[];
   /** The parent's columns. One is undefined if it, or the parent itself, does not exist. */
   readonly to: (string | undefined)[];
 }
 
 const keyColumns = `
-  SELECT fk.seq, child.name, fk."table", fk."from",
+  SELECT fk.seq, child.name, fk."table", fk.on_delete, fk."from",
     (SELECT name FROM pragma_table_xinfo(fk."table", 'main')
       WHERE coalesce(name = fk."to" COLLATE NOCASE, pk = fk.seq + 1))
   FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS fk
@@ -24,9 +26,11 @@ const keyColumns = `
 /** Lists all foreign keys, or those that refer to `parentName`. */
 export function foreignKeys(connection: CoreConnection, parentName = ''): ForeignKey[] {
   const keys: ForeignKey[] = [];
-  for (const [position, child, parent, from, to] of runOwn(connection, keyColumns, parentName)) {
+  const rows = runOwn(connection, keyColumns, parentName);
+  for (const [position, child, parent, action, from, to] of rows) {
+    const cascades = action === 'CASCADE';
     if (position === 0n)
-      keys.push({ child: String(child), parent: String(parent), from: [], to: [] });
+      keys.push({ child: String(child), parent: String(parent), cascades, from: [], to: [] });
     keys.at(-1)?.from.push(String(from));
     keys.at(-1)?.to.push(to === null ? undefined : String(to));
   }
@@ -52,17 +56,37 @@ export function countOrphans(connection: CoreConnection, keys: readonly ForeignK
   return keys.reduce((sum, key) => sum + countChildren(connection, key, withoutParent(key)), 0);
 }
 
-function withoutParent({ from, parent, to }: ForeignKey): string {
-  if (!to.every((name) => name !== undefined)) return 'WHERE';
+/** Counts the rows that refer through `key` to a parent row `p` that meets an SQL `condition`. */
+export function countChildrenOf(
+  connection: CoreConnection,
+  key: ForeignKey,
+  condition: string,
+): number {
+  const join = parentJoin(key);
+  return join === undefined ? 0 : countChildren(connection, key, `${join} WHERE ${condition} AND`);
+}
+
+/** Returns the SQL condition that the child row `c` refers to a parent. */
+export function hasReference({ from }: ForeignKey): string {
+  return from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');
+}
+
+function withoutParent(key: ForeignKey): string {
+  const join = parentJoin(key);
+  if (join === undefined) return 'WHERE';
+  return `LEFT ${join} WHERE p.${quotedName(key.to[0] ?? '')} IS NULL AND`;
+}
+
+function parentJoin({ from, parent, to }: ForeignKey): string | undefined {
+  if (!to.every((name) => name !== undefined)) return undefined;
   const columns = to.map((name) => `p.${quotedName(name)}`);
   // As in SQLite's own check, the parent's affinity and collation apply.
   const matches = from.map((name, i) => `${columns[i]} = +c.${quotedName(name)}`).join(' AND ');
-  return `LEFT JOIN main.${quotedName(parent)} AS p ON ${matches} WHERE ${columns[0]} IS NULL AND`;
+  return `JOIN main.${quotedName(parent)} AS p ON ${matches}`;
 }
 
 function countChildren(connection: CoreConnection, key: ForeignKey, filter: string): number {
-  const refers = key.from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');
-  const query = `SELECT count(*) FROM main.${quotedName(key.child)} AS c ${filter} ${refers}`;
+  const query = `SELECT count(*) FROM main.${quotedName(key.child)} AS c ${filter} ${hasReference(key)}`;
   return Number(runOwn(connection, query)[0]?.[0]);
 }
 

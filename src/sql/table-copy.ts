@@ -1,6 +1,6 @@
 import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { countReferences, type ForeignKey } from './foreign-keys.ts';
+import { countChildrenOf, countReferences, type ForeignKey } from './foreign-keys.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
 
 /*
@@ -34,15 +34,21 @@ const newerTables = `SELECT 'main', name FROM main.sqlite_master AS t
 const temporaryTables =
   "SELECT 'temp', name FROM temp.sqlite_master WHERE type = 'table' AND rootpage > 0";
 
+export interface TableCopy {
+  readonly name: string;
+  /** Returns a table that refers to rows of the original which the copy lacks, if there is one. */
+  findOrphanedChild(): string | undefined;
+}
+
 /**
- * Returns the name of a newer or temporary table that is a copy of table `name`.
+ * Returns a newer or temporary table that is a copy of table `name`.
  * @param keys the foreign keys that refer to that table
  */
 export function findCopy(
   connection: CoreConnection,
   name: string,
   keys: readonly ForeignKey[],
-): string | undefined {
+): TableCopy | undefined {
   const original = describe(connection, 'main', name, keys[0]?.to ?? []);
   const candidates = runOwn(connection, newerTables, name);
   if (connection.hasTemporary) candidates.push(...runOwn(connection, temporaryTables));
@@ -51,7 +57,11 @@ export function findCopy(
     if (isChild(connection, table, original, keys)) continue;
     // A migration may convert the values beyond recognition, but then its copy is the newest table.
     const mayBeConverted = age === 0 && mostlyOverlap(table.columns, original.columns);
-    if (holdsRows(connection, table, original, mayBeConverted)) return table.name;
+    if (!holdsRows(connection, table, original, mayBeConverted)) continue;
+    const isLacking = `((${keyOf('p', original)}) IN (SELECT ${keyOf('t', table)} FROM ${table.sql} AS t)) IS NOT 1`;
+    const isOrphaned = (key: ForeignKey): boolean =>
+      key.child !== name && countChildrenOf(connection, key, isLacking) > 0;
+    return { name: table.name, findOrphanedChild: () => keys.find(isOrphaned)?.child };
   }
   return undefined;
 }
@@ -102,8 +112,6 @@ function holdsRows(
   mayBeConverted: boolean,
 ): boolean {
   if (table.key.length === 0 || table.key.length !== original.key.length) return false;
-  const keyOf = (alias: string, { key }: Table): string =>
-    key.map((name) => `${alias}.${quotedName(name)}`).join();
   const sample = (alias: string, of: Table): SqlValue[][] => {
     const values = otherColumns(of).map(
       (name) => `, substr(CAST(${alias}.${quotedName(name)} AS TEXT), 1, ${SAMPLED_LENGTH})`,
@@ -127,6 +135,10 @@ function holdsRows(
   // Equal keys alone say little, because most tables number their rows from 1.
   const sameSize = `SELECT (SELECT count(*) FROM ${table.sql}) = (SELECT count(*) FROM ${original.sql})`;
   return runOwn(connection, sameSize)[0]?.[0] === 1n;
+}
+
+function keyOf(alias: string, { key }: Table): string {
+  return key.map((name) => `${alias}.${quotedName(name)}`).join();
 }
 
 function otherColumns({ columns, key }: Table): string[] {

@@ -1,3 +1,4 @@
+import type { DqliteError } from '../base/errors.ts';
 import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 import {
@@ -9,8 +10,9 @@ import {
   hasDeleteActions,
 } from './foreign-keys.ts';
 import { atomically, quotedName, runOwn } from './own-sql.ts';
+import { savedChildren } from './saved-children.ts';
 import type { CommitCheck, SchemaChange } from './schema-log.ts';
-import { findCopy } from './table-copy.ts';
+import { findCopy, type TableCopy } from './table-copy.ts';
 
 /*
  * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
@@ -20,9 +22,11 @@ import { findCopy } from './table-copy.ts';
  * child rows:
  *
  * 1. A table is dropped with foreign keys disabled if a copy is ready to replace it, or if the
- *    client has asked for that on another connection.
+ *    client has asked for that on another connection. The exception is a migration that has saved
+ *    the child rows, and would duplicate them if they survived.
  * 2. At the commit of a transaction, it is known whether the table was really replaced. The commit
  *    fails if child rows were lost although it was, or were kept although their parents are gone.
+ *    Outside a transaction, the drop fails if the copy lacks such parents.
  */
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
@@ -104,12 +108,29 @@ function planDrop(
     return { rebuilds: table };
   if (keys.every(({ child }) => child === table)) return {};
   const copy = findCopy(connection, table, keys);
-  if (copy === undefined)
+  if (copy === undefined || expectsCascade(connection, table, copy))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
-  return {
-    rebuilds: table,
-    check: inTransaction ? orphanCheck(connection, table, keys, copy) : undefined,
-  };
+  if (inTransaction) return { rebuilds: table, check: orphanCheck(connection, table, keys, copy) };
+  const orphaned = copy.findOrphanedChild();
+  if (orphaned !== undefined) throw partialCopyError(table, orphaned);
+  return { rebuilds: table };
+}
+
+/** @throws DqliteError if cascading would lose some rows, and not cascading could duplicate others */
+function expectsCascade(connection: CoreConnection, table: string, copy: TableCopy): boolean {
+  const { saved, unsaved } = savedChildren(connection, table);
+  if (saved.length === 0) return false;
+  const endangered = unsaved.find((child) => child !== copy.name);
+  if (endangered === undefined) return true;
+  throw foreignKeyError(
+    `DROP TABLE ${table} would delete rows of ${saved[0]}, which has a backup, and of ${endangered}, which has none. To keep them, run PRAGMA foreign_keys=OFF outside a transaction. To discard them, delete them first`,
+  );
+}
+
+function partialCopyError(table: string, child: string | undefined): DqliteError {
+  return foreignKeyError(
+    `${table} was copied without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`,
+  );
 }
 
 /** Returns the check that the child rows that a DROP TABLE has spared have their parents again. */
@@ -117,20 +138,21 @@ function orphanCheck(
   connection: CoreConnection,
   table: string,
   keys: readonly ForeignKey[],
-  copy: string,
+  copy: TableCopy,
 ): CommitCheck {
   const before = countOrphans(connection, keys);
   // Some clients wrap each statement in a transaction, so the next one will complete the rebuild.
   const isOneStep = connection.schemaLog.changes.length === 0;
+  const orphaned = isOneStep ? copy.findOrphanedChild() : undefined;
   return () => {
     const exists = findTable(connection, table) !== undefined;
     const remaining = foreignKeys(connection, table);
-    if ((isOneStep && !exists) || countOrphans(connection, remaining) <= before) return;
+    const isUnfinished = isOneStep && !exists && orphaned === undefined;
+    if (isUnfinished || countOrphans(connection, remaining) <= before) return;
     const child = remaining.find((key) => countOrphans(connection, [key]) > 0)?.child;
+    if (exists || isOneStep) throw partialCopyError(table, exists ? child : orphaned);
     throw foreignKeyError(
-      exists
-        ? `${table} was rebuilt without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`
-        : `${table} was copied to ${copy} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
+      `${table} was copied to ${copy.name} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
     );
   };
 }

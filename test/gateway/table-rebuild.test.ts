@@ -83,6 +83,33 @@ const migrations = {
     `${copy('x', 'id, hex(name) FROM users')}; ${swap('x')}`,
     2,
   ],
+  'children that are saved and restored': [
+    `CREATE TEMP TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}; INSERT INTO posts SELECT * FROM saved`,
+    2,
+  ],
+  'the same, with a generated column and new ids': [
+    `ALTER TABLE posts ADD twice AS (2 * id); ${copy('x')}; CREATE TABLE saved AS SELECT * FROM posts;
+      ${swap('x')}; INSERT INTO posts (user) SELECT user FROM saved`,
+    2,
+  ],
+  'children that are saved but not restored': [
+    `CREATE TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}`,
+    lost,
+  ],
+  'grandchildren that are not saved': [
+    `CREATE TABLE likes (post REFERENCES posts ON DELETE CASCADE); INSERT INTO likes VALUES (1);
+      CREATE TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}`,
+    /of likes, which has none/,
+  ],
+  'an outdated backup and a history of the children': [
+    `CREATE TABLE saved AS SELECT * FROM posts LIMIT 1; CREATE TABLE history AS SELECT *, 0 AS at FROM posts;
+      ${copy('x')}; ${swap('x')}`,
+    2,
+  ],
+  'a copy without the rows that nothing refers to': [
+    `DELETE FROM posts WHERE user = 2; ${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
+    1,
+  ],
   'converted values in other columns': [converted, lost],
   'converted values, and then a rebuild of the child': [
     `${converted}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')}`,
@@ -173,6 +200,20 @@ for (const moving of ['none', 'some', 'all']) {
       }
     },
   );
+}
+
+for (const moving of ['none', 'all']) {
+  t.test(`a partial copy leaves no orphans, step by step either: ${moving}`, async (t) => {
+    const client = await new Harness({ moving }).open();
+    await client.exec(`${blog}; ${copy('x', '* FROM users LIMIT 1')}`);
+    for (const sql of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
+      t.match(await client.exec(sql), /^failure 787 .*without some rows that posts refers to/);
+      await client.exec('ROLLBACK');
+      t.equal(await client.query('SELECT count(*) FROM posts JOIN users ON user = users.id'), '2');
+    }
+    t.match(await client.exec(`DELETE FROM users WHERE id = 2; ${swap('x')}`), /^result/);
+    t.equal(await client.query('SELECT user FROM posts'), '1');
+  });
 }
 
 t.test('a DROP TABLE that was prepared before the table existed spares its children', async (t) => {
