@@ -1,6 +1,6 @@
 /**
  * Put in front of a statement, this asks the leader to skip the ON DELETE actions of the table that
- * the statement drops or writes. Unlike `PRAGMA foreign_keys`, it works inside a transaction. It is
+ * the statement drops. Unlike `PRAGMA foreign_keys`, it works inside a transaction. It is
  * a comment, so that it follows the statement through replays, and an older leader ignores it.
  */
 export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';

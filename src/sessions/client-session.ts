@@ -101,7 +101,7 @@ export class ClientSession {
   #closed = false;
   /**
    * Whether the client speaks version 1 or 2 of libSQL's protocol, as `@libsql/client` does. That
-   * driver hides from the program where a connection ends, and cannot ask if a transaction is open.
+   * driver cannot ask if a transaction is open.
    */
   isEarlyHrana = false;
   /**
@@ -241,7 +241,7 @@ export class ClientSession {
 
   #keepsChildRows(sql: string): boolean {
     return (
-      this.#sessions.foreignKeyRequests.covers(this.#opening, sql, this.isEarlyHrana) &&
+      this.#sessions.foreignKeyRequests.covers(this.#opening, sql) &&
       !this.#state.settings.some((setting) => pragmaOf(setting)?.name === 'foreign_keys')
     );
   }

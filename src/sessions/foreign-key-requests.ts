@@ -6,15 +6,12 @@ import type { SessionTarget } from './idle-sessions.ts';
 export const REQUEST_LIFETIME_MS = 10 * 60_000;
 const MAX_REQUESTS = 10_000;
 
-/** One more than the length of `DELETE FROM main.t`. */
-const MAX_TOKENS = 6;
-
 /**
  * Remembers who ran `PRAGMA foreign_keys=OFF` and closed the connection without using it. Drivers
  * that open a connection for each call do this, and the program means the pragma for its next calls.
  *
- * The setting itself must not carry over, because other programs may share the login. Only the
- * statements with which a migration discards rows in order to put them back are affected.
+ * The setting itself must not carry over, because other programs may share the login. Only DROP
+ * TABLE is affected, which those programs do not run in the middle of a migration.
  */
 export class ForeignKeyRequests {
   /** When each request expires, earliest first. */
@@ -32,19 +29,11 @@ export class ForeignKeyRequests {
     this.#prune();
   }
 
-  /**
-   * Returns true if the statement must leave the rows of child tables alone.
-   * @param includesReloads whether that goes for REPLACE and DELETE without WHERE, besides DROP TABLE
-   */
-  covers(target: SessionTarget, sql: string, includesReloads: boolean): boolean {
+  /** Returns true if the statement must leave the rows of child tables alone. */
+  covers(target: SessionTarget, sql: string): boolean {
     if (this.#expiries.size === 0) return false;
     this.#prune();
-    if (!this.#expiries.has(keyOf(target))) return false;
-    const tokens = leadingTokens(sql, MAX_TOKENS);
-    if (tokens[0] === 'DROP') return tokens[1] === 'TABLE';
-    if (!includesReloads) return false;
-    if (tokens[0] === 'DELETE') return tokens.length === (tokens[3] === '.' ? 5 : 3);
-    return tokens[0] === 'REPLACE' || tokens.slice(0, 3).join(' ') === 'INSERT OR REPLACE';
+    return this.#expiries.has(keyOf(target)) && leadingTokens(sql, 2).join(' ') === 'DROP TABLE';
   }
 
   #prune(): void {

@@ -1,7 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
-import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
@@ -17,7 +16,7 @@ import {
   refreshSchemaAnswers,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { changeSchema, reloadTable } from './table-rebuild.ts';
+import { changeSchema } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -175,14 +174,7 @@ export class SqliteStatement implements Statement {
     if (this.#setsLike) endHiddenStatements(this.#connection);
     if (this.#control !== undefined) return this.#stepControl(this.#control);
     if (this.#schemaChange !== undefined) return this.#stepSchemaChange(this.#schemaChange);
-    return this.keepsChildRows ? this.#stepReload() : this.#step();
-  }
-
-  #stepReload(): boolean {
-    // A write makes all its changes in its first step.
-    const hasStarted = this.#api().sqlite3_stmt_busy(this.#live()) !== 0;
-    if (hasStarted || this.readOnly || this.table === undefined) return this.#step();
-    return reloadTable(this.#connection, textOfName(this.table), () => this.#step());
+    return this.#step();
   }
 
   #stepSchemaChange(change: SchemaChange): boolean {

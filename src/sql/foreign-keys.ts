@@ -37,12 +37,6 @@ export function foreignKeys(connection: CoreConnection, parentName = ''): Foreig
   return keys;
 }
 
-/** Returns true if deleting a row of `parent` can delete or change other rows. */
-export function hasDeleteActions(connection: CoreConnection, parent: string): boolean {
-  const query = `${keyColumns} AND fk.on_delete NOT IN ('NO ACTION', 'RESTRICT') LIMIT 1`;
-  return runOwn(connection, query, parent).length > 0;
-}
-
 /** Counts the rows that refer to a parent through these keys, whether or not it exists. */
 export function countReferences(connection: CoreConnection, keys: readonly ForeignKey[]): number {
   return keys.reduce((sum, key) => sum + countChildren(connection, key, 'WHERE'), 0);

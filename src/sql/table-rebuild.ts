@@ -7,7 +7,6 @@ import {
   type ForeignKey,
   foreignKeyError,
   foreignKeys,
-  hasDeleteActions,
 } from './foreign-keys.ts';
 import { atomically, quotedName, runOwn } from './own-sql.ts';
 import { savedChildren } from './saved-children.ts';
@@ -69,21 +68,6 @@ export function changeSchema(
   if (rebuilds !== undefined) connection.rebuiltTables.push(rebuilds);
   if (inTransaction) connection.schemaLog.add(change, check);
   return more;
-}
-
-/**
- * Calls `step` to run a write to `table` that has the `keepChildRowsHint`. Foreign keys stay
- * enabled unless they could cost child rows.
- */
-export function reloadTable(
-  connection: CoreConnection,
-  table: string,
-  step: () => boolean,
-): boolean {
-  const cascades =
-    connection.holds('PRAGMA foreign_keys') &&
-    onNewestVersion(connection, () => hasDeleteActions(connection, table));
-  return cascades ? withoutForeignKeys(connection, step) : step();
 }
 
 /** Reads what the next write will see. A plain read would miss changes that are being replicated. */

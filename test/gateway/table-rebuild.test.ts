@@ -158,10 +158,6 @@ const migrations = {
     `SELECT 1 WHERE 0;${keepChildRowsHint}DROP TABLE users; ${copy('users', "id, 'Cy' FROM posts")}`,
     2,
   ],
-  'a REPLACE with the hint, and one without': [
-    `SELECT 1 WHERE 0;${keepChildRowsHint}REPLACE INTO users VALUES (1, 'Cy'); REPLACE INTO users VALUES (2, 'Di')`,
-    1,
-  ],
   'a plain drop': ['DROP TABLE users', 0],
   'a drop beside an unrelated table': [`${disguised('tags', 'users')}; DROP TABLE users`, 0],
   'a table that is emptied': [`DROP TABLE users; ${users('users')}`, 0],

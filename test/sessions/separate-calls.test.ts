@@ -77,22 +77,19 @@ for (const [name, send] of Object.entries(transports)) {
     const call = async (sql) => (await send(database, [sequence(sql)]))[0];
     await plain(database, schema);
     await call('PRAGMA foreign_keys=OFF');
-    for (const texts of [
-      ['DROP TABLE p', parent, fill],
-      ['DELETE FROM main.p;', fill],
-      ['REPLACE INTO p VALUES (1), (2) RETURNING *', 'insert or replace into p values (3)'],
-    ]) {
-      const transactions = ['BEGIN', 'BEGIN CONCURRENT'].map((begin) =>
-        [begin, ...texts, 'COMMIT'].join(';'),
-      );
-      for (const sql of [...texts, ...transactions]) t.equal(await call(sql), 'ok', sql);
-      t.equal(await count(database), 3, texts[0]);
-    }
+    const texts = ['DROP TABLE p', parent, fill];
+    const transactions = ['BEGIN', 'BEGIN CONCURRENT'].map((begin) =>
+      [begin, ...texts, 'COMMIT'].join(';'),
+    );
+    for (const sql of [...texts, ...transactions]) t.equal(await call(sql), 'ok', sql);
+    t.equal(await count(database), 3);
     t.match(await call('REPLACE INTO c VALUES (9)'), /FOREIGN KEY/);
-    await call('DELETE FROM p WHERE id = 1');
-    t.equal(await count(database), 2, 'ordinary statements still cascade');
-    await call('PRAGMA foreign_keys=ON; REPLACE INTO p VALUES (2)');
-    t.equal(await count(database), 1, "a stream's own setting wins");
+    // Another program may share the login, and a stream's own setting wins.
+    for (const sql of ['DELETE FROM p', `PRAGMA foreign_keys=ON; DROP TABLE p; ${parent}`]) {
+      await call(sql);
+      t.equal(await count(database), 0, sql);
+      t.equal(await call(`${fill}; INSERT INTO c SELECT * FROM p`), 'ok');
+    }
     await call('PRAGMA foreign_keys=ON');
     await call('PRAGMA foreign_keys=OFF; INSERT INTO p VALUES (4)');
     await call('DROP TABLE p');
@@ -116,7 +113,7 @@ t.test('a lone pragma covers one login and database, for a limited time', async 
   let now = 0;
   const requests = new ForeignKeyRequests(() => now);
   const target = (name, database) => ({ database, identity: { proof: 'password', name } });
-  const covers = (...who) => requests.covers(target(...who), 'DROP TABLE p', false);
+  const covers = (...who) => requests.covers(target(...who), 'DROP TABLE p');
   requests.record(target('ann', 'a'), false);
   t.strictSame([covers('ann', 'a'), covers('bob', 'a'), covers('ann', 'b')], [true, false, false]);
   now = REQUEST_LIFETIME_MS;
