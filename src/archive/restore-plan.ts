@@ -6,6 +6,7 @@ import { type Stretch, stretchesOf } from './clock-jumps.ts';
 import { type Holder, holderOf } from './holder.ts';
 import { type ClockJump, firstTimeline, numberOf, textOf } from './names.ts';
 import type { Timeline, TimelineStart } from './timeline.ts';
+import { type UnfinishedTimeline, unfinishedAfter } from './unfinished-timeline.ts';
 
 /** How long a restore waits for the archive to catch up with a very recent target time. */
 export const catchUpTimeoutMs = 10_000;
@@ -80,6 +81,8 @@ export interface RestorePlan {
   readonly withoutSnapshot?: Index;
   /** The ids of the snapshots that have turned out to be damaged. */
   readonly damagedIds?: readonly string[];
+  /** Set if the target is the newest state, and that is in a timeline that cannot be restored. */
+  readonly unfinished?: UnfinishedTimeline | undefined;
 }
 
 const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
@@ -101,7 +104,10 @@ export async function planRestore(
     const extent =
       found.completeMs > nowMs + catchUpTimeoutMs ? { ...found, completeMs: 0 } : found;
     const plan = { timeline, extent, stretch: wholeLog, beforeMs, force };
-    if (beforeMs === undefined) return plan;
+    if (beforeMs === undefined) {
+      if (timeline !== timelines.at(-1)) return plan;
+      return { ...plan, unfinished: await unfinishedAfter(archive, timeline.name, holder?.begun) };
+    }
     const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
     if (beforeMs <= extent.completeMs || !mayGrow) {
       return { ...plan, stretch: await chooseStretch(plan, beforeMs) };

@@ -10,6 +10,7 @@ import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
 import { type DatabaseDigest, firstDifference } from './page-digests.ts';
 import { type Databases, Replay } from './replay.ts';
 import { planRestore, type RestorePlan, type RestoreTarget } from './restore-plan.ts';
+import type { UnfinishedTimeline } from './unfinished-timeline.ts';
 
 /** The number of log pieces to download concurrently. */
 const readsAtOnce = 8;
@@ -58,6 +59,8 @@ export interface Restored {
   readonly isAtEdge: boolean;
   /** Whether the restore ran to the end of the log, with no record of where that log should end. */
   readonly isEndUnconfirmed: boolean;
+  /** A later timeline, whose writes the restore lacks. */
+  readonly unfinished: UnfinishedTimeline | undefined;
 }
 
 /** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
@@ -222,7 +225,7 @@ async function replayPlanned(
     isAtEdge =
       replay.isInLastMillisecond &&
       (error instanceof GapError || error instanceof EndError || (await timeline.isDamage(error)));
-    if (!isAtEdge) throw error;
+    if (!isAtEdge) throw await withLastIntactTime(error as Error, plan, replay);
   }
   return {
     timeline: numberOf(timeline.name),
@@ -232,7 +235,20 @@ async function replayPlanned(
     skipped: [],
     isAtEdge,
     isEndUnconfirmed: plan.beforeMs === undefined && extent.isUnknown === true,
+    unfinished: plan.unfinished,
   };
+}
+
+/** If `error` reports a corrupt log object, adds the last time that can be restored without it. */
+async function withLastIntactTime(
+  error: Error,
+  { timeline }: RestorePlan,
+  { timeMs }: Replay,
+): Promise<Error> {
+  if (timeMs !== undefined && (await timeline.isDamage(error))) {
+    error.message += `; restore --at ${textOf(timeMs + 1)} for everything before this object`;
+  }
+  return error;
 }
 
 /**

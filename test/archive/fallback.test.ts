@@ -69,6 +69,13 @@ t.test('`backup verify` and the server report a snapshot that a restore skips', 
   }
 });
 
+t.test('a corrupt log object is reported with the last time that can be restored', async (t) => {
+  const { objects, site } = await siteWithTwoSnapshots();
+  objects.get(site.names(/log\//).at(-1))[40] ^= 1;
+  const { message } = await site.restore().catch((error) => error);
+  t.equal(await site.restore({ beforeMs: Date.parse(/--at (\S+)/.exec(message)[1]) }), 11);
+});
+
 t.test('nothing remains of a snapshot that was restored in part', async (t) => {
   const directory = await temporaryDirectory(t);
   const files = new DatabaseFiles(directory, { only: 'app' });

@@ -3,6 +3,7 @@ import { findArchives } from '../../archive/find-archive.ts';
 import { numberOf, textOf } from '../../archive/names.ts';
 import { restorableRanges } from '../../archive/periods.ts';
 import { reasonFor } from '../../archive/timeline.ts';
+import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import type { Verification } from '../../operations/offline/verification.ts';
@@ -100,7 +101,7 @@ async function printPeriods(
 }
 
 function verificationLines(found: Verification): string[] {
-  const { alone, compared, comparedMs, databases, timeline, timeMs } = found;
+  const { alone, compared, comparedMs, databases, timeline, timeMs, unfinished } = found;
   const names = databases.map(({ name, pages }) => `${name} (${pages} pages)`).join(', ');
   const newest = timeMs === undefined ? '' : ` of ${textOf(timeMs)}`;
   return [
@@ -111,6 +112,7 @@ function verificationLines(found: Verification): string[] {
       : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,
     ...(compared > 0 ? [`${count(compared)} the same as the log that leads to it`] : []),
     ...(alone > 0 ? [`${count(alone)} not compared, because no log leads to it`] : []),
+    ...(unfinished ? [unfinishedWarning(unfinished, timeMs)] : []),
   ];
 }
 

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import type { Restored } from '../../archive/restore.ts';
+import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
 import { isLocal } from '../../base/address.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import type { RestoreRequest } from '../../operations/offline/restoration.ts';
@@ -171,6 +172,7 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
       'warning: the archive has lost the record of where its log ends, so later writes may be missing too: if this is a copy of the archive, check that it is complete',
     );
   }
+  if (restored.unfinished) say(terminal, unfinishedWarning(restored.unfinished, restored.timeMs));
   say(terminal, `${outcome}${newestIn(restored)}`);
 }
 
