@@ -1,17 +1,21 @@
 import {
+  closeSync,
   cpSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
   writeFileSync,
+  writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
+import { checkpointName } from '../../src/storage/directory/file-names.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -35,6 +39,7 @@ async function site(t, count, flags = []) {
     to,
     cluster,
     node,
+    database,
     async write(rows) {
       for (let row = 0; row < rows; row++) await database.exec('INSERT INTO t VALUES (1)');
     },
@@ -145,6 +150,69 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   await untilConditions(node, ['archive_predecessor']);
   await snapshot('--acknowledge');
   await untilConditions(node, []);
+});
+
+function corrupt(path) {
+  const bytes = readFileSync(path);
+  bytes[bytes.length >> 1] ^= 0xff;
+  writeFileSync(path, bytes);
+}
+
+t.test('an idle server replaces a local snapshot that it cannot upload', async (t) => {
+  const { node, objects, rows, snapshot, to, write } = await site(t, 1, [
+    '--backup-verify-interval',
+    '2s',
+  ]);
+  const local = () =>
+    readdirSync(node.directory)
+      .filter((name) => /^snapshot-[\d-]+$/.test(name))
+      .map((name) => join(node.directory, name));
+  await write(3);
+  await snapshot();
+  const segment = readdirSync(node.directory).find((name) => /^\d+-\d+$/.test(name));
+  for (const path of [...local(), join(node.directory, segment)]) rmSync(path);
+  t.match(await snapshot(), { code: 0 }, 'a missing snapshot and log segment');
+  for (const path of local()) corrupt(path);
+  t.match(await snapshot(), { code: 0 }, 'a corrupt snapshot');
+  for (const path of [...local(), objects(/parts\/\w+\/0/).at(-1)]) corrupt(path);
+  await until(
+    () => objects(/timeline$/).length > 0,
+    () => 'the archive has healed',
+  );
+  t.match(await snapshot(), { code: 0 }, 'the archive is damaged too');
+  await write(2);
+  await untilConditions(node, []);
+  await node.process.stop();
+  t.equal(await rows(), 5);
+
+  await t.test('writes in a timeline without a snapshot are reported as missing', async (t) => {
+    const [lease] = objects(/writer$/);
+    for (const path of [lease, ...objects(/timelines.*(timeline|copy|snapshots\/0.*)$/)])
+      rmSync(path);
+    const warned = { code: 0, err: /warning: later writes, up to .* are missing.* timeline 2/ };
+    t.match(await dqlited(['restore', '--from', to, '--database', 'app', `${to}.db`]), warned);
+    t.equal(sqlite3(`${to}.db`, 'SELECT count(*) FROM t'), '3');
+    t.match(await builtDqlited(['backup', 'verify', '--from', to]), warned);
+  });
+});
+
+t.test('the archiving server repairs a checkpoint that it cannot upload', async (t) => {
+  const { cluster, database, objects, rows, snapshot } = await site(t, 3, ['--memory', '2MiB']);
+  for (let row = 0; row < 20; row++)
+    await database.exec('INSERT INTO t VALUES (randomblob(200000))');
+  await database.exec("INSERT INTO t VALUES ('a marker')");
+  await snapshot();
+  const writer = JSON.parse(readFileSync(objects(/writer$/)[0], 'utf8'));
+  const { directory } = cluster.nodes.find(({ address }) => address === writer.address);
+  const path = join(directory, checkpointName);
+  const offset = readFileSync(path).indexOf('a marker');
+  t.ok(offset > 0);
+  const descriptor = openSync(path, 'r+');
+  writeSync(descriptor, 'damaged', offset);
+  closeSync(descriptor);
+  t.match(await snapshot(), { code: 0 });
+  t.ok(readFileSync(path).includes('a marker'));
+  t.equal(await rows(), 21);
 });
 
 t.test('a copy that was recovered with --new-archive is backed up separately', async (t) => {

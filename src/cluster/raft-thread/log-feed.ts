@@ -10,6 +10,7 @@ import { Parcel } from '../../threads/parcel.ts';
 import { type Remote, service } from '../../threads/remote.ts';
 import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, packEntries, unpackEntries } from './packed-entries.ts';
+import type { ReadRepair } from './read-repair.ts';
 import { RetainedLog } from './retained-log.ts';
 
 /**
@@ -33,15 +34,24 @@ const logService = service<LogService>('log');
  * Lets another thread read the committed log and the snapshots until the port is closed. This costs
  * nothing while there are no requests.
  */
-export function serveLog(port: MessagePort, driver: Driver, store: DiskRaftStore): void {
+export function serveLog(
+  port: MessagePort,
+  driver: Driver,
+  store: DiskRaftStore,
+  repair: ReadRepair,
+): void {
   const retained = new RetainedLog(driver, store);
   const channel = new Channel(port, nodeClock);
   port.on('close', () => channel.close(new Error('the reader of the log has ended')));
   channel.serve(logService, {
     async read(from, maxBytes) {
-      const range = await driver.committed(from, maxBytes);
+      const range = await driver.committed(from, maxBytes).catch(repair.failed);
       if (range === undefined) throw new Error('this server is still loading its log');
-      const entries = range.entries ?? (await retained.read(from, maxBytes));
+      const entries = range.entries ?? (await retained.read(from, maxBytes).catch(repair.failed));
+      // The reader can get past an unreadable entry only with a snapshot that covers it.
+      if (entries === undefined && from > 0 && from > (driver.status()?.snapshotIndex ?? from)) {
+        driver.wantSnapshot();
+      }
       const applied = entries?.map((entry) => ({ entry, ticket: undefined }));
       const packed = applied && packEntries(applied);
       return new Parcel(
@@ -53,8 +63,13 @@ export function serveLog(port: MessagePort, driver: Driver, store: DiskRaftStore
     wantSnapshot: () => driver.wantSnapshot(),
     retainFrom: (index) => store.retainForArchive(index),
     async openSnapshot() {
-      const snapshot = await driver.openSnapshot();
-      return snapshot && { meta: snapshot.meta, data: lendSnapshot(channel, snapshot.data) };
+      const snapshot = await driver.openSnapshot().catch(repair.failed);
+      return (
+        snapshot && {
+          meta: snapshot.meta,
+          data: lendSnapshot(channel, repair.watch(snapshot.data)),
+        }
+      );
     },
   });
 }

@@ -18,7 +18,7 @@ import { killProcess, standardError } from '../../runtime/process/standard-strea
 import { watchTurns } from '../../runtime/process/turn-watch.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
-import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
+import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 import { Channel } from '../../threads/channel.ts';
 import { packError } from '../../threads/packed-error.ts';
 import type { Address, Remote } from '../../threads/remote.ts';
@@ -34,6 +34,7 @@ import { PageAnswer } from './page-answer.ts';
 import { DescriptorReceiver } from './peer-handover.ts';
 import { borrowSocket, type RelayedSocket } from './peer-relay.ts';
 import type { RaftProgramData } from './raft-program.ts';
+import { ReadRepair } from './read-repair.ts';
 import {
   type MainThreadService,
   type RaftThreadData,
@@ -124,7 +125,7 @@ class RaftWorker implements RaftThreadService {
     channel.serve(services.node, end);
     channel.serve(services.raftThread, this);
     this.#logPort = data.log;
-    if (data.log !== undefined) serveLog(data.log, this.#node.driver, store);
+    if (data.log !== undefined) serveLog(data.log, this.#node.driver, store, this.#readRepair());
     const { mainThreadLimitMs: limitMs } = data;
     if (limitMs === undefined) return;
     this.#watch = new MainThreadWatch({
@@ -165,11 +166,25 @@ class RaftWorker implements RaftThreadService {
   }
 
   async rescue(checksum: number, answer: SharedArrayBuffer): Promise<void> {
+    const page = await this.#store.pageWith(checksum);
+    new PageAnswer(answer).give(page && (await this.#findPage(page)));
+  }
+
+  #findPage(page: StoredPage): Promise<Uint8Array | undefined> {
     const members = (): readonly Server[] =>
       this.#node.driver.transition?.configuration.servers ?? [];
     const others = { dial: this.#tls?.dialAsClient ?? connectTo, members, self: this.#self };
-    const page = await this.#store.pageWith(checksum);
-    new PageAnswer(answer).give(page && (await findPage(others, page)));
+    return findPage(others, page);
+  }
+
+  #readRepair(): ReadRepair {
+    return new ReadRepair({
+      repair: async (damage) =>
+        this.repair(damage, damage.kind === 'page' ? await this.#findPage(damage.page) : undefined),
+      replaceSnapshot: () => this.#node.driver.filesDamaged(),
+      clock: nodeClock,
+      logger: this.#logger,
+    });
   }
 
   async repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired> {

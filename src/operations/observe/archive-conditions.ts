@@ -46,11 +46,12 @@ export function differingArchives(writers: readonly string[]): Condition[] {
 
 function writingConditions(
   address: string,
-  { ageMs, lags, problem, to, writer }: ArchiveStatus,
+  { ageMs, damage, lags, problem, to, writer }: ArchiveStatus,
 ): Condition[] {
   const next = `the newest writes are not backed up: \`dqlited check backup ${to}\` on ${writer ?? address} diagnoses the problem`;
+  const pending = damage === undefined ? 'written' : 'repaired';
   const age =
-    ageMs === undefined ? 'has not been written yet' : `is ${Math.round(ageMs / 1000)} s old`;
+    ageMs === undefined ? `has not been ${pending} yet` : `is ${Math.round(ageMs / 1000)} s old`;
   const failing = { address, cause: `it cannot use the archive: ${problem}`, next };
   return [
     ...(problem === undefined ? [] : [condition('archive_failing', failing)]),

@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Page } from '../../protocol/commands.ts';
 import type { ReadableFile } from '../disk/disk.ts';
-import { StorageError } from '../errors.ts';
 import { rejoin } from '../recovery/findings.ts';
+import { DamagedPageError } from '../scrub/damage.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import { type Generation, placeOf, type StoredDatabase } from './generation.ts';
 
@@ -104,9 +104,10 @@ export class GenerationReader {
       const from = i * checkpointBlockBytes;
       const content = target.subarray(from, from + checkpointBlockBytes);
       const isWhole = from + checkpointBlockBytes <= read;
-      if (!isWhole || checksum(content) !== placeOf(database, number).checksum) {
-        const what = `page ${number} of the database ${JSON.stringify(database.name)} is damaged`;
-        throw new StorageError(path, first * checkpointBlockBytes + from, what, rejoin);
+      const expected = placeOf(database, number).checksum;
+      if (!isWhole || checksum(content) !== expected) {
+        const page = { database: database.name, number, checksum: expected };
+        throw new DamagedPageError(path, first * checkpointBlockBytes + from, page, rejoin);
       }
       pages.push({ number, content });
     }

@@ -167,6 +167,15 @@ export async function createDurably<Result>(
   }
 }
 
+/** Removes an obsolete file. It is not a disk failure if something else has already deleted it. */
+export async function removeIfPresent(disk: Disk, path: string): Promise<void> {
+  try {
+    await disk.remove(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+  }
+}
+
 /** Like `createDurably`, but keeps the file if `write` fails. */
 export async function createAndKeep<Result>(
   disk: Disk,

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName } from '../directory/file-names.ts';
-import { blockBytes, type Disk, type ReadableFile } from '../disk/disk.ts';
+import { blockBytes, type Disk, type ReadableFile, removeIfPresent } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
 import type { StallWatch } from '../disk/stall-watch.ts';
 import { batchHeaderBytes, entryBytes } from './segment.ts';
@@ -210,7 +210,7 @@ export class Segments {
     // the remaining segments still lead up to the open one without a gap. Recovery relies on this,
     // since an open segment's name does not give its first index.
     for (const segment of covered) {
-      await this.#disk.remove(this.#pathOf(segment));
+      await removeIfPresent(this.#disk, this.#pathOf(segment));
       await this.#disk.syncDirectory(this.#directory);
     }
   }
@@ -237,9 +237,15 @@ export class Segments {
   }
 
   async #sizeOf(segment: ClosedSegment): Promise<number> {
-    const file = await this.#disk.openForReading(this.#pathOf(segment));
-    await file.close();
-    return file.sizeBytes;
+    try {
+      const file = await this.#disk.openForReading(this.#pathOf(segment));
+      await file.close();
+      return file.sizeBytes;
+    } catch (error) {
+      // A lost segment must not fail the snapshot that replaces it.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0;
+      throw error;
+    }
   }
 
   /** Removes all entries, and restarts the log at index `next`. */

@@ -1,4 +1,5 @@
 import type { SnapshotId } from '../directory/file-names.ts';
+import { StorageError } from '../errors.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
 /**
@@ -10,6 +11,17 @@ export interface StoredPage {
   readonly database: string;
   readonly number: number;
   readonly checksum: number;
+}
+
+/** Identifies the corrupt page that a read of the checkpoint ran into, so that it can be repaired. */
+export class DamagedPageError extends StorageError {
+  readonly page: StoredPage;
+
+  constructor(path: string, offset: number, page: StoredPage, nextStep: string) {
+    const what = `page ${page.number} of the database ${JSON.stringify(page.database)} is damaged`;
+    super(path, offset, what, nextStep);
+    this.page = page;
+  }
 }
 
 /** A location on disk that no longer holds what was written there. */

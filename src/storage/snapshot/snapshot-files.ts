@@ -4,7 +4,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { ReceivedCheckpoint } from '../checkpoint/checkpoint-keeper.ts';
 import { type SnapshotId, snapshotName } from '../directory/file-names.ts';
-import { type Disk, writeWhole } from '../disk/disk.ts';
+import { type Disk, removeIfPresent, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { encodeSnapshotMeta } from './snapshot-meta.ts';
 import { SnapshotPages } from './snapshot-pages.ts';
@@ -163,7 +163,7 @@ export class SnapshotFiles {
     const old = this.#ids.filter((id) => !newest.includes(id)).map((id) => this.#pathOf(id));
     this.#ids = newest;
     for (const suffix of ['', '.meta']) {
-      for (const path of old) await this.#disk.remove(`${path}${suffix}`);
+      for (const path of old) await removeIfPresent(this.#disk, `${path}${suffix}`);
       if (old.length > 0) await this.#disk.syncDirectory(this.#directory);
     }
   }
