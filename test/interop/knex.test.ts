@@ -47,4 +47,12 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
     );
   }
   t.strictSame(await db('notes').pluck('text'), ['b', 'c']);
+
+  await db.raw('CREATE TABLE tags (note REFERENCES notes DEFERRABLE INITIALLY DEFERRED)');
+  await t.rejects(
+    db.transaction((tx) => tx('tags').insert({ note: 9 })),
+    /FOREIGN KEY/,
+  );
+  await db('tags').insert({ note: 1 });
+  t.same(await database.query('SELECT note FROM tags'), [{ note: 1 }], 'a later write commits');
 });

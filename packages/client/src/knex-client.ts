@@ -127,8 +127,11 @@ async function run(
   try {
     return await connection.run(sql, values);
   } catch (error) {
-    if (transaction !== undefined && !isEnd && (await isInAutocommit(connection)))
-      transaction.rolledBackBy = error;
+    if (transaction === undefined) throw error;
+    // A COMMIT that violates a deferred constraint leaves the transaction open. Knex returns the
+    // connection to its pool anyway, where later writes would join that transaction and be lost.
+    if (isEnd) await connection.run('ROLLBACK').catch(() => {});
+    else if (await isInAutocommit(connection)) transaction.rolledBackBy = error;
     throw error;
   }
 }
