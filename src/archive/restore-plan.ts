@@ -106,7 +106,9 @@ export async function planRestore(
     const plan = { timeline, extent, stretch: wholeLog, beforeMs, force };
     if (beforeMs === undefined) {
       if (timeline !== timelines.at(-1)) return plan;
-      return { ...plan, unfinished: await unfinishedAfter(archive, timeline.name, holder?.begun) };
+      const { completeMs } = extent;
+      const unfinished = await unfinishedAfter(archive, timeline.name, completeMs, holder?.begun);
+      return { ...plan, unfinished };
     }
     const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
     if (beforeMs <= extent.completeMs || !mayGrow) {

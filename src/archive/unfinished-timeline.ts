@@ -11,11 +11,13 @@ export interface UnfinishedTimeline {
 
 /**
  * Finds the last timeline that was begun after `newest`, the newest restorable one.
+ * @param completeMs `newest` holds every write before this time
  * @param begun the last timeline according to the lease object, which may have no objects yet
  */
 export async function unfinishedAfter(
   archive: Archive,
   newest: TimelineName,
+  completeMs: number,
   begun: TimelineName = newest,
 ): Promise<UnfinishedTimeline | undefined> {
   let last = begun;
@@ -27,7 +29,9 @@ export async function unfinishedAfter(
       for await (const { timeMs } of objects) lastWriteMs = Math.max(lastWriteMs, timeMs);
     }
   }
-  return last > newest ? { number: numberOf(last), lastWriteMs } : undefined;
+  // A share that is remounted under the writer can be left with objects of another archive.
+  const isStray = begun <= newest && lastWriteMs < completeMs;
+  return last > newest && !isStray ? { number: numberOf(last), lastWriteMs } : undefined;
 }
 
 /** Explains what a restore whose last write was at `restoredMs` lacks. */

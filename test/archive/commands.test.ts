@@ -50,7 +50,10 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
   const [period, ...more] = JSON.parse(list.out) as { from: string; until: string }[];
   t.equal(more.length, 0);
   t.ok(Date.parse(period?.until ?? '') > Date.parse(period?.from ?? ''));
-  t.match(await dqlited(['backup', 'verify', ...from]), { code: 0, err: /app \(\d+ pages\)/ });
+  t.match(await dqlited(['backup', 'verify', ...from]), {
+    code: 0,
+    err: /app \(\d+ pages\).*earlier restore points were not checked/s,
+  });
 
   const restore = ['restore', ...from, '--database', 'app', join(to, 'never.db')];
   t.match(await dqlited([...restore, '--at', '2001-01-01']), {

@@ -4,6 +4,7 @@ import { Archive } from '../../src/archive/archive.ts';
 import { firstTimeline, newTimelineName } from '../../src/archive/names.ts';
 import { periodsOf, restorableRanges } from '../../src/archive/periods.ts';
 import { restore } from '../../src/archive/restore.ts';
+import { unfinishedAfter } from '../../src/archive/unfinished-timeline.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { addTime, encodeFrames } from '../../src/protocol/commands.ts';
@@ -90,6 +91,16 @@ t.test('a restore says if nothing vouches for the end of the log', async (t) => 
   t.equal(await isUnconfirmed({ beforeMs: lastMs }), false);
   await close(archive, lastMs + 500);
   t.equal(await isUnconfirmed({ timeline: 1 }), false);
+});
+
+t.test('an unfinished timeline matters only if it may hold later writes', async (t) => {
+  const archive = await archiveOf(2);
+  const name = newTimelineName(2);
+  await addPiece(archive.timeline(name), 20);
+  const laterMs = lastMs + 2 * minute;
+  t.match(await unfinishedAfter(archive, firstTimeline, lastMs), { number: 2 });
+  t.match(await unfinishedAfter(archive, firstTimeline, laterMs, name), { number: 2 });
+  t.equal(await unfinishedAfter(archive, firstTimeline, laterMs), undefined);
 });
 
 t.test('a stray object does not harm a closed timeline', async (t) => {

@@ -52,6 +52,7 @@ Example:
     for await (const found of verifyArchive({ place, cluster, timeline, all, findDamage })) {
       for (const line of verificationLines(found)) say(terminal, line);
     }
+    if (!all) say(terminal, 'earlier restore points were not checked: --all reads them too');
   });
   addSnapshotCommand(backup, terminal);
 }
@@ -101,7 +102,7 @@ async function printPeriods(
 }
 
 function verificationLines(found: Verification): string[] {
-  const { alone, compared, comparedMs, databases, timeline, timeMs, unfinished } = found;
+  const { alone, compared, comparedMs, databases, periods, timeline, timeMs, unfinished } = found;
   const names = databases.map(({ name, pages }) => `${name} (${pages} pages)`).join(', ');
   const newest = timeMs === undefined ? '' : ` of ${textOf(timeMs)}`;
   return [
@@ -112,8 +113,14 @@ function verificationLines(found: Verification): string[] {
       : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,
     ...(compared > 0 ? [`${count(compared)} the same as the log that leads to it`] : []),
     ...(alone > 0 ? [`${count(alone)} not compared, because no log leads to it`] : []),
+    ...periods.flatMap(({ untilMs }, i) => gapWarning(untilMs, periods[i + 1]?.fromMs)),
     ...(unfinished ? [unfinishedWarning(unfinished, timeMs)] : []),
   ];
+}
+
+function gapWarning(fromMs: number, untilMs: number | undefined): string[] {
+  if (untilMs === undefined) return [];
+  return [`warning: the times between ${textOf(fromMs)} and ${textOf(untilMs)} cannot be restored`];
 }
 
 function count(snapshots: number): string {

@@ -26,7 +26,9 @@ Example:
     const report = await inspectDataDirectory(directory);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {
-      throw new Failure(`a server would refuse to start with ${report.directory}: see the errors`);
+      throw new Failure(
+        `a server would refuse to start with ${report.directory}: see the errors. A member whose log, snapshot or vote is damaged fetches the data from its cluster instead`,
+      );
     }
   });
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { numberOf } from '../../archive/names.ts';
+import { type Period, periodsOf } from '../../archive/periods.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import { GapError, type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
@@ -39,6 +40,8 @@ export interface Verification extends Restored {
   readonly compared: number;
   /** The number of snapshots that couldn't be compared, because the log before them is missing. */
   readonly alone: number;
+  /** The times that the timeline's objects cover. There are several periods if some are missing. */
+  readonly periods: readonly Period[];
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
 }
@@ -69,7 +72,7 @@ async function verifyTimeline(
   plan: RestorePlan,
   { all, findDamage }: VerifyRequest,
 ): Promise<Verification> {
-  const { timeline } = plan;
+  const { extent, timeline } = plan;
   await timeline.start();
   const snapshots = (await timeline.snapshots()).slice(all ? 0 : -1);
   let compared = 0;
@@ -94,7 +97,8 @@ async function verifyTimeline(
     if (findings.length > 0) {
       throw new Failure(`${findings.join('; ')}. All other databases are intact`);
     }
-    return { ...restored, compared, alone: snapshots.length - compared, databases };
+    const periods = await periodsOf(timeline, extent.completeMs, extent.index, extent.isClosed);
+    return { ...restored, compared, alone: snapshots.length - compared, periods, databases };
   });
 }
 
