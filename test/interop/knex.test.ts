@@ -55,4 +55,8 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
   );
   await db('tags').insert({ note: 1 });
   t.same(await database.query('SELECT note FROM tags'), [{ note: 1 }], 'a later write commits');
+
+  await db.raw('PRAGMA foreign_keys = OFF');
+  await t.rejects(db.raw('SELECT ?', [{}]));
+  t.same(await db.raw('PRAGMA foreign_keys'), [{ foreign_keys: 0 }], 'the session survives');
 });

@@ -149,6 +149,7 @@ function toSqlite(value: Parameter): Parameter {
   return value instanceof Date ? value.valueOf() : value;
 }
 
+/** Replacing a session that is still usable would silently discard its settings and transaction. */
 function isLost(error: unknown): boolean {
-  return error instanceof ClientError && error.code !== 'refused' && error.code !== 'busy';
+  return error instanceof ClientError && !['refused', 'busy', 'misuse'].includes(error.code);
 }
