@@ -54,7 +54,7 @@ export interface Extent {
    * leaves when a share is remounted under it, are then no evidence of a loss.
    */
   readonly isClosed?: boolean;
-  /** Set if the object that records the extent is missing. */
+  /** Set if the lease object, which records the extent, is missing or corrupt. */
   readonly isUnknown?: boolean;
 }
 
@@ -136,7 +136,7 @@ export async function extentOf(
       return { ...previous, isClosed: previous.index > 0 && previous.completeMs > 0 };
     }
   }
-  return { index: 0 as Index, completeMs: 0, isUnknown: true };
+  return { index: 0 as Index, completeMs: 0, isUnknown: holder === undefined };
 }
 
 async function chooseTimeline(

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
@@ -33,6 +33,11 @@ t.test('an archive with three timelines and a jump of the clock opens whole', as
     t.equal(await rowsWith('--at', moment), rows, moment);
   }
   t.match(await builtDqlited(['backup', 'verify', '--all', ...from]), { code: 0 });
+
+  const [cluster] = readdirSync(from[1]);
+  rmSync(join(from[1], cluster, 'writer'));
+  t.match(await builtDqlited(['backup', 'verify', ...from]), { code: 1, err: /"writer" is miss/ });
+  t.equal(await rowsWith(), '18', 'an incomplete copy fails verification, but still restores');
 });
 
 t.test('an archive that has healed itself opens whole', async (t) => {

@@ -192,7 +192,7 @@ t.test('an idle server replaces a local snapshot that it cannot upload', async (
     const warned = { code: 0, err: /warning: later writes, up to .* are missing.* timeline 2/ };
     t.match(await dqlited(['restore', '--from', to, '--database', 'app', `${to}.db`]), warned);
     t.equal(sqlite3(`${to}.db`, 'SELECT count(*) FROM t'), '3');
-    t.match(await builtDqlited(['backup', 'verify', '--from', to]), warned);
+    t.match(await builtDqlited(['backup', 'verify', '--from', to]), { ...warned, code: 1 });
   });
 });
 

@@ -4,7 +4,7 @@ import { numberOf, textOf } from '../../archive/names.ts';
 import { restorableRanges } from '../../archive/periods.ts';
 import { reasonFor } from '../../archive/timeline.ts';
 import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
-import { UsageError } from '../../base/errors.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import type { Verification } from '../../operations/offline/verification.ts';
 import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
@@ -49,10 +49,13 @@ Example:
     const { findDamage } = await import('../../sqlite-file/find-damage.ts');
     const { all = false, cluster, timeline } = options;
     const place = placeOf(options, terminal);
+    let problem: string | undefined;
     for await (const found of verifyArchive({ place, cluster, timeline, all, findDamage })) {
       for (const line of verificationLines(found)) say(terminal, line);
+      problem ??= problemAtEnd(found);
     }
     if (!all) say(terminal, 'earlier restore points were not checked: --all reads them too');
+    if (problem !== undefined) throw new Failure(problem);
   });
   addSnapshotCommand(backup, terminal);
 }
@@ -116,6 +119,14 @@ function verificationLines(found: Verification): string[] {
     ...periods.flatMap(({ untilMs }, i) => gapWarning(untilMs, periods[i + 1]?.fromMs)),
     ...(unfinished ? [unfinishedWarning(unfinished, timeMs)] : []),
   ];
+}
+
+/** A restore only warns of these problems, because it must recover whatever is left. */
+function problemAtEnd(found: Verification): string | undefined {
+  const { isEndUnconfirmed, timeMs = 0, unfinished } = found;
+  if (unfinished && unfinished.lastWriteMs > timeMs) return 'the latest writes cannot be restored';
+  if (!isEndUnconfirmed) return undefined;
+  return 'the object "writer" is missing or corrupt, so the end of the log may be missing too: if this is a copy of the archive, check that it is complete';
 }
 
 function gapWarning(fromMs: number, untilMs: number | undefined): string[] {
