@@ -67,7 +67,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/storage/log/segments.ts',
     patches: [
       {
-        find: '    for (const segment of covered) {\n      await this.#disk.remove(this.#pathOf(segment));\n      await this.#disk.syncDirectory(this.#directory);\n    }\n',
+        find: '    for (const segment of covered) {\n      await removeIfPresent(this.#disk, this.#pathOf(segment));\n      await this.#disk.syncDirectory(this.#directory);\n    }\n',
         replace:
           '    for (const segment of covered) await this.#disk.remove(this.#pathOf(segment));\n    await this.#disk.syncDirectory(this.#directory);\n',
       },
