@@ -1,5 +1,5 @@
 import type { DqliteError } from '../base/errors.ts';
-import { isSameName } from '../base/sql-kinds.ts';
+import { isSameName, pragmaOf } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 import {
   countOrphans,
@@ -91,7 +91,9 @@ function planDrop(
   if (keepsChildRows || scratchPrefixes.some((prefix) => findTable(connection, prefix + table)))
     return { rebuilds: table };
   if (keys.every(({ child }) => child === table)) return {};
-  const copy = findCopy(connection, table, keys);
+  // A program that has turned foreign keys on itself does not assume that they are off.
+  const isExplicit = connection.settings.some((one) => pragmaOf(one)?.name === 'foreign_keys');
+  const copy = isExplicit ? undefined : findCopy(connection, table, keys);
   if (copy === undefined || expectsCascade(connection, table, copy))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
   if (inTransaction) return { rebuilds: table, check: orphanCheck(connection, table, keys, copy) };

@@ -199,6 +199,15 @@ for (const moving of ['none', 'some', 'all']) {
 }
 
 for (const moving of ['none', 'all']) {
+  t.test(`an explicit foreign_keys=ON is obeyed despite a copy: ${moving}`, async (t) => {
+    const client = await new Harness({ moving }).open();
+    await client.exec(`PRAGMA foreign_keys=ON; ${blog}; ${copy('x')}`);
+    t.match(await client.exec(`BEGIN; ${swap('x')}; COMMIT`), lost);
+    await client.exec('ROLLBACK');
+    t.match(await client.exec('DROP TABLE users'), /^result/);
+    t.equal(await client.query('SELECT count(*) FROM posts'), '0');
+  });
+
   t.test(`a partial copy leaves no orphans, step by step either: ${moving}`, async (t) => {
     const client = await new Harness({ moving }).open();
     await client.exec(`${blog}; ${copy('x', '* FROM users LIMIT 1')}`);
