@@ -1,6 +1,7 @@
 import t from 'tap';
 import { Failure } from '../../src/base/errors.ts';
 import { compileEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { walkerLayouts } from '../../src/sql/engines/compile-hooks.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 
@@ -10,12 +11,17 @@ const host = { wallClockMs: () => 0, randomBytes: () => {}, sha256: () => new Ui
 let builds = 0;
 
 function failureOf(alter) {
-  const build = { ...instantiateSqliteWasm(module, host), name: `altered ${builds++}` };
+  const original = instantiateSqliteWasm(module, host);
+  // The places of the functions are cached by the build's name.
+  const build = { ...original, name: `altered ${builds++}` };
+  walkerLayouts[build.name] = walkerLayouts[original.name];
   try {
     return new WasmEngine(alter(build), { host }) && undefined;
   } catch (error) {
     if (error instanceof Failure) return error.message;
     throw error;
+  } finally {
+    delete walkerLayouts[build.name];
   }
 }
 
@@ -50,4 +56,11 @@ t.test('or if the wrappers could not read its arguments', async (t) => {
     api: { ...api, sqlite3_column_value: (...args) => api.sqlite3_column_value(...args) + 4 },
   });
   t.match(failureOf(shifted), 'its values have an unknown layout');
+});
+
+t.test('or if its compiler is unknown', async (t) => {
+  t.match(
+    failureOf((build) => ({ ...build, name: 'unknown' })),
+    'its compiler has an unknown layout',
+  );
 });
