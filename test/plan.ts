@@ -91,6 +91,7 @@ const longFiles = [
   'cli/shell-commands',
   'cli/completion',
   'cli/doctor',
+  'cli/remote',
   'cli/terminal-text',
   'testing/test-cluster',
   'embedded/in-process',

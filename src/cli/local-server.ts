@@ -13,7 +13,7 @@ import type { Status } from '../operations/observe/status.ts';
 import { type Config, loadConfig } from '../operations/settings/config.ts';
 import { settings, variableOf } from '../operations/settings/options.ts';
 import type { Terminal } from './output/terminal.ts';
-import { parsePath, withTimeout } from './shared-options.ts';
+import { parsePath } from './shared-options.ts';
 
 type Environment = Terminal['environment'];
 
@@ -37,18 +37,6 @@ const probeOptions = { timeout: PROBE_TIMEOUT_MS };
 export interface LocalServerOptions {
   readonly dataDir?: string;
   readonly timeout: number;
-}
-
-/** Adds `--data-dir` and `--timeout`. */
-export function withLocalServer(command: Command, timeoutMs: number): Command {
-  return withTimeout(
-    command.option(
-      '--data-dir <DIR>',
-      `the data directory of the server (default: ${settings.dataDir.fallback}, then that of the packaged service) [${variableOf('dataDir')}]`,
-      parsePath,
-    ),
-    timeoutMs,
-  );
 }
 
 /**

@@ -9,6 +9,7 @@ import { processTerminal, say, serverTerminal, type Terminal } from './output/te
 export async function main(args: readonly string[]): Promise<void> {
   // Log rotation scripts send SIGUSR1. Without a listener, Node.js would open its debugger port.
   process.on('SIGUSR1', () => {});
+  dropEmptyVariables();
   const isServer = args[0] === 'start';
   const terminal = isServer ? serverTerminal() : processTerminal();
   // Catches unhandled rejections and errors thrown outside the command's promise. A server installs
@@ -20,6 +21,15 @@ export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await run(args, terminal);
   // A failed start may have left timers or threads behind, which must not keep the process alive.
   if (isServer && process.exitCode !== exitCode.done) process.exit();
+}
+
+/** An empty setting counts as unset, but Commander would take it for the value of an option. */
+function dropEmptyVariables(): void {
+  // biome-ignore lint/style/noProcessEnv: Commander reads the environment itself
+  const env = process.env;
+  for (const [name, value] of Object.entries(env)) {
+    if (name.startsWith('DQLITED_') && value === '') delete env[name];
+  }
 }
 
 /** Runs a command line and returns its exit code. A failure is printed as one line on stderr. */

@@ -29,19 +29,25 @@ export const parsePath: (text: string) => string = parserOf(path('PATH'));
 
 const defaultServers = [settings.address.fallback];
 
-/** Adds `--servers`, the TLS options and `--timeout`. */
+/** Adds `--servers`, the credentials and `--timeout`. */
 export function withServers(command: Command, timeoutMs: number): Command {
-  return withTimeout(
-    withTls(command)
-      .addOption(
-        new Option('-s, --servers <ADDRESS[,ADDRESS…]>', 'one or more servers of the cluster')
-          .env('DQLITED_SERVERS')
-          .default(defaultServers, 'the server on this machine')
-          .argParser(parserOf(addresses)),
-      )
-      .addOption(new Option('--auth-token <TOKEN>', 'a signed token').env('DQLITED_AUTH_TOKEN')),
-    timeoutMs,
+  const servers = serversOption('one or more servers of the cluster')
+    .env('DQLITED_SERVERS')
+    .default(defaultServers, 'the server on this machine');
+  return withCredentials(command.addOption(servers), timeoutMs);
+}
+
+/** Creates the `--servers` option. */
+export function serversOption(description: string): Option {
+  return new Option('-s, --servers <ADDRESS[,ADDRESS…]>', description).argParser(
+    parserOf(addresses),
   );
+}
+
+/** Adds the TLS options, `--auth-token` and `--timeout`. */
+export function withCredentials(command: Command, timeoutMs: number): Command {
+  const token = new Option('--auth-token <TOKEN>', 'a signed token').env('DQLITED_AUTH_TOKEN');
+  return withTimeout(withTls(command).addOption(token), timeoutMs);
 }
 
 /** Adds the TLS options, which match those of `dqlited start`. */
@@ -69,7 +75,7 @@ function withTls(command: Command): Command {
 }
 
 /** Adds `--timeout`. */
-export function withTimeout(command: Command, timeoutMs: number): Command {
+function withTimeout(command: Command, timeoutMs: number): Command {
   return command.addOption(
     new Option('--timeout <MS>', 'give up after this many milliseconds, or a duration such as 5s')
       .default(timeoutMs)

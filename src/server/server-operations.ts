@@ -242,7 +242,7 @@ export class ServerOperations implements Operations {
     });
   }
 
-  async invite(request: InvitationRequest): Promise<InvitationMade> {
+  async invite(request: InvitationRequest, by = HERE): Promise<InvitationMade> {
     const { access } = this.#modules.resources;
     const { config } = this.#deps;
     const { invitations } = this.#modules;
@@ -251,7 +251,7 @@ export class ServerOperations implements Operations {
         refused: "new servers need HTTP on this server's main port: start it without --no-http",
       };
     }
-    access.audit.record('server invited', { hosts: request.hosts });
+    access.audit.record('server invited', { name: by, hosts: request.hosts });
     return invitations.invite(request);
   }
 

@@ -9,7 +9,9 @@ export async function dqlited(
   args: readonly string[],
   environment: Readonly<Record<string, string>> = {},
 ): Promise<{ code: number; out: string; err: string }> {
-  const [out, err] = [new PassThrough(), new PassThrough()];
+  // Nothing reads the output until the command ends, so the streams must never exert backpressure.
+  const unlimited = { highWaterMark: 2 ** 30 };
+  const [out, err] = [new PassThrough(unlimited), new PassThrough(unlimited)];
   const code = await run(args, { in: Readable.from(['']), out, err, environment });
   return { code, out: bufferedText(out), err: bufferedText(err) };
 }

@@ -153,12 +153,16 @@ function requestText({ database, dial: { login } }: Source, subject: Subject): s
   const { body, path } = subject.request();
   const method = body === undefined ? 'GET' : 'POST';
   const head = [`${method} /db/${encodeURIComponent(database)}/${path} HTTP/1.0`];
-  if (login !== undefined && 'password' in login) {
-    const credential = Buffer.from(`${login.user}:${login.password}`).toString('base64');
-    head.push(`authorization: Basic ${credential}`);
-  }
+  const authorization = basicAuthorization(login);
+  if (authorization !== undefined) head.push(`authorization: ${authorization}`);
   if (body !== undefined) head.push(`content-length: ${Buffer.byteLength(body)}`);
   return `${head.join('\r\n')}\r\n\r\n${body ?? ''}`;
+}
+
+/** Returns the `Authorization` header for a password or token, if `login` has one. */
+export function basicAuthorization(login: Dial['login']): string | undefined {
+  if (login === undefined || !('password' in login)) return undefined;
+  return `Basic ${Buffer.from(`${login.user}:${login.password}`).toString('base64')}`;
 }
 
 /**

@@ -8,11 +8,11 @@ import { escaped } from '../../base/terminal-text.ts';
 import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
 import type { Role } from '../../protocol/log.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
-import { logsInStatus } from '../local-overview.ts';
 import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
 import { type MemberDetails, memberTable } from '../output/cluster-output.ts';
 import { fieldList } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+import { logsInStatus } from '../server-overview.ts';
 import {
   parsePath,
   parserOf,

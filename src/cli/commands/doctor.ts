@@ -11,7 +11,7 @@ import { withJson } from '../shared-options.ts';
 export function addDoctorCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('doctor')
-    .description('check the data directory of a stopped server')
+    .description('look for damage in the data directory of a stopped server')
     .argument('<directory>', 'a data directory of dqlited or C dqlite')
     .addHelpText(
       'after',

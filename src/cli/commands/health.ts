@@ -1,12 +1,17 @@
 import type { Command } from 'commander';
 import { Failure } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { askLocalServer, type LocalServerOptions, withLocalServer } from '../local-server.ts';
-import { textTable } from '../output/table.ts';
+import { mergedItems, serverTable } from '../output/server-table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
+import {
+  allReplies,
+  type RunningServerOptions,
+  selectedServers,
+  withRunningServer,
+} from '../running-server.ts';
 import { withJson } from '../shared-options.ts';
 
-interface HealthOptions extends LocalServerOptions {
+interface HealthOptions extends RunningServerOptions {
   readonly json?: boolean;
   readonly live?: boolean;
 }
@@ -19,26 +24,37 @@ const TIMEOUT_MS = 5000;
 export function addHealthCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('health')
-    .description(
-      'check whether the local server is ready: it knows the leader, has applied the committed log, and serves its databases',
-    )
+    .description('test whether a server is ready, for scripts and probes')
     .option('--live', 'check only that the server responds, like /livez')
     .addHelpText(
       'after',
       `
-The exit code is 0 if the server is ready, and 1 otherwise. The HTTP endpoint /readyz runs the same checks.
+A server is ready if it knows the leader, has applied the committed log, and serves its databases. The exit code
+is 0 if every selected server is ready, and 1 otherwise. The HTTP endpoint /readyz runs the same checks.
 
 Examples:
   dqlited health
   dqlited health --live --timeout 1000`,
     );
-  withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: HealthOptions) => {
-    const health = await askLocalServer(options, terminal.environment, 'health');
-    const rows = health.checks.map(({ name, ok, message }) => [name, ok ? 'ok' : 'NO', message]);
-    await print(
-      terminal,
-      options.json ? `${toJson(health)}\n` : textTable(['CHECK', 'OK', 'STATE'], rows),
-    );
-    if (!health.ready && options.live !== true) throw new Failure('the server is not ready');
+  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: HealthOptions) => {
+    const servers = selectedServers(options, terminal.environment);
+    const { failures, replies } = await allReplies(servers, (server) => server.ask('health'));
+    const checks = mergedItems([
+      ...replies.map(({ server, value }) => ({ server, value: value.checks })),
+      ...failures.map(({ server, value: { message } }) => ({
+        server,
+        value: [{ name: 'responds', ok: false, message }],
+      })),
+    ]);
+    const ready = failures.length === 0 && replies.every(({ value }) => value.ready);
+    const table = serverTable(['CHECK', 'OK', 'STATE'], checks, ({ name, ok, message }) => [
+      name,
+      ok ? 'ok' : 'NO',
+      message,
+    ]);
+    await print(terminal, options.json ? `${toJson({ ready, checks })}\n` : table);
+    if (failures.length > 0) throw new Failure('not every server responds');
+    if (ready || options.live === true) return;
+    throw new Failure(servers.length > 1 ? 'not every server is ready' : 'the server is not ready');
   });
 }

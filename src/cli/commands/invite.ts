@@ -3,18 +3,18 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { parseAddress } from '../../base/address.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
-import {
-  askLocalServer,
-  type LocalServerOptions,
-  packagedService,
-  serviceConfig,
-  withLocalServer,
-} from '../local-server.ts';
+import { packagedService, serviceConfig } from '../local-server.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+import {
+  firstReply,
+  type RunningServerOptions,
+  selectedServers,
+  withRunningServer,
+} from '../running-server.ts';
 import { parsePath } from '../shared-options.ts';
 import { addServer, defaultFolder, hostForm } from './cert.ts';
 
-interface InviteOptions extends LocalServerOptions {
+interface InviteOptions extends RunningServerOptions {
   readonly dir?: string;
 }
 
@@ -25,7 +25,7 @@ const TIMEOUT_MS = 10_000;
  * and join.
  */
 export function addInviteCommand(cluster: Command, terminal: Terminal): void {
-  withLocalServer(cluster.command('invite'), TIMEOUT_MS)
+  withRunningServer(cluster.command('invite'), TIMEOUT_MS)
     .description('print a token that lets a new server obtain a certificate and join')
     .argument(
       '[host...]',
@@ -36,8 +36,8 @@ export function addInviteCommand(cluster: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Run it on a machine that has a running server and the directory created by \`dqlited cert init\`. A token can be
-used once. It expires after an hour, or when that server restarts.
+Run it where the directory created by \`dqlited cert init\` is. It passes the CA's key to one server, which signs the
+new certificate. A token can be used once. It expires after an hour, or when that server restarts.
 
 Example:
   dqlited cluster invite
@@ -45,17 +45,22 @@ Example:
     )
     .action(async (servers: readonly (readonly string[])[], options: InviteOptions) => {
       const { environment } = terminal;
-      const { address, dataDir, tls } = await askLocalServer(options, environment, 'status');
+      const { server, value: status } = await firstReply(
+        selectedServers(options, environment),
+        (one) => one.ask('status'),
+      );
+      const { address, dataDir, tls } = status;
       if (tls === undefined) {
         throw new UsageError(
           `the server at ${address} has no TLS, so a new server needs no token: start it with --join ${address}`,
         );
       }
-      const folder = options.dir ?? folderOf(tls.files.cert);
+      const folder =
+        options.dir ?? (server.address === undefined ? folderOf(tls.files.cert) : defaultFolder);
       const signing = await authorityFor(address, folder);
       for (const hosts of servers.length === 0 ? [undefined] : servers) {
         const request = { authority: signing.authority, hosts };
-        const made = await askLocalServer(options, environment, 'invite', request);
+        const made = await server.ask('invite', request);
         if ('refused' in made) throw new Failure(made.refused);
         const { formatToken } = await import('../../security/certificates/token.ts');
         const token = { address, authority: signing.fingerprint, ...made };

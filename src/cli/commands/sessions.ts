@@ -3,12 +3,19 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import type { ClientStatus, Killed } from '../../operations/observe/operations.ts';
 import { duration } from '../duration.ts';
-import { askLocalServer, type LocalServerOptions, withLocalServer } from '../local-server.ts';
-import { textTable } from '../output/table.ts';
+import { mergedItems, serverTable } from '../output/server-table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+import {
+  allReplies,
+  failureText,
+  type RunningServer,
+  type RunningServerOptions,
+  selectedServers,
+  withRunningServer,
+} from '../running-server.ts';
 import { withJson } from '../shared-options.ts';
 
-interface SessionsOptions extends LocalServerOptions {
+interface SessionsOptions extends RunningServerOptions {
   readonly json?: boolean;
   readonly all?: boolean;
 }
@@ -31,19 +38,24 @@ const outcomes: { readonly [outcome in Killed]: string } = {
 export function addSessionCommands(program: Command, terminal: Terminal): void {
   const sessions = program
     .command('sessions')
-    .description('list the clients of the local server and what they are waiting for')
+    .description('list the clients and what they are waiting for')
     .option('--all', 'include idle connections')
     .addHelpText(
       'after',
       `
 LOCK shows whether the client holds the write lock, which blocks other writers of the database.
+With --servers, it lists the clients of all those servers. An id is unique only within its server.
 
 Examples:
   dqlited sessions
   dqlited sessions --all --json`,
     );
-  withJson(withLocalServer(sessions, TIMEOUT_MS)).action(async (options: SessionsOptions) => {
-    const all = await askLocalServer(options, terminal.environment, 'sessions');
+  withJson(withRunningServer(sessions, TIMEOUT_MS)).action(async (options: SessionsOptions) => {
+    const servers = selectedServers(options, terminal.environment);
+    const { failures, replies } = await allReplies(servers, (server) => server.ask('sessions'));
+    if (failures.length > 0)
+      say(terminal, `warning: the list is incomplete: ${failureText(failures)}`);
+    const all = mergedItems(replies);
     const shown = options.all ? all : all.filter(({ doing }) => doing !== 'nothing');
     if (options.json) return print(terminal, `${toJson(shown)}\n`);
     if (shown.length > 0) await print(terminal, sessionsTable(shown));
@@ -53,29 +65,60 @@ Examples:
   const kill = program
     .command('kill')
     .argument('<ID>', 'the connection id, from `dqlited sessions` or `dqlited top`')
-    .description('kill the running statement or open transaction of a client, or a subscription')
+    .description("end a client's statement, transaction or subscription")
     .addHelpText(
       'after',
       `
 The statement fails with "interrupted". The connection stays open.
 
-Example:
-  dqlited kill 12`,
+Examples:
+  dqlited kill 12
+  dqlited kill 12 --servers 10.0.0.2:9001`,
     );
-  withLocalServer(kill, TIMEOUT_MS).action(async (text: string, options: LocalServerOptions) => {
-    if (!/^\d{1,15}$/.test(text)) {
-      throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
-    }
-    const { ended } = await askLocalServer(options, terminal.environment, 'kill', Number(text));
-    const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
-    if (!isEnded) throw new Failure(outcomes[ended]);
-    say(terminal, outcomes[ended]);
-  });
+  withRunningServer(kill, TIMEOUT_MS).action(
+    async (text: string, options: RunningServerOptions) => {
+      if (!/^\d{1,15}$/.test(text)) {
+        throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
+      }
+      const id = Number(text);
+      const server = await serverOfClient(selectedServers(options, terminal.environment), id);
+      const { ended } = await server.ask('kill', id);
+      const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
+      if (!isEnded) throw new Failure(outcomes[ended]);
+      say(terminal, outcomes[ended]);
+    },
+  );
+}
+
+/**
+ * Finds the one server that has connection `id`. Each server numbers its own connections, so any
+ * doubt is an error: a guess could kill the wrong client.
+ */
+async function serverOfClient(
+  servers: readonly RunningServer[],
+  id: number,
+): Promise<RunningServer> {
+  if (servers[0] !== undefined && servers.length === 1) return servers[0];
+  const advice = 'pass --servers with only the server that `dqlited sessions` shows for it';
+  const { failures, replies } = await allReplies(servers, (server) => server.ask('sessions'));
+  if (failures.length > 0) {
+    throw new Failure(
+      `cannot tell which server has connection ${id} (${failureText(failures)}): ${advice}`,
+    );
+  }
+  const [owner, ...others] = replies.filter(({ value }) =>
+    value.some((client) => client.id === id),
+  );
+  if (owner === undefined) throw new Failure(outcomes.gone);
+  if (others.length === 0) return owner.server;
+  const addresses = [owner, ...others].map(({ server }) => server.address).join(' and ');
+  throw new UsageError(`${addresses} each have a connection ${id}: ${advice}`);
 }
 
 /** Renders a table with one row per client. */
 export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60): string {
-  const rows = sessions.map((session) => [
+  const header = ['ID', 'CLIENT', 'USER', 'DATABASE', 'FOR', 'LOCK', 'WAITS FOR', 'STATEMENT'];
+  return serverTable(header, sessions, (session) => [
     String(session.id),
     session.client,
     session.user === 'nobody' ? '-' : session.user,
@@ -85,8 +128,6 @@ export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60)
     session.doing === 'transaction' ? 'its client' : (session.waitsFor ?? '-'),
     textOf(session).slice(0, sqlLength),
   ]);
-  const header = ['ID', 'CLIENT', 'USER', 'DATABASE', 'FOR', 'LOCK', 'WAITS FOR', 'STATEMENT'];
-  return textTable(header, rows);
 }
 
 function textOf({ doing, sql }: ClientStatus): string {

@@ -4,14 +4,14 @@ import { escaped } from '../../base/terminal-text.ts';
 import type { AsideStatus } from '../../operations/observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
-import { type AnyStatus, localOverview } from '../local-overview.ts';
-import { type LocalServerOptions, withLocalServer } from '../local-server.ts';
 import { clusterText } from '../output/cluster-text.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
+import { type RunningServerOptions, withRunningServer } from '../running-server.ts';
+import { type AnyStatus, serverOverview } from '../server-overview.ts';
 import { withJson } from '../shared-options.ts';
 
-interface StatusOptions extends LocalServerOptions {
+interface StatusOptions extends RunningServerOptions {
   readonly json?: boolean;
 }
 
@@ -24,24 +24,24 @@ const SQL_SHOWN = 60;
  */
 const READING_ADDRESS = '127.0.0.1:9099';
 
-/** Adds `dqlited status`, which shows the state of the local server. */
+/** Adds `dqlited status`, which shows the state of the cluster as one server sees it. */
 export function addStatusCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('status')
-    .description(
-      'show the state of the cluster and the local server, with next steps; works without a leader',
-    )
+    .description('show the state of the cluster and what to do next')
     .addHelpText(
       'after',
       `
 The exit code is 0 if the server responds, even without a leader, and 1 otherwise.
+With --servers, the first server that responds is shown.
 
 Examples:
   dqlited status
+  dqlited status --servers 10.0.0.1:9001 --tls-dir dqlited-certs/ops
   dqlited status --data-dir /var/lib/dqlited --json`,
     );
-  withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: StatusOptions) => {
-    const { cluster, status } = await localOverview(options, terminal.environment);
+  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: StatusOptions) => {
+    const { cluster, status } = await serverOverview(options, terminal.environment);
     const text = options.json
       ? `${toJson({ ...status, conditions: cluster.conditions, cluster })}\n`
       : `${clusterText(cluster)}\n${statusText(status)}`;

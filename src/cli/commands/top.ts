@@ -1,10 +1,19 @@
 import type { Command } from 'commander';
+import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Load } from '../../operations/observe/load.ts';
+import type { Status } from '../../operations/observe/status.ts';
 import { CTRL_C, readKeys } from '../keys.ts';
-import { askLocalServer, type LocalServerOptions, withLocalServer } from '../local-server.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { topLines } from '../output/top-screen.ts';
+import {
+  allReplies,
+  type Reply,
+  type RunningServer,
+  type RunningServerOptions,
+  selectedServers,
+  withRunningServer,
+} from '../running-server.ts';
 
 const TIMEOUT_MS = 5000;
 const INTERVAL_MS = 1000;
@@ -13,25 +22,26 @@ const INTERVAL_MS = 1000;
 const enterScreen = '\u001b[?1049h\u001b[?25l';
 const leaveScreen = '\u001b[?25h\u001b[?1049l';
 
-/** Adds `dqlited top`, which shows the local server's activity every second. */
+/** Adds `dqlited top`, which shows a server's activity every second. */
 export function addTopCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('top')
-    .description('monitor the local server: request rates, latency, members and running statements')
+    .description('watch request rates, latency and running statements')
     .addHelpText(
       'after',
       `
 Press q to quit. If the output is not a terminal, it prints a one-second sample and exits.
+If --servers lists several servers, it follows the leader.
 
 Example:
   dqlited top`,
     );
-  withLocalServer(command, TIMEOUT_MS).action((options: LocalServerOptions) =>
+  withRunningServer(command, TIMEOUT_MS).action((options: RunningServerOptions) =>
     terminal.out.isTTY === true ? watch(terminal, options) : printOnce(terminal, options),
   );
 }
 
-async function watch(terminal: Terminal, options: LocalServerOptions): Promise<void> {
+async function watch(terminal: Terminal, options: RunningServerOptions): Promise<void> {
   const stopped = new AbortController();
   const release = readKeys(terminal, (key) => {
     if (key === 'q' || key === CTRL_C) stopped.abort();
@@ -58,35 +68,38 @@ async function watch(terminal: Terminal, options: LocalServerOptions): Promise<v
   }
 }
 
-async function printOnce(terminal: Terminal, options: LocalServerOptions): Promise<void> {
+async function printOnce(terminal: Terminal, options: RunningServerOptions): Promise<void> {
   const poller = new Poller(terminal, options);
   await poller.take();
   await pause(INTERVAL_MS, undefined);
   await print(terminal, `${(await poller.take()).join('\n')}\n`);
 }
 
-/** Polls the server, and remembers the previous reading. */
+/** Polls the leader among the selected servers, and remembers the previous reading. */
 class Poller {
-  readonly #terminal: Terminal;
-  readonly #options: LocalServerOptions;
-  #before: Load | undefined;
+  readonly #servers: readonly RunningServer[];
+  #before: { readonly server: RunningServer; readonly load: Load } | undefined;
 
-  constructor(terminal: Terminal, options: LocalServerOptions) {
-    this.#terminal = terminal;
-    this.#options = options;
+  constructor(terminal: Terminal, options: RunningServerOptions) {
+    this.#servers = selectedServers(options, terminal.environment);
   }
 
   /** Returns the screen lines for the server's activity since the last call. */
   async take(): Promise<string[]> {
-    const { environment } = this.#terminal;
-    const [status, load, sessions] = await Promise.all([
-      askLocalServer(this.#options, environment, 'status'),
-      askLocalServer(this.#options, environment, 'load'),
-      askLocalServer(this.#options, environment, 'sessions'),
-    ]);
-    const before = this.#before ?? load;
-    this.#before = load;
+    const { server, value: status } = await this.#choose();
+    const [load, sessions] = await Promise.all([server.ask('load'), server.ask('sessions')]);
+    const before = this.#before?.server === server ? this.#before.load : load;
+    this.#before = { server, load };
     return topLines({ status, before, load, sessions });
+  }
+
+  /** Stays with a server while it leads, so that a hung follower does not delay every frame. */
+  async #choose(): Promise<Reply<Status>> {
+    const last = this.#servers.length > 1 ? this.#before?.server : undefined;
+    const known = await last?.ask('status').catch(() => undefined);
+    if (last !== undefined && known?.state === 'leader') return { server: last, value: known };
+    const { replies } = await allReplies(this.#servers, (server) => server.ask('status'));
+    return replies.find(({ value }) => value.state === 'leader') ?? replies[0];
   }
 }
 
@@ -95,7 +108,7 @@ class Poller {
  * restarting.
  */
 function failureLines(error: unknown): string[] {
-  if (!(error instanceof Failure)) throw error;
+  if (!(error instanceof Failure || error instanceof ClientError)) throw error;
   return [error.message];
 }
 

@@ -3,13 +3,13 @@ import { Failure } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { nextRestart } from '../../operations/observe/next-restart.ts';
-import { localOverview } from '../local-overview.ts';
-import { type LocalServerOptions, withLocalServer } from '../local-server.ts';
 import { textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
+import { type RunningServerOptions, withRunningServer } from '../running-server.ts';
+import { serverOverview } from '../server-overview.ts';
 import { withJson } from '../shared-options.ts';
 
-interface UpgradeCheckOptions extends LocalServerOptions {
+interface UpgradeCheckOptions extends RunningServerOptions {
   readonly json?: boolean;
 }
 
@@ -29,14 +29,14 @@ export function addUpgradeCheckCommand(cluster: Command, terminal: Terminal): vo
     .addHelpText(
       'after',
       `
-The command queries the local server, which queries all others. The exit code is 0 if the next restart is safe, and 1 otherwise.
+The command queries one server, which queries all others. The exit code is 0 if the next restart is safe, and 1 otherwise.
 
 Examples:
   dqlited cluster upgrade-check
   until dqlited cluster upgrade-check; do sleep 1; done`,
     );
-  withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
-    const { cluster: overview } = await localOverview(options, terminal.environment);
+  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
+    const { cluster: overview } = await serverOverview(options, terminal.environment);
     const { leader } = overview;
     const { next, reason, safe } = nextRestart(overview);
     const members = overview.members.map(({ id, address, role, version }) => {

@@ -1,5 +1,6 @@
-import { createPublicKey } from 'node:crypto';
+import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import type { Audit } from '../../operations/observe/audit.ts';
+import type { Operations } from '../../operations/observe/operations.ts';
 import {
   ADMISSION_PATH,
   type AdmissionRequest,
@@ -8,6 +9,7 @@ import { isHostName, SERVER_NAME } from '../../security/certificates/holder.ts';
 import {
   type Acceptance,
   InvitationRefused,
+  type InvitationRequest,
   type Invitations,
 } from '../../security/certificates/invitations.ts';
 import { HttpError } from './http-error.ts';
@@ -16,6 +18,40 @@ import type { Route } from './route.ts';
 
 /** The maximum number of hosts in a server certificate. */
 const MAX_HOSTS = 20;
+
+/** Issues the tokens of `dqlited cluster invite --servers`. */
+export function invitationRoute(operations: Operations): Route {
+  return {
+    method: 'POST',
+    path: '/api/invitations',
+    needs: 'admin',
+    async handle(exchange) {
+      const request = parseInvitation(await exchange.shortText());
+      const made = await operations.invite(request, exchange.identity.name);
+      if ('refused' in made) throw new HttpError(409, 'REFUSED', made.refused);
+      exchange.json({
+        id: made.id.toString('base64url'),
+        secret: made.secret.toString('base64url'),
+      });
+    },
+  };
+}
+
+/** @throws HttpError */
+function parseInvitation(body: string): InvitationRequest {
+  try {
+    const { authority, hosts }: InvitationRequest = JSON.parse(body);
+    const { certificate, key } = authority;
+    const isPair = new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
+    const areHosts = hosts === undefined || (hosts.length <= MAX_HOSTS && hosts.every(isHostName));
+    if (isPair && areHosts) return { authority: { certificate, key }, hosts };
+  } catch {}
+  throw new HttpError(
+    400,
+    'BAD_REQUEST',
+    "an invitation needs a CA's certificate and key, and valid host names",
+  );
+}
 
 /** Issues certificates to new servers in exchange for the tokens from `dqlited cluster invite`. */
 export function admissionRoute(invitations: Invitations, audit: Audit): Route {

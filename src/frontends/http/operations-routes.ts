@@ -35,6 +35,12 @@ function publicRoutes(operations: Operations): readonly Route[] {
     },
     {
       method: 'GET',
+      path: '/api/health',
+      needs: 'nothing',
+      handle: async (exchange) => exchange.json(await operations.health()),
+    },
+    {
+      method: 'GET',
       path: '/metrics',
       needs: 'nothing',
       handle: async (exchange) => exchange.send(await operations.metrics(), expositionType),

@@ -13,7 +13,7 @@ import type { Invitations } from '../../security/certificates/invitations.ts';
 import { LEADER_WAIT_MS } from '../../sessions/leader-sessions.ts';
 import { Links } from '../../sessions/links.ts';
 import { createSessions } from '../../sessions/sessions.ts';
-import { admissionRoute } from './admission-route.ts';
+import { admissionRoute, invitationRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
@@ -119,6 +119,7 @@ export function routeTable(
     config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = [
     ...operationsRoutes(server.operations),
+    invitationRoute(server.operations),
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),

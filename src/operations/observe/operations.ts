@@ -26,7 +26,7 @@ export interface Operations {
   /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string>;
   /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */
-  invite(request: InvitationRequest): Promise<InvitationMade>;
+  invite(request: InvitationRequest, by?: string): Promise<InvitationMade>;
   load(): Promise<Load>;
   /** Returns the load of the last half hour, oldest first. */
   history(): Promise<readonly LoadSample[]>;

@@ -7,8 +7,8 @@ import type { Status } from '../operations/observe/status.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
-import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
+import { firstReply, type RunningServerOptions, selectedServers } from './running-server.ts';
 
 /** The status fields that are missing if the server runs release 0.1.0 (commit bad6df6a). */
 type LaterField = 'protection' | 'scrub' | 'longestTurns' | 'statements';
@@ -19,20 +19,18 @@ type LaterField = 'protection' | 'scrub' | 'longestTurns' | 'statements';
  */
 export type AnyStatus = Omit<Status, LaterField> & Partial<Pick<Status, LaterField>>;
 
-/**
- * Fetches the local server's status and its cluster overview.
- * @throws the same errors as `askLocalServer`
- */
-export async function localOverview(
-  options: LocalServerOptions,
+/** Fetches the status and cluster overview of the first selected server that responds. */
+export async function serverOverview(
+  options: RunningServerOptions,
   environment: Terminal['environment'],
 ): Promise<{ readonly status: AnyStatus; readonly cluster: ClusterOverview }> {
-  const status: AnyStatus = await askLocalServer(options, environment, 'status');
-  const isFirstRelease = status.protection === undefined;
-  const cluster = isFirstRelease
-    ? await overviewAround(status)
-    : await askLocalServer(options, environment, 'overview');
-  return { status, cluster };
+  const { value } = await firstReply(selectedServers(options, environment), async (server) => {
+    const status: AnyStatus = await server.ask('status');
+    const isFirstRelease = status.protection === undefined;
+    const cluster = isFirstRelease ? await overviewAround(status) : await server.ask('overview');
+    return { status, cluster };
+  });
+  return value;
 }
 
 /**

@@ -1,0 +1,142 @@
+import { type Command, Option } from 'commander';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { Failure, UsageError } from '../base/errors.ts';
+import type { Answer } from '../operations/observe/control.ts';
+import type { Operations } from '../operations/observe/operations.ts';
+import { settings, variableOf } from '../operations/settings/options.ts';
+import { askLocalServer, type LocalServerOptions } from './local-server.ts';
+import type { Terminal } from './output/terminal.ts';
+import { askRemoteServer, type RemoteQuestion } from './remote-server.ts';
+import {
+  parsePath,
+  type ServersOptions,
+  serversOption,
+  withCredentials,
+} from './shared-options.ts';
+
+type Environment = Terminal['environment'];
+
+/** The options of the commands for a running server. `dial` is set whenever `servers` is. */
+export type RunningServerOptions = LocalServerOptions &
+  Partial<Pick<ServersOptions, 'dial' | 'servers'>>;
+
+/** A running server, reached through its control socket or over the network. */
+export interface RunningServer {
+  /** The address from `--servers`. Undefined for the local server. */
+  readonly address: string | undefined;
+  ask<Q extends RemoteQuestion>(
+    question: Q,
+    ...given: Parameters<Operations[Q]>
+  ): Promise<Answer<Q>>;
+}
+
+/** One server's result. */
+export interface Reply<T> {
+  readonly server: RunningServer;
+  readonly value: T;
+}
+
+/** The results of asking several servers. */
+export interface Replies<T> {
+  readonly replies: readonly [Reply<T>, ...Reply<T>[]];
+  readonly failures: readonly Reply<Error>[];
+}
+
+/**
+ * Adds the options that select a running server: `--data-dir`, or `--servers` with credentials.
+ * @param variable whether DQLITED_SERVERS counts as `--servers`. It must not for a command whose
+ * result describes one server, because scripts on a server's machine expect that server's result.
+ */
+export function withRunningServer(
+  command: Command,
+  timeoutMs: number,
+  { variable = false }: { readonly variable?: boolean } = {},
+): Command {
+  const dataDir = new Option(
+    '--data-dir <DIR>',
+    `the data directory of the server (default: ${settings.dataDir.fallback}, then that of the packaged service) [${variableOf('dataDir')}]`,
+  ).argParser(parsePath);
+  const servers = serversOption('ask these servers instead of the one on this machine');
+  command.addOption(dataDir).addOption(variable ? servers.env('DQLITED_SERVERS') : servers);
+  return withCredentials(command, timeoutMs).hook('preAction', () => {
+    const isGiven = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
+    if (isGiven('dataDir') && isGiven('servers')) {
+      throw new UsageError('--data-dir and --servers both select a server: pass only one of them');
+    }
+  });
+}
+
+/** Returns the servers that `--servers` lists, or else the local server. */
+export function selectedServers(
+  options: RunningServerOptions,
+  environment: Environment,
+): RunningServer[] {
+  const { dataDir, dial, servers, timeout } = options;
+  if (servers === undefined || dial === undefined || dataDir !== undefined) {
+    return [
+      { address: undefined, ask: (...call) => askLocalServer(options, environment, ...call) },
+    ];
+  }
+  return [...new Set(servers)].map((address) => ({
+    address,
+    ask: (...call) => askRemoteServer(address, { dial, timeout }, ...call),
+  }));
+}
+
+/**
+ * Runs `ask` on each server in turn, and returns the first result.
+ * @throws an error that names each server's failure, if all of them fail
+ */
+export async function firstReply<T>(
+  servers: readonly RunningServer[],
+  ask: (server: RunningServer) => Promise<T>,
+): Promise<Reply<T>> {
+  const errors: Error[] = [];
+  for (const server of servers) {
+    try {
+      return { server, value: await ask(server) };
+    } catch (error) {
+      errors.push(expected(error));
+    }
+  }
+  throw combined(errors);
+}
+
+/**
+ * Runs `ask` on all servers at once.
+ * @throws an error that names each server's failure, if all of them fail
+ */
+export async function allReplies<T>(
+  servers: readonly RunningServer[],
+  ask: (server: RunningServer) => Promise<T>,
+): Promise<Replies<T>> {
+  const outcomes = await Promise.all(
+    servers.map((server) =>
+      ask(server).then(
+        (value) => ({ replies: [{ server, value }], failures: [] }),
+        (error) => ({ replies: [], failures: [{ server, value: expected(error) }] }),
+      ),
+    ),
+  );
+  const [first, ...others] = outcomes.flatMap((outcome) => outcome.replies);
+  const failures = outcomes.flatMap((outcome) => outcome.failures);
+  if (first === undefined) throw combined(failures.map(({ value }) => value));
+  return { replies: [first, ...others], failures };
+}
+
+/** Describes the failures of several servers in one line. */
+export function failureText(failures: readonly Reply<Error>[]): string {
+  return combined(failures.map(({ value }) => value)).message;
+}
+
+/** Rethrows bugs, so that they do not pass for an unreachable server. */
+function expected(error: unknown): Error {
+  if (error instanceof Failure || error instanceof ClientError) return error;
+  throw error;
+}
+
+function combined(errors: readonly Error[]): Error {
+  const [only] = errors;
+  if (only !== undefined && errors.length === 1) return only;
+  return new Failure(errors.map(({ message }) => message).join('; '));
+}
