@@ -17,12 +17,18 @@ export function emptyProgram(terminal: Terminal, version: string): Command {
       writeErr: (text) => terminal.err.write(text),
       outputError: (text, write) => write(withoutSecrets(text).replace(/^error: /, 'dqlited: ')),
     })
+    .configureHelp({ subcommandTerm: (command) => command.name() })
     .showHelpAfterError('(use --help for usage information)')
     .exitOverride()
     .addHelpText(
       'after',
       `
-Data goes to stdout, and messages go to stderr. Exit codes: 0 success, 1 failure, 2 usage error.
+If something is wrong, start with \`status\`. Scripts and probes use \`health\`.
+If a server does not start, run \`doctor\` on its data directory. Before you
+deploy, run \`check\` on the disk and the archive.
+
+Data goes to stdout, and messages go to stderr.
+Exit codes: 0 success, 1 failure, 2 usage error.
 
 Examples:
   dqlited demo

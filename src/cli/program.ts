@@ -31,28 +31,41 @@ export function createProgram(terminal: Terminal, version: string): Command {
   const program = emptyProgram(terminal, version).hook('preAction', (_, command) =>
     prepareConnection(command, terminal.environment),
   );
+  program.commandsGroup('Run a server:');
   addStartCommand(program, terminal, version);
   addDemoCommand(program, terminal);
+
+  program.commandsGroup('Work with data:');
   addSqlCommand(program, terminal);
   addRunCommand(program, terminal);
   addWatchCommand(program, terminal);
-  addDumpCommand(program, terminal);
   addImportCommand(program, terminal);
+  addDumpCommand(program, terminal);
   addDatabaseCommands(program, terminal);
-  addBackupCommands(program, terminal);
-  addRestoreCommand(program, terminal);
-  addClusterCommands(program, terminal);
-  addCertCommands(program, terminal);
-  addAccessCommands(program, terminal);
+
+  program.commandsGroup('Inspect a running cluster:');
   addStatusCommand(program, terminal);
   addHealthCommand(program, terminal);
   addTopCommand(program, terminal);
   addSessionCommands(program, terminal);
+
+  program.commandsGroup('Configure a cluster:');
+  addClusterCommands(program, terminal);
   addSettingsCommand(program, terminal);
-  addDoctorCommand(program, terminal);
+  addCertCommands(program, terminal);
+  addAccessCommands(program, terminal);
+
+  program.commandsGroup('Back up and restore:');
+  addBackupCommands(program, terminal);
+  addRestoreCommand(program, terminal);
+
+  program.commandsGroup('Without a running server:');
   addCheckCommands(program, terminal);
+  addDoctorCommand(program, terminal);
   addRecoverCommand(program, terminal);
   addConvertCommand(program, terminal);
+
+  program.commandsGroup('Get help:');
   addCompletionCommand(program, terminal);
-  return program;
+  return program.helpCommand(true);
 }

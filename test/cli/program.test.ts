@@ -86,6 +86,27 @@ t.test('--help and --version print to stdout and end with code 0', async (t) => 
   t.match(version, { code: done, out: /^\d+\.\d+\.\d+\n$/ });
 });
 
+t.test('--help lists every command under a task, within 80 columns', async (t) => {
+  const lines = (await dqlited(['--help'])).out.split('\n');
+  const groups = lines.filter((line) => /^\S.*:$/.test(line));
+
+  t.strictSame(
+    lines.filter((line) => line.length > 80),
+    [],
+  );
+  t.strictSame(groups, [
+    'Options:',
+    'Run a server:',
+    'Work with data:',
+    'Inspect a running cluster:',
+    'Configure a cluster:',
+    'Back up and restore:',
+    'Without a running server:',
+    'Get help:',
+    'Examples:',
+  ]);
+});
+
 t.test('the executable ends with the exit code of the command', async (t) => {
   const ended = await dqlitedProcess(['start', '--voters', '4']);
 
@@ -135,7 +156,7 @@ t.test('status ends with code 1 when no server runs', async (t) => {
 
   t.match(await dqlited(['status', '--data-dir', none]), {
     code: failed,
-    err: `dqlited: no server runs on ${none}: start one, or name its --data-dir\n`,
+    err: `dqlited: no server runs on ${none}: start one, or name its --data-dir or its address (--servers)\n`,
   });
 });
 
