@@ -191,7 +191,11 @@ t.test('no files import each other in a circle, not even types', (t) => {
 
 t.test('only the interface to the system reads /proc', (t) => {
   const readers = sources.filter((path) => /['`]\/proc\//.test(withoutComments(read(path))));
-  t.strictSame(readers.sort(), ['src/native/linux-system.ts', 'src/native/system.ts']);
+  t.strictSame(readers.sort(), [
+    'src/native/linux-process.ts',
+    'src/native/linux-system.ts',
+    'src/native/system.ts',
+  ]);
   t.end();
 });
 

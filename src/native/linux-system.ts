@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { setPriority } from 'node:os';
+import { LinuxProcess } from './linux-process.ts';
 import type { OperatingSystem, ThreadActivity, ThreadTimes } from './operating-system.ts';
 
 /** The length of a clock tick, the kernel's unit of CPU time. */
@@ -29,6 +30,7 @@ export const linuxSystem: OperatingSystem = {
     descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${folder}/`)),
   pathOfDescriptor,
   lockHolder,
+  watchProcess: (name) => new LinuxProcess(name),
 };
 
 function setThreadPriority(priority: number, thread = 0): boolean {

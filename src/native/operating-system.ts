@@ -41,6 +41,21 @@ export interface OperatingSystem {
    * Resolves to undefined if there is none or it cannot be determined.
    */
   lockHolder(path: string): Promise<string | undefined>;
+  /** Returns a handle for checking on another process. Creating it costs nothing. */
+  watchProcess(name: ProcessName): WatchedProcess;
+}
+
+/** How a process identifies itself. */
+export interface ProcessName {
+  /** Its id within its own PID namespace. */
+  readonly id: number;
+  /** The inode of that namespace, or 0 if the process cannot see /proc. */
+  readonly namespace: number;
+}
+
+export interface WatchedProcess {
+  /** Returns true if it is computing or sleeping, and false if it is frozen or cannot be found. */
+  isRunning(): boolean;
 }
 
 /** A thread's CPU time and state, as reported by the kernel. */

@@ -23,6 +23,7 @@ export const portableSystem: OperatingSystem = {
     return { processorMs: (user + system) / 1000, sleeps: false };
   },
   openThreadTimes: () => undefined,
+  watchProcess: () => ({ isRunning: () => false }),
   residentBytes() {
     try {
       return process.memoryUsage.rss();

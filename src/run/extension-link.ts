@@ -3,8 +3,10 @@
 // operation (in a reply, an SQLite result code), two arguments, and the length of the payload.
 
 import type { Socket } from 'node:net';
+import { conflictCode } from '../base/error-table.ts';
 import { Failure } from '../base/errors.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
+import { system } from '../native/system.ts';
 import { ByteQueue } from '../protocol/byte-queue.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { maxPagesPerRequest } from '../protocol/page-access.ts';
@@ -30,6 +32,13 @@ const operations = {
 
 /** The bits in the second argument of `commit`. */
 const partFlags = { first: 1, last: 2 } as const;
+
+const warnings = {
+  overdue:
+    'a transaction or a query has been open for longer than --max-transaction-time, and will be rolled back if it stays idle',
+  lostInMidQuery:
+    'a statement was aborted because its transaction did not survive a change of leader: run the transaction again',
+} as const;
 
 interface Message {
   readonly operation: number;
@@ -65,8 +74,10 @@ export class ExtensionLink {
   /** Lets the client do its deferred work, unless it is serving a request. */
   tidyUp(): void {
     const { client } = this;
-    if (this.#pendingJobs === 0 && client?.needsTidying === true)
-      void this.#run(() => client.tidyUp());
+    if (this.#pendingJobs > 0 || client?.needsTidying !== true) return;
+    void this.#run(async () => {
+      if ((await client.tidyUp()) === 'overdue') this.#deps.warn(this.#file, warnings.overdue);
+    });
   }
 
   close(): void {
@@ -108,6 +119,9 @@ export class ExtensionLink {
       if (this.#socket.destroyed) return;
       const { code, message: cause } = verdictOn(error);
       if (cause !== undefined) this.#deps.warn(this.#file, cause);
+      // The extension does not report this conflict as lock contention, so it needs an explanation.
+      else if (code === conflictCode && message.operation === operations.read && message.a > 1)
+        this.#deps.warn(this.#file, warnings.lostInMidQuery);
       this.#reply(code);
     }
   }
@@ -124,7 +138,7 @@ export class ExtensionLink {
       case operations.read:
         return this.#reply(0, 0, 0, [], await client.read(a, b));
       case operations.lock:
-        await client.lock();
+        await client.lock(system.watchProcess({ id: a, namespace: b }));
         return this.#reply(0);
       case operations.queue:
         await client.queue(a, b);

@@ -3,6 +3,7 @@ import type { Connection } from '../../packages/client/src/connection.ts';
 import { Deadline, eitherOf, pause } from '../../packages/client/src/deadline.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import type { WatchedProcess } from '../native/operating-system.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { VersionName } from '../protocol/page-access.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
@@ -13,6 +14,8 @@ export interface PageClientOptions {
   readonly database: string;
   /** How long a request keeps trying while the cluster is unreachable. */
   readonly timeoutMs: number;
+  /** How long a transaction is kept alive while its program neither reads nor writes pages. */
+  readonly maxTransactionMs: number;
   /** Returns true if the leader has responded recently on another connection. */
   readonly isReachable: () => boolean;
 }
@@ -33,7 +36,11 @@ interface Snapshot {
   connection: Connection | undefined;
   /** Set while the transaction holds the write lock. */
   lock?: { readonly ledger: number } | undefined;
+  /** The process that has asked for the write lock. */
+  owner?: WatchedProcess | undefined;
   readonly beganAt: number;
+  /** When the next heartbeat is due. Infinity once heartbeats have ended. */
+  heartbeatAt: number;
 }
 
 /** A commit whose pages are being sent. */
@@ -46,6 +53,7 @@ interface Upload {
 
 const database = 0n;
 const RETRY_PAUSE_MS = 20;
+const HEARTBEAT_MS = 250;
 /** A large commit gets this much additional time for each page, which allows for 4 MB/s. */
 const COMMIT_MS_PER_PAGE = 1;
 /** A commit that has been cut off this many times fails, in case it is itself the cause. */
@@ -79,7 +87,11 @@ export class PageClient {
 
   /** True if `tidyUp` has something to do. */
   get needsTidying(): boolean {
-    return this.#owesRelease || this.#isStranded();
+    return this.#owesRelease || this.#isStranded() || this.#isHeartbeatDue();
+  }
+
+  #isHeartbeatDue(): boolean {
+    return this.#snapshot?.version !== undefined && performance.now() >= this.#snapshot.heartbeatAt;
   }
 
   #isStranded(): boolean {
@@ -93,7 +105,9 @@ export class PageClient {
     this.#owesRelease = false;
     return this.#withRetries(async (connection, deadline) => {
       const pinned = await connection.ask({ kind: 'pinPages', database }, 'pinned', deadline);
-      this.#snapshot = { version: pinned.version, connection, beganAt: performance.now() };
+      const beganAt = performance.now();
+      const heartbeatAt = beganAt + HEARTBEAT_MS;
+      this.#snapshot = { version: pinned.version, connection, beganAt, heartbeatAt };
       return pinned;
     });
   }
@@ -105,10 +119,12 @@ export class PageClient {
     });
   }
 
-  lock(): Promise<void> {
+  /** Takes the write lock. Heartbeats keep it for as long as `owner` is running. */
+  lock(owner?: WatchedProcess): Promise<void> {
     return this.#inTransaction(async (connection, deadline, snapshot) => {
       const request = { kind: 'lockPages', database, writer: this.#writer } as const;
       snapshot.lock = await connection.ask(request, 'granted', deadline);
+      snapshot.owner = owner;
     });
   }
 
@@ -183,16 +199,27 @@ export class PageClient {
   }
 
   /**
-   * Releases the snapshot of a finished transaction, or resumes an open one whose connection is
-   * lost. Resuming cannot wait for the application, because the database may change in the meantime.
+   * Releases the snapshot of a finished transaction, sends the heartbeat of an open one, or resumes
+   * it if its connection is lost. Resuming cannot wait for the application, because the database may
+   * change in the meantime.
+   * @returns `overdue`, once, when the transaction has outlasted `maxTransactionMs`
    */
-  async tidyUp(): Promise<void> {
+  async tidyUp(): Promise<'overdue' | undefined> {
+    const snapshot = this.#snapshot;
     if (this.#owesRelease) {
       this.#owesRelease = false;
       await this.#sendUnlock(0);
-    } else if (this.#isStranded() && this.#options.isReachable()) {
-      await this.keepAlive();
+    } else if (this.#isStranded()) {
+      if (this.#options.isReachable()) await this.keepAlive();
+    } else if (snapshot !== undefined && this.#isHeartbeatDue()) {
+      const isOverdue = performance.now() - snapshot.beganAt > this.#options.maxTransactionMs;
+      snapshot.heartbeatAt = isOverdue ? Infinity : performance.now() + HEARTBEAT_MS;
+      if (isOverdue) return 'overdue';
+      // A snapshot alone blocks nobody, so even a frozen reader keeps it.
+      if (snapshot.lock === undefined || snapshot.owner?.isRunning() === true)
+        await this.#sendHeartbeat(snapshot);
     }
+    return undefined;
   }
 
   /** Tells the server that the transaction is not idle. If it is lost, the next call reports that. */
@@ -213,6 +240,15 @@ export class PageClient {
   close(): void {
     this.#closing.abort();
     this.#disconnect();
+  }
+
+  /** Unlike `keepAlive`, this never waits for a new leader, which would delay the next request. */
+  async #sendHeartbeat({ connection }: Snapshot): Promise<void> {
+    const request = { kind: 'readPages', database, first: 1, count: 0 } as const;
+    await connection?.ask(request, 'page', this.#deadline(0)).catch((error) => {
+      // After any other error, the application's next request gets the same one.
+      if (isTransient(error)) this.#disconnect();
+    });
   }
 
   async #sendPart(response: Promise<unknown>): Promise<'accepted' | 'resend'> {

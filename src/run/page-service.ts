@@ -12,6 +12,8 @@ export interface PageServiceOptions {
   readonly servers: ServerList;
   readonly files: readonly MappedFile[];
   readonly timeoutMs: number;
+  /** See `PageClientOptions`. */
+  readonly maxTransactionMs: number;
   readonly warn: (message: string) => void;
 }
 
@@ -88,11 +90,12 @@ export class PageService {
   }
 
   #clientFor({ database }: MappedFile): PageClient {
-    const { servers, timeoutMs } = this.#options;
+    const { maxTransactionMs, servers, timeoutMs } = this.#options;
     return new PageClient({
       servers,
       database,
       timeoutMs,
+      maxTransactionMs,
       isReachable: () => this.#monitor.hasLeader,
     });
   }

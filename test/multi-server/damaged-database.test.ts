@@ -114,6 +114,7 @@ for (const [name, bytes] of Object.entries(damaged)) {
     t.match(await run('import', 'healthy', scratch), { err: /damaged/ });
     const servers = new ServerList(cluster.addresses, connectTo);
     const pages = new PageClient({
+      maxTransactionMs: Infinity,
       servers,
       database: name,
       timeoutMs: 120_000,

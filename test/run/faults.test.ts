@@ -21,7 +21,7 @@ const ROUNDS = numberSetting('RUN_ROUNDS', { short: 1, full: 1, nightly: 3 });
 t.setTimeout(3600_000);
 
 /** The errors that the manual allows here. Each promises that nothing was stored. */
-const definiteErrors = [5, 13, 517];
+const definiteErrors = [5, 13, 516, 517];
 
 class History {
   /** The counter value that each acknowledged transaction wrote, if its client has read it. */

@@ -13,7 +13,13 @@ t.test('a commit whose server dies', async (t) => {
   t.teardown(() => daemon.kill());
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   const servers = new ServerList(proxy.addresses, connectTo);
-  const options = { servers, database: 'app', timeoutMs: 120_000, isReachable: () => true };
+  const options = {
+    servers,
+    database: 'app',
+    timeoutMs: 120_000,
+    maxTransactionMs: Infinity,
+    isReachable: () => true,
+  };
   const client = new PageClient(options);
   t.teardown(() => client.close());
 

@@ -9,6 +9,7 @@ use crate::cache::{Page, PAGE_BYTES};
 use crate::file::OpenFile;
 use crate::header::{self, Header};
 use crate::link::{Change, Link};
+use crate::pragmas::{self, JournalMode};
 use crate::settings::Settings;
 use crate::spool::Spool;
 use crate::sqlite::{self, Api, Result};
@@ -71,8 +72,7 @@ pub struct Database {
     /// True if SQLite must drop its cache before the next transaction, even if nobody else commits.
     is_cache_suspect: bool,
     lock_failed_at: Option<Instant>,
-    /// True if the application has asked for WAL mode.
-    reports_wal: bool,
+    journal_mode: JournalMode,
 }
 
 impl Database {
@@ -94,7 +94,7 @@ impl Database {
             has_diverged: false,
             is_cache_suspect: false,
             lock_failed_at: None,
-            reports_wal: false,
+            journal_mode: JournalMode::default(),
         }
     }
 
@@ -228,27 +228,18 @@ impl Database {
         Ok(())
     }
 
-    /// Handles the pragmas that SQLite must not carry out on a mapped file. `words` holds the result, the
-    /// name and the value.
+    /// Handles SQLITE_FCNTL_PRAGMA. `words` holds the result, the name and the value.
     unsafe fn pragma(&mut self, words: &mut [*mut c_char; 3]) -> Result {
         let lowercase = |word: *mut c_char| {
             (!word.is_null()).then(|| CStr::from_ptr(word).to_string_lossy().to_ascii_lowercase())
         };
         let (name, value) = (lowercase(words[1]).unwrap_or_default(), lowercase(words[2]));
-        if name == "journal_mode" && value.is_some() {
-            self.reports_wal = value.as_deref() == Some("wal");
-        }
-        let (text, result) = match (name.as_str(), value.as_deref()) {
-            // Readers and the writer do not block each other, which is what applications want from WAL.
-            ("journal_mode", _) if self.reports_wal => (c"wal", Ok(())),
-            ("locking_mode", Some("exclusive")) => (c"normal", Ok(())),
-            ("encoding", Some(encoding)) if encoding.contains("16") => {
-                (c"a database in dqlited must use UTF-8", Err(sqlite::ERROR))
-            }
-            _ => return Err(sqlite::NOTFOUND),
-        };
+        let in_transaction = self.level != sqlite::LOCK_NONE;
+        let answer = pragmas::answer(&mut self.journal_mode, &name, value.as_deref(), in_transaction)
+            .ok_or(sqlite::NOTFOUND)?;
+        let (Ok(text) | Err(text)) = answer;
         words[0] = self.api.copy(text);
-        result
+        answer.map(drop).map_err(|_| sqlite::ERROR)
     }
 }
 
@@ -266,7 +257,7 @@ impl OpenFile for Database {
             return Ok(0);
         }
         let mut page = [0; PAGE_BYTES];
-        self.read_page(number, &mut page).map_err(|code| self.doom(code))?;
+        self.read_page(number, &mut page).map_err(|code| failed_read(number, self.doom(code)))?;
         target.copy_from_slice(page.get(start..start + target.len()).ok_or_else(wrong_page_size)?);
         Ok(target.len())
     }
@@ -356,6 +347,16 @@ fn page_at(offset: u64) -> u32 {
 
 fn is_busy(code: c_int) -> bool {
     code & 0xff == sqlite::BUSY
+}
+
+/// In WAL mode, a statement that has its snapshot is never busy. Drivers rely on that: they step a busy
+/// statement again, which would restart a query and repeat its rows. Page 1 is read only as a transaction
+/// begins, when trying again is harmless.
+fn failed_read(number: u32, code: c_int) -> c_int {
+    if number > 1 && is_busy(code) {
+        return sqlite::ABORT_ROLLBACK;
+    }
+    code
 }
 
 fn wrong_page_size() -> c_int {

@@ -8,6 +8,7 @@ mod file;
 mod header;
 mod journal;
 mod link;
+mod pragmas;
 mod process;
 mod settings;
 mod spool;

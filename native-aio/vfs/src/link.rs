@@ -5,6 +5,7 @@ use std::ffi::c_int;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,8 @@ use crate::sqlite::{self, Result};
 const PROTOCOL_VERSION: u32 = 1;
 const MAX_PAGES_PER_MESSAGE: u32 = 64;
 
-/// A transaction that works from the cache tells the server this often that it is not idle.
+/// A transaction that is reading or writing says so this often. That keeps it alive even if `dqlited run`
+/// cannot see the process, or has stopped vouching for it.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The bits in the second argument of `Operation::Commit`.
@@ -57,6 +59,8 @@ pub struct Link {
     pub page_count: u32,
     settings: &'static Settings,
     socket: Option<PrivateFile>,
+    /// The inode of the PID namespace of the process that connected, or 0 if it is unknown.
+    pid_namespace: u32,
     cache: Cache,
     last_sent: Instant,
     /// The first page after the previous read, and the length of that read.
@@ -71,6 +75,7 @@ impl Link {
             page_count: 0,
             settings,
             socket: None,
+            pid_namespace: 0,
             cache,
             last_sent: Instant::now(),
             read_ahead: (0, 0),
@@ -127,8 +132,9 @@ impl Link {
         Ok(())
     }
 
+    /// Takes the write lock, which `dqlited run` keeps for as long as it sees this process running.
     pub fn lock(&mut self) -> Result {
-        self.call(Operation::Lock, 0, 0, &[]).map(drop)
+        self.call(Operation::Lock, std::process::id(), self.pid_namespace, &[]).map(drop)
     }
 
     /// Waits until the lock is reserved for this link. The reservation, or the place in the queue, lasts
@@ -193,6 +199,7 @@ impl Link {
     }
 
     fn connect(&mut self) -> Result {
+        self.pid_namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |file| file.ino() as u32);
         let stream =
             UnixStream::connect(&self.settings.socket).map_err(|error| self.lose(error, sqlite::CANTOPEN))?;
         self.socket = Some(PrivateFile::new(OwnedFd::from(stream).into()));

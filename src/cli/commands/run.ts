@@ -2,13 +2,14 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ServerList } from '../../../packages/client/src/leader.ts';
 import { UsageError } from '../../base/errors.ts';
 import { findSqliteExtension } from '../../native/sqlite-extension.ts';
-import { size } from '../../operations/settings/setting-kinds.ts';
+import { duration, size } from '../../operations/settings/setting-kinds.ts';
 import { MappedFile } from '../../run/mapped-file.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, parserOf, type ServersOptions, withServers } from '../shared-options.ts';
 
 const TIMEOUT_MS = 30_000;
+const HOUR_MS = 3_600_000;
 const MIB = 1024 * 1024;
 
 interface Mapping {
@@ -22,6 +23,7 @@ interface RunCommandOptions extends ServersOptions {
   readonly preload: boolean;
   readonly pageCache: number;
   readonly writeBuffer: number;
+  readonly maxTransactionTime: number;
 }
 
 const example = 'dqlited run --map ./db.sqlite3=app -- python manage.py runserver';
@@ -50,6 +52,14 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
         'the size at which a transaction spills to a temporary file',
         4,
       ),
+    )
+    .addOption(
+      new Option(
+        '--max-transaction-time <DURATION>',
+        "how long a running program's transaction is kept from expiring as idle",
+      )
+        .default(24 * HOUR_MS, '24h')
+        .argParser(parserOf(duration(1000, 365 * 24 * HOUR_MS))),
     );
   withServers(command, TIMEOUT_MS)
     .addHelpText(
@@ -84,6 +94,7 @@ async function run(
     bufferBytes: options.writeBuffer,
     servers: new ServerList(options.servers, options.dial),
     timeoutMs: options.timeout,
+    maxTransactionMs: options.maxTransactionTime,
     warn: (message) => say(terminal, `dqlited: ${message}`),
   });
   if (code !== 0) throw new ProgramExit(code);

@@ -1,0 +1,60 @@
+// Runs the same statements on a mapped file and on a local file in WAL mode, with the same SQLite.
+import { join } from 'node:path';
+import t from 'tap';
+import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { sqlite } from '../support/native-sqlite.ts';
+import { Application, drivers } from './application.ts';
+
+const mode = (value: string) => [`PRAGMA journal_mode=${value}`, 'PRAGMA journal_mode'];
+const undoing = [
+  ...['BEGIN', 'INSERT INTO t VALUES (1)', 'SAVEPOINT s', 'UPDATE t SET v = 2', 'ROLLBACK TO s'],
+  ...['INSERT INTO t VALUES (3), (1)', 'COMMIT', 'SELECT v FROM t', 'DELETE FROM t'],
+];
+const settings =
+  `application_id auto_vacuum busy_timeout cache_size cache_spill encoding freelist_count
+  integrity_check journal_size_limit locking_mode max_page_count page_count page_size query_only
+  secure_delete synchronous user_version wal_autocheckpoint`.split(/\s+/);
+
+const scripts = {
+  'a new connection': ['PRAGMA journal_mode', 'SELECT * FROM pragma_journal_mode'],
+  'invalid modes': ['bogus', 'wal2', '1', "'wal '"].flatMap(mode),
+  'valid modes': ["'delete'", 'WAL', 'Truncate', 'bogus', 'persist', 'memory', 'wal'].flatMap(mode),
+  'abbreviated modes': ['t', 'w', 'mem', 'wa', "''", 'wal'].flatMap(mode),
+  'a rollback after the journal was off': [...mode('off'), ...mode('wal'), ...undoing],
+  'a change of mode in a transaction': [
+    ...['BEGIN', 'INSERT INTO t VALUES (1)', ...mode('wal'), 'ROLLBACK'],
+    ...['BEGIN', 'SELECT * FROM t', ...mode('memory'), 'ROLLBACK'],
+  ],
+  settings: [
+    ...['PRAGMA synchronous=NORMAL', 'PRAGMA user_version=7', 'PRAGMA wal_autocheckpoint=10'],
+    ...['PRAGMA journal_size_limit=4096', 'PRAGMA page_size=4096', 'PRAGMA auto_vacuum=FULL'],
+    ...settings.map((name) => `PRAGMA ${name}`),
+  ],
+};
+
+const daemon = await daemonFor(t);
+
+for (const name of ['libsqlite3', 'APSW'] as const) {
+  await t.test(name, async (t) => {
+    const file = join(await temporaryDirectory(t), 'local.db');
+    sqlite(file, 'PRAGMA journal_mode=WAL');
+    // `sh` drops the mapped path, which `Application` appends.
+    const onLocalFile = () => ['sh', '-c', `exec ${drivers[name]().join(' ')} ${file}`];
+    const apps = await Promise.all(
+      [drivers[name], onLocalFile].map((driver) =>
+        Application.start(t, [daemon.address], { database: name, driver }),
+      ),
+    );
+    const transcript = async (app: Application, statements: string[]) => {
+      const results: unknown[] = [];
+      for (const sql of statements)
+        results.push([sql, await app.run(sql).catch(({ code, message }) => ({ code, message }))]);
+      return results;
+    };
+    for (const app of apps) await app.run('CREATE TABLE t (v UNIQUE)');
+    for (const [title, statements] of Object.entries(scripts)) {
+      const [mapped, local] = await Promise.all(apps.map((app) => transcript(app, statements)));
+      t.strictSame(mapped, local, title);
+    }
+  });
+}
