@@ -21,6 +21,12 @@ export declare function connectAbstractSocket(name: string): number;
  */
 export declare function allocateArena(sizeBytes: number): ArrayBuffer;
 
+/**
+ * Sends `text` to the Unix datagram socket at `address`, which is a path, or `@` and an abstract name.
+ * Returns 0 or a negative errno. Never blocks, and returns -EAGAIN if the receiver's queue is full.
+ */
+export declare function sendDatagram(address: string, text: string): number;
+
 /** Returns the maximum number of writes that one `DurableWriter` can have in flight. */
 export declare function maxInFlight(): number;
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // Builds the addon with cargo, copies it to where index.js looks for it, and generates its type
 // declarations in addon.d.ts. With `--check`, it writes nothing and fails if addon.d.ts is out of
-// date. The SQLite extension in vfs/ is built and installed along with the addon.
+// date. The SQLite extension and the supervisor in vfs/ are built and installed with the addon.
 import { spawnSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -65,6 +65,7 @@ function install() {
   const platform = `linux-${process.arch}-${libc}`;
   const files = {
     'libdqlited_vfs.so': `dqlited-vfs.${platform}.so`,
+    'dqlited-supervisor': `dqlited-supervisor.${platform}.bin`,
     'libnative_aio.so': `native-aio.${platform}.node`,
   };
   for (const [built, name] of Object.entries(files)) {

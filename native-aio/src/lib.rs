@@ -5,6 +5,7 @@
 
 pub mod abstract_socket;
 pub mod arena;
+pub mod datagram;
 pub mod durable_writer;
 pub mod file_lock;
 pub mod free_memory;

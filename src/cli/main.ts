@@ -5,6 +5,9 @@ import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
 
+/** The time that the output of `run` gets to drain after its program has ended. */
+const DRAIN_MS = 1000;
+
 /** Runs the CLI and sets the process's exit code. Errors are printed without a stack trace. */
 export async function main(args: readonly string[]): Promise<void> {
   // Log rotation scripts send SIGUSR1. Without a listener, Node.js would open its debugger port.
@@ -21,6 +24,8 @@ export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await run(args, terminal);
   // A failed start may have left timers or threads behind, which must not keep the process alive.
   if (isServer && process.exitCode !== exitCode.done) process.exit();
+  // Nothing that is still pending, such as a name lookup, may make `run` outlast its program.
+  if (args[0] === 'run') setTimeout(() => process.exit(), DRAIN_MS).unref();
 }
 
 /** An empty setting counts as unset, but Commander would take it for the value of an option. */

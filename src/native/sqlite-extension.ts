@@ -10,16 +10,25 @@ import { usesMusl } from './linux-system.ts';
  * @throws Failure if there is none for this machine
  */
 export function findSqliteExtension(): string {
+  return findBuilt('the SQLite extension', 'dqlited-vfs', 'so');
+}
+
+/** Like `findSqliteExtension`, for the executable that supervises the program. */
+export function findSupervisor(): string {
+  return findBuilt('the supervisor of dqlited run', 'dqlited-supervisor', 'bin');
+}
+
+function findBuilt(title: string, stem: string, suffix: string): string {
   if (process.platform !== 'linux')
     throw new Failure(`dqlited run needs Linux, and this is ${process.platform}`);
   const folder = fileURLToPath(new URL('../../native-aio', import.meta.url));
   const platform = `linux-${process.arch}-${usesMusl() ? 'musl' : 'gnu'}`;
-  const name = `dqlited-vfs.${platform}.so`;
+  const name = `${stem}.${platform}.${suffix}`;
   const found = [join(folder, name), join(folder, 'npm', platform, name)].find((path) =>
     existsSync(path),
   );
   if (found !== undefined) return found;
   throw new Failure(
-    `the SQLite extension is not built: install cargo, and run "node ${join(folder, 'build.mjs')}"`,
+    `${title} is not built: install cargo, and run "node ${join(folder, 'build.mjs')}"`,
   );
 }

@@ -1,47 +1,115 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { constants, tmpdir } from 'node:os';
-import { basename, join, resolve } from 'node:path';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { findSupervisor } from '../native/sqlite-extension.ts';
+import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
 import { PlaceholderWatch } from './placeholder-watch.ts';
+import { ServiceNotifier } from './service-notifier.ts';
 import { SignalRelay } from './signal-relay.ts';
+import { Supervisor } from './supervisor.ts';
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
-export interface RunOptions extends PageServiceOptions {
+export interface RunOptions extends PageServiceOptions, EnvironmentOptions {
   readonly program: string;
   readonly args: readonly string[];
-  readonly environment: Environment;
-  /** The path of the SQLite extension. */
-  readonly extension: string;
-  /** Whether the extension registers itself with libsqlite3 through LD_PRELOAD. */
-  readonly preload: boolean;
-  /** The size of each connection's page cache. */
-  readonly cacheBytes: number;
-  /** The size at which a transaction's changed pages, and its journal, move to temporary files. */
-  readonly bufferBytes: number;
 }
-
-/** The exit codes that shells use for a program that cannot be started, or is killed by a signal. */
-const shellCodes = { cannotExecute: 126, notFound: 127, signalBase: 128 } as const;
 
 /** Runs a program whose SQLite finds the mapped files in the cluster, and returns its exit code. */
 export async function runProgram(options: RunOptions): Promise<number> {
-  warnAboutEncoding(options);
-  const service = new PageService(options);
-  await service.checkCluster();
-  for (const file of options.files) file.place();
-  const directory = privateDirectory();
-  const relay = new SignalRelay(directory);
+  const launcher = await Launcher.open(options);
   try {
-    await Promise.all([service.listen(join(directory, 'socket')), relay.ready]);
-    return await supervise(options, relay, environmentOf(options, directory));
+    return (await launcher.start().ended).code;
   } finally {
-    service.close();
-    rmSync(directory, { recursive: true, force: true });
-    relay.close();
+    launcher.close();
   }
+}
+
+/** Serves the mapped files, and starts the program, which it can do again once that has ended. */
+class Launcher {
+  readonly #options: RunOptions;
+  readonly #service: PageService;
+  readonly #directory = privateDirectory();
+  readonly #relay = new SignalRelay(this.#directory);
+  readonly #notifier: ServiceNotifier | undefined;
+  readonly #warned = new Set<string>();
+  #environment: Environment = {};
+
+  private constructor(options: RunOptions, service: PageService) {
+    this.#options = options;
+    this.#service = service;
+    this.#notifier = ServiceNotifier.to(options.environment.NOTIFY_SOCKET);
+  }
+
+  static async open(options: RunOptions): Promise<Launcher> {
+    warnAboutEncoding(options);
+    findSupervisor();
+    const service = new PageService(options);
+    await service.checkCluster();
+    for (const file of options.files) file.place();
+    const launcher = new Launcher(options, service);
+    try {
+      await launcher.#prepare();
+      return launcher;
+    } catch (error) {
+      launcher.close();
+      throw error;
+    }
+  }
+
+  /** @param killAtMs see `Supervisor.killAt` */
+  start(killAtMs?: number): Supervisor {
+    const { args, environment, files, program } = this.#options;
+    const warn = (message: string): void => this.#warnOnce(message);
+    const watch = new PlaceholderWatch(files, warn);
+    const supervisor = this.#relay.relayTo(
+      () =>
+        new Supervisor({
+          program,
+          args,
+          environment: this.#environment,
+          socketCount: activatedSocketCount(environment),
+          killAtMs,
+          warn,
+          onNotify: (assignments) => this.#notifier?.notify(assignments),
+          onReport: () => {},
+          onRead: () => {},
+        }),
+    );
+    void supervisor.ended.then(({ hasRun, wasKilled }) => watch.stop(hasRun && !wasKilled));
+    return supervisor;
+  }
+
+  /** Sends sd_notify assignments, one on each line, if systemd has started this process. */
+  notify(text: string): void {
+    this.#notifier?.notify(text.split('\n'));
+  }
+
+  close(): void {
+    this.#service.close();
+    rmSync(this.#directory, { recursive: true, force: true });
+    this.#relay.close();
+  }
+
+  async #prepare(): Promise<void> {
+    const directory = this.#directory;
+    await Promise.all([this.#service.listen(join(directory, 'socket')), this.#relay.ready]);
+    this.#environment = {
+      ...environmentOf(this.#options, directory),
+      ...(this.#notifier && { NOTIFY_SOCKET: join(directory, 'notify') }),
+    };
+  }
+
+  #warnOnce(message: string): void {
+    if (!this.#warned.has(message)) this.#options.warn(message);
+    this.#warned.add(message);
+  }
+}
+
+/** Returns the number of sockets that systemd has passed to this process. See sd_listen_fds(3). */
+function activatedSocketCount({ LISTEN_FDS = '', LISTEN_PID }: Environment): number {
+  return LISTEN_PID === String(process.pid) && /^\d{1,3}$/.test(LISTEN_FDS)
+    ? Number(LISTEN_FDS)
+    : 0;
 }
 
 /** Node.js has replaced any bytes that are not UTF-8, so the program cannot get the originals. */
@@ -56,26 +124,6 @@ function warnAboutEncoding({ args, environment, warn }: RunOptions): void {
   }
 }
 
-async function supervise(
-  { args, files, program, warn }: RunOptions,
-  relay: SignalRelay,
-  env: Environment,
-): Promise<number> {
-  const watch = new PlaceholderWatch(files, warn);
-  try {
-    const child = relay.relayTo(() => spawn(program, args, { env, stdio: 'inherit' }));
-    const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals];
-    watch.stop(true);
-    return code ?? shellCodes.signalBase + constants.signals[signal];
-  } catch (error) {
-    watch.stop(false);
-    const { code, message } = error as NodeJS.ErrnoException;
-    const reasons: Environment = { ENOENT: 'command not found', EACCES: 'permission denied' };
-    warn(`cannot run "${program}": ${reasons[code ?? ''] ?? message}`);
-    return code === 'ENOENT' ? shellCodes.notFound : shellCodes.cannotExecute;
-  }
-}
-
 /**
  * Creates a directory that only this user can enter. Its path is short enough for a Unix socket, and
  * has none of the characters that separate entries in LD_PRELOAD.
@@ -84,23 +132,4 @@ function privateDirectory(): string {
   const preferred = resolve(tmpdir());
   const isUsable = /^[\w./-]{1,80}$/.test(preferred) && existsSync(preferred);
   return mkdtempSync(join(isUsable ? preferred : '/tmp', 'dqlited-run-'));
-}
-
-/** Returns the program's environment. native-aio/vfs/src/settings.rs reads DQLITED_RUN. */
-function environmentOf(options: RunOptions, directory: string): Environment {
-  const { bufferBytes, cacheBytes, environment, extension, files, preload } = options;
-  const settings = [
-    join(directory, 'socket'),
-    Number(preload),
-    cacheBytes,
-    bufferBytes,
-    ...files.map(({ path }) => path),
-    '',
-    ...files.filter(({ alias, path }) => alias !== path).map(({ alias }) => alias),
-  ];
-  const common = { ...environment, DQLITED_EXTENSION: extension, DQLITED_RUN: settings.join('\n') };
-  if (!preload) return common;
-  const preloaded = /[\s:$]/.test(extension) ? join(directory, basename(extension)) : extension;
-  if (preloaded !== extension) symlinkSync(extension, preloaded);
-  return { ...common, LD_PRELOAD: [environment.LD_PRELOAD, preloaded].filter(Boolean).join(':') };
 }

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { processGroupOf } from '../native/linux-system.ts';
+import type { Supervisor } from './supervisor.ts';
 
 const names = ['HUP', 'INT', 'QUIT', 'TERM', 'USR1', 'USR2', 'ALRM', 'WINCH'] as const;
 
@@ -33,7 +34,6 @@ export class SignalRelay {
   readonly #observed = new Set<string>();
   /** The callbacks that wait for the observer's next answers. */
   readonly #waiting: (() => void)[] = [];
-  readonly #listeners = new Map<NodeJS.Signals, () => void>();
   #isObserving = true;
 
   /** @param directory is removed when this process exits */
@@ -55,26 +55,29 @@ export class SignalRelay {
     observer.on('error', lost).on('close', lost).stdin.on('error', lost);
   }
 
-  /** Calls `start`, and relays signals to the process that it returns. */
-  relayTo(start: () => ChildProcess): ChildProcess {
-    for (const name of names) {
+  /** Calls `start`, and relays signals to the program that it returns until that has ended. */
+  relayTo(start: () => Supervisor): Supervisor {
+    this.#observed.clear();
+    const listeners = names.map((name) => {
       const listener = (): void =>
         this.#afterObserver(() => {
           const hasIt =
             this.#observed.delete(name) &&
-            processGroupOf(program.pid) === processGroupOf(process.pid);
-          if (!hasIt) program.kill(`SIG${name}`);
+            processGroupOf(program.processId) === processGroupOf(process.pid);
+          if (!hasIt) program.signal(`SIG${name}`);
         });
-      this.#listeners.set(`SIG${name}`, listener);
       process.on(`SIG${name}`, listener);
-    }
-    // The listeners come first, so that no signal can end this process and orphan the program.
+      return () => process.off(`SIG${name}`, listener);
+    });
+    // The listeners come first, so that no signal can end this process, which would kill the program.
     const program = start();
+    void program.ended.then(() => {
+      for (const remove of listeners) remove();
+    });
     return program;
   }
 
   close(): void {
-    for (const [signal, listener] of this.#listeners) process.off(signal, listener);
     this.#observer.kill('SIGKILL');
   }
 

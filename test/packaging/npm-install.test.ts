@@ -53,7 +53,7 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
   await commitWorkingFiles();
   // Reuse the checkout's addon to avoid running cargo. The tests for git URLs build their own.
   for (const name of readdirSync(join(root, 'native-aio')).filter((one) =>
-    /\.(node|so)$/.test(one),
+    /\.(node|so|bin)$/.test(one),
   )) {
     cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
   }

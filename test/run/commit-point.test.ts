@@ -135,9 +135,11 @@ for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
       t.ok(proxy.arm(undefined));
     });
 
-    await t.test('the outcome is unknown if dqlited run dies during a commit', async (t) => {
+    await t.test('a commit is not acknowledged if dqlited run dies during it', async (t) => {
       proxy.arm({ atText: 'marker3', losesAnswer: true, action: () => app.runner.kill('SIGKILL') });
-      await t.rejects(app.run("INSERT INTO t VALUES ('marker3')"), { code: 10506 });
+      // The program is killed too, but may see the error first.
+      const error = await app.run("INSERT INTO t VALUES ('marker3')").catch((failure) => failure);
+      t.match(error, 'code' in error ? { code: 10506 } : { message: /the program has exited/ });
     });
   });
 }

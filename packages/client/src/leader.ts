@@ -116,13 +116,14 @@ export async function connectToLeader(
     const answers: Answers = new Map();
     const leader = await askAll(servers, answers, signal);
     if (leader !== undefined) {
-      const { servers: members } = await leader.ask(
-        { kind: 'cluster', format: 1n },
-        'servers',
-        signal,
-      );
-      servers.learn(leader.address, members);
-      return leader;
+      try {
+        const response = await leader.ask({ kind: 'cluster', format: 1n }, 'servers', signal);
+        servers.learn(leader.address, response.servers);
+        return leader;
+      } catch (error) {
+        leader.close();
+        throw error;
+      }
     }
     const errors = [...answers.values()].filter(isFinal);
     if (errors.length === answers.size) throw errors[0] ?? new ClientError('misuse', NO_ADDRESS);
