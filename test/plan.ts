@@ -21,6 +21,7 @@ const longFiles = [
   'docs/',
   'hostile/',
   'run/',
+  'explain/',
   'compat/cluster-replay',
   'native/native-build',
   'storage/crash',

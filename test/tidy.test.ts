@@ -58,8 +58,9 @@ const imports = {
   'security/access':
     'protocol native gateway/ports runtime/process operations/observe frontends/dqlite',
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
+  explain: 'protocol native sql runtime/sql-threads',
   run: 'protocol native client admin',
-  cli: 'run sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
+  cli: 'explain run sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
   'cluster/scrub':
     'protocol threads runtime/process native storage client admin operations/observe',
@@ -67,14 +68,14 @@ const imports = {
     'protocol raft pages threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
   'cluster/members':
     'protocol raft storage replica gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
-  console: 'formats operations/observe',
+  console: 'explain formats operations/observe',
   embedded: 'native client',
   'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
   'runtime/slices': 'formats',
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
   live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
   'frontends/http':
-    'sqlite-file changes feed sql live sessions runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
+    'explain sqlite-file changes feed sql live sessions runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',

@@ -10,6 +10,7 @@ import { addDatabaseCommands } from './commands/database.ts';
 import { addDemoCommand } from './commands/demo.ts';
 import { addDoctorCommand } from './commands/doctor.ts';
 import { addDumpCommand } from './commands/dump.ts';
+import { addExplainCommand } from './commands/explain.ts';
 import { addHealthCommand } from './commands/health.ts';
 import { addImportCommand } from './commands/import.ts';
 import { addRecoverCommand } from './commands/recover.ts';
@@ -48,6 +49,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
   addHealthCommand(program, terminal);
   addTopCommand(program, terminal);
   addSessionCommands(program, terminal);
+  addExplainCommand(program, terminal);
 
   program.commandsGroup('Configure a cluster:');
   addClusterCommands(program, terminal);

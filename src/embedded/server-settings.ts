@@ -341,6 +341,11 @@ export interface ServerSettings {
    */
   readonly statementTimeout?: number | string;
   /**
+   * Give up explaining a statement for the console or for POST /api/explain after this long.
+   * Default: `10000`
+   */
+  readonly explainTimeout?: number | string;
+  /**
    * Maximum number of client connections that have a database open.
    * The server accepts 64 additional connections for other servers and for operators. When it has too many, it closes those that have not sent a request yet. Each connection needs a file descriptor, so check LimitNOFILE.
    * Default: `20000`

@@ -17,6 +17,7 @@ import { admissionRoute, invitationRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
+import { explainRoute } from './explain-route.ts';
 import { fileRoutes } from './file-routes.ts';
 import { HttpError } from './http-error.ts';
 import type { HttpServerDependencies } from './http-server.ts';
@@ -106,6 +107,7 @@ export function routeTable(
     ),
     ...fast(libsqlRoutes(libsql)),
     ...dumpRoutes({ ...libsql, ...forDatabases }),
+    explainRoute({ ...forDatabases, config, sessions }),
     ...databaseRoutes(forDatabases),
     ...fileRoutes({ ...forDatabases, maxFileBytes: config.maxTemporarySize }),
   ];

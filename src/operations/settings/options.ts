@@ -175,6 +175,12 @@ export const settings = {
     note: 'Raise it before you build an index on a large table.',
     live: true,
   }),
+  explainTimeout: setting({
+    kind: time('MS', 1, hour),
+    fallback: 10_000,
+    group: 'limits',
+    doc: 'Give up explaining a statement for the console or for POST /api/explain after this long',
+  }),
   maxConnections: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 20_000,

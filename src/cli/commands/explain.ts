@@ -1,0 +1,103 @@
+import { text } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { checkExists } from '../../admin/check-exists.ts';
+import { Databases } from '../../admin/databases.ts';
+import { LeaderAccess } from '../../admin/leader-access.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
+import { escapedBreaks } from '../../base/json.ts';
+import { onlyReads } from '../../base/sql-kinds.ts';
+import { escaped, escapedLines } from '../../base/terminal-text.ts';
+import { explainOnThread } from '../../explain/explain-thread.ts';
+import { type Explanation, type PlanStep, planLines } from '../../explain/explanation.ts';
+import { readSchema, type Schema } from '../../explain/schema.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
+import { SqlRunner } from '../sql-runner.ts';
+
+interface ExplainOptions extends ServersOptions {
+  readonly json?: boolean;
+}
+
+const TIMEOUT_MS = 60_000;
+const HEAP_BYTES = 512 * 1024 ** 2;
+
+/** Adds `dqlited explain DB SQL`, which prints a statement's plan and suggests indexes for it. */
+export function addExplainCommand(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('explain')
+    .description("show a statement's query plan, and suggest indexes")
+    .argument('<database>', 'name of the database')
+    .argument('<sql...>', 'one statement, in quotes, or "-" for stdin')
+    .addHelpText(
+      'after',
+      `
+The statement is never executed. It is planned on this machine, on an empty copy of the database's schema.
+Parameters need no values, so you can paste a statement from \`dqlited statements\`.
+
+Examples:
+  dqlited explain app "SELECT * FROM notes WHERE text = ?"
+  dqlited explain app "DELETE FROM notes WHERE id = ?" --json`,
+    );
+  withJson(withServers(command, TIMEOUT_MS)).action(
+    async (database: string, words: readonly string[], options: ExplainOptions) => {
+      const given = statementOf(database, words);
+      const sql = given === '-' ? await text(terminal.in) : given;
+      const signal = AbortSignal.timeout(options.timeout);
+      const schema = await schemaOf(database, options, signal);
+      const job = { schema, sql, heapBytes: HEAP_BYTES, limits: { statementBytes: HEAP_BYTES } };
+      const explanation = await explainOnThread(job, signal).catch((error: unknown) => {
+        if (error !== signal.reason) throw error;
+        throw new Failure('the statement was not explained in time: allow more with --timeout');
+      });
+      if (!options.json) return printExplanation(terminal, explanation);
+      await print(terminal, `${escapedBreaks(JSON.stringify(explanation, null, 2))}\n`);
+    },
+  );
+}
+
+/** @throws UsageError */
+function statementOf(database: string, [sql = '', ...others]: readonly string[]): string {
+  if (onlyReads(database) && /\s/.test(database)) {
+    throw new UsageError('the database name comes first: dqlited explain app "SELECT …"');
+  }
+  // The words cannot simply be joined, because the shell may have expanded a * to file names.
+  if (others.length > 0) {
+    throw new UsageError(`put the statement in quotes: dqlited explain ${database} "SELECT …"`);
+  }
+  return sql;
+}
+
+async function schemaOf(
+  database: string,
+  { dial, servers }: ServersOptions,
+  signal: AbortSignal,
+): Promise<Schema> {
+  // This comes first because opening a missing database would create it.
+  await checkExists(new Databases(new LeaderAccess(servers, dial, signal)), database);
+  const runner = new SqlRunner(servers, database, dial);
+  try {
+    return await readSchema((sql, onRow) => runner.query(sql, onRow, signal));
+  } finally {
+    runner.close();
+  }
+}
+
+async function printExplanation(terminal: Terminal, explanation: Explanation): Promise<void> {
+  const { indexes, notes, plan, planWithIndexes, summary } = explanation;
+  const tree = (title: string, steps: readonly PlanStep[] | null): string[] =>
+    steps?.length ? [[title, ...planLines(steps).map(escaped)].join('\n')] : [];
+  // SQL has no escapes for names, so a control character can only be hidden from a terminal.
+  const exact = indexes.map(({ sql }) => sql).join('\n');
+  const statements = terminal.out.isTTY === true ? escapedLines(exact) : exact;
+  const paragraphs = [
+    ...tree('Query plan', plan),
+    summary,
+    ...(indexes.length > 0 ? [statements] : []),
+    ...tree('Query plan afterward', planWithIndexes),
+    ...notes.map((note) => `Note: ${escaped(note)}`),
+  ];
+  await print(terminal, `${paragraphs.join('\n\n')}\n`);
+  if (statements !== exact) {
+    say(terminal, 'a name contains control characters: redirect the output to get the exact SQL');
+  }
+}
