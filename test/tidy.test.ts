@@ -24,14 +24,15 @@ const imports = {
   'gateway/statements': 'sql gateway/ports',
   'gateway/waiting': 'sql gateway/ports',
   'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
-  'gateway/writes': 'vfs sql replica gateway/ports gateway/waiting',
+  'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/waiting',
+  'gateway/leases': 'protocol replica gateway/ports',
   'gateway/pages': 'protocol vfs sql replica gateway/waiting gateway/reads gateway/writes',
   'gateway/execution':
     'protocol vfs sql gateway/ports gateway/waiting gateway/statements gateway/reads gateway/writes',
   'gateway/sessions':
-    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution gateway/pages',
+    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution gateway/pages gateway/leases',
   'gateway/requests':
-    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/pages gateway/sessions',
+    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/pages gateway/leases gateway/sessions',
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
   admin: 'protocol vfs native client',

@@ -189,6 +189,31 @@ const ownErrors = {
     message: 'dqlited run needs dqlited 0.3.0 or newer on every member',
     doc: 'Upgrade or remove the member that the message names.',
   },
+  leased: {
+    wire: 8,
+    message: '"DATABASE" is leased to NAME, so other clients may only read it',
+    doc: 'A program under `dqlited run --exclusive` is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
+  },
+  leaseEnded: {
+    wire: 8,
+    message: 'the lease under which this program was writing has ended',
+    doc: 'Another instance may have taken over. Nothing was stored.',
+  },
+  noLeases: {
+    wire: 1,
+    message: 'dqlited run --exclusive needs dqlited 0.4.0 or newer on every member',
+    doc: 'An older server would not enforce the lease as the leader. Upgrade or remove it. It cannot be added while a database is leased.',
+  },
+  leasesUnconfirmed: {
+    wire: 5,
+    message: 'a member must respond once, or be removed, before a lease can be granted',
+    doc: 'The leader has never reached the member that the message names, and so cannot tell whether it would enforce the lease. `dqlited run` keeps waiting.',
+  },
+  tooManyLeases: {
+    wire: 13,
+    message: 'too many databases are claimed by dqlited run --exclusive',
+    doc: 'All holders and standbys together may map 2000 databases.',
+  },
   pageLost: {
     wire: 11,
     message: "a page cannot be read from the leader's disk",
@@ -216,8 +241,9 @@ const ownErrors = {
   },
   reservedDatabaseName: {
     wire: 14,
-    message: 'this name is reserved for the settings of databases or the commit ledger',
-    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings` or `.dqlited-commits`.',
+    message:
+      'this name is reserved for the settings of databases or the commit ledger, or for leases',
+    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits` or `.dqlited-leases`.',
   },
   badSetting: {
     wire: 1,

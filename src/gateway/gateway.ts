@@ -118,6 +118,7 @@ export class Gateway implements LeadershipListener {
 
   leadershipReady(): void {
     this.shared.leadingSince = this.shared.clock.now();
+    this.shared.leaseKeeper.leadershipReady();
     this.followingEnded();
     this.shared.readyQueue.ready();
   }

@@ -9,9 +9,17 @@ export const ledgerDatabase = '.dqlited-commits';
 /** The only table in `ledgerDatabase`. */
 export const ledgerSchema = 'CREATE TABLE page_writers(records BLOB)';
 
+/** The internal database that holds the leases of `dqlited run --exclusive`. */
+export const leasesDatabase = '.dqlited-leases';
+
+/** The only table in `leasesDatabase`. */
+export const leasesSchema =
+  'CREATE TABLE leases(state TEXT, id TEXT, database TEXT, name TEXT, duration_ms TEXT, cluster TEXT, silent_at TEXT)';
+
 const schemas: ReadonlyMap<string, string> = new Map([
   [settingsDatabase, settingsSchema],
   [ledgerDatabase, ledgerSchema],
+  [leasesDatabase, leasesSchema],
 ]);
 
 /** The offset of `user_version` in the header of a database. */

@@ -2,7 +2,7 @@
 // are variants of DESCRIBE whose first word is 0, so that a C server that ignores the schema number
 // gives a harmless response.
 
-import { blob, count64, listOf, structOf, text, uint64 } from './kinds.ts';
+import { blob, count64, listOf, optional, structOf, text, uint64 } from './kinds.ts';
 import { extensionSchema } from './table.ts';
 
 /** The maximum number of pages in one `readPages` or `commitPages` request. */
@@ -92,13 +92,14 @@ export const pageResponseTable = {
   pinned: {
     type: 10,
     schemas: [extensionSchema + 8],
-    doc: "Answers PIN_PAGES and the final COMMIT_PAGES. If `invalid` is 0, only the `changed` pages differ from this connection's previous snapshot, and `pages` holds their contents if they are few. If it is 1, any page may differ. If it is 2, so may the schema, even with the same schema cookie.",
+    doc: "Answers PIN_PAGES and the final COMMIT_PAGES. If `invalid` is 0, only the `changed` pages differ from this connection's previous snapshot, and `pages` holds their contents if they are few. If it is 1, any page may differ. If it is 2, so may the schema, even with the same schema cookie. `isIdle` is sent only after JOIN_LEASE. It is 1 if this is the newest version and nobody holds the write lock.",
     fields: {
       version: versionName,
       pageCount: count64,
       invalid: count64,
       changed: listOf(count64),
       pages: blob,
+      isIdle: optional(count64),
     },
   },
   granted: {

@@ -76,6 +76,8 @@ export interface Report {
   readonly archiveFormat?: number | undefined;
   /** Whether the server supports the page requests of `dqlited run`. Older versions omit this. */
   readonly pageAccess?: boolean | undefined;
+  /** Whether the server enforces the leases of `dqlited run --exclusive`. Older versions omit this. */
+  readonly leases?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -166,6 +168,7 @@ export function readReport(text: string): Report {
     newCluster: found.newCluster === true,
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.pageAccess === true && { pageAccess: true }),
+    ...(found.leases === true && { leases: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     archiveFormat: typeof found.archiveFormat === 'number' ? found.archiveFormat : undefined,
     refuses: optionalText(found.refuses),

@@ -15,6 +15,7 @@ import {
   uint32,
   uint64,
 } from './kinds.ts';
+import { leaseRequestTable } from './leases.ts';
 import { pageRequestTable } from './page-access.ts';
 import { parameters } from './parameters.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
@@ -23,7 +24,7 @@ import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './t
  * The maximum length of a database name. C servers allow 512 bytes for the path, including
  * directory and suffix.
  */
-const maxNameBytes = 504;
+export const maxNameBytes = 504;
 
 const openedName: Kind<string> = {
   ...nameText,
@@ -352,6 +353,7 @@ export const requestTable = {
     },
   },
   ...pageRequestTable,
+  ...leaseRequestTable,
   backupSnapshot: {
     type: 18,
     schemas: [backupSchema],

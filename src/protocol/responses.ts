@@ -11,6 +11,7 @@ import {
   uint32,
   uint64,
 } from './kinds.ts';
+import { leaseResponseTable } from './leases.ts';
 import { pageResponseTable } from './page-access.ts';
 import { clientRole } from './roles.ts';
 import { describedColumn, describedRowBatch, rowBatch, rowsType } from './rows.ts';
@@ -228,6 +229,7 @@ export const responseTable = {
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
   ...pageResponseTable,
+  ...leaseResponseTable,
 } as const;
 
 /**

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import type { Index, Term } from '../base/ids.ts';
+import type { Index, ServerId, Term } from '../base/ids.ts';
 import type { CheckpointedMachine, HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied, Transition } from '../raft/events.ts';
@@ -14,6 +14,7 @@ import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
 import { freeInLaterTurns } from './free-in-later-turns.ts';
 import { Leadership, type LeadershipListener } from './leadership.ts';
+import { Leases } from './leases.ts';
 import type { Proposer } from './proposer.ts';
 import type { Replica } from './replica.ts';
 import { Restorer } from './restorer.ts';
@@ -29,6 +30,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
   readonly ledger: CommitLedger = new CommitLedger(this);
+  readonly leases: Leases;
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
   readonly #marks = new SnapshotMarks();
@@ -51,6 +53,7 @@ export class SqlStateMachine implements CheckpointedMachine {
         for (const replica of catalog.replicas.values()) catalog.disposeOf(replica);
       },
     });
+    this.leases = new Leases(this, deps.clock);
     this.#deps = deps;
     this.#catalog = catalog;
     this.#leadership = leadership;
@@ -80,6 +83,11 @@ export class SqlStateMachine implements CheckpointedMachine {
    */
   proposeTo(proposer: Proposer): void {
     this.#applier.own.proposeTo(proposer);
+  }
+
+  /** Whether each member that has responded to this server enforces leases. */
+  get leaseSupport(): Map<ServerId, boolean> {
+    return this.#deps.store.leaseSupport;
   }
 
   get commits(): Commits {
@@ -211,6 +219,7 @@ export class SqlStateMachine implements CheckpointedMachine {
   apply(entries: readonly Applied[]): void {
     if (this.#restorer.hold(entries) || this.stopped !== undefined) return;
     const touched = this.#applier.apply(entries);
+    this.leases.applied();
     const { proposals } = this.#applier.own;
     proposals.proposeReady();
     this.#checkpointing.watch();

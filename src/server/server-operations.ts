@@ -51,6 +51,7 @@ import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { requestSnapshot } from './backup-snapshot.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
@@ -422,6 +423,7 @@ export class ServerOperations implements Operations {
       scrub: scrub.status,
       connections: listener.connectionCount,
       databases: [...machine.visibleReplicas().keys()].map(textOfName),
+      leases: leaseStatuses(machine.leases.committed),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },
       statements: gateway.runningStatements().slice(0, 100),
       servers: members,

@@ -1,3 +1,4 @@
+import type { ServerId } from '../base/ids.ts';
 import { ReplayedLog } from './backing/repeated-log.ts';
 import { BufferPool, type BufferPoolDependencies } from './pool/buffer-pool.ts';
 import { Freeing } from './versions/freeing.ts';
@@ -130,6 +131,8 @@ export class PageStore {
   takesParts = false;
   /** The address of a member that is known not to support commits of raw pages, if there is one. */
   memberWithoutPageAccess: string | undefined;
+  /** Whether each member that has responded enforces the leases of `dqlited run --exclusive`. */
+  readonly leaseSupport = new Map<ServerId, boolean>();
 
   constructor(limits: Partial<PageStoreLimits> = {}, deps?: BufferPoolDependencies) {
     this.limits = { ...defaultLimits, ...limits };

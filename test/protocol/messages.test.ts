@@ -97,6 +97,7 @@ t.test('an incomplete body is a WireError, unless only an optional field is miss
     ...['requestVote', 'requestVoteResult', 'appendEntries', 'appendEntriesResult'],
     'installSnapshot',
     'load',
+    'pinned',
   ]);
   const accepted = new Set<string>();
   each(

@@ -7,7 +7,7 @@ export const roles = {
   admin: {
     changesCluster: true,
     commitsPages: () => true,
-    databases: { shop: 'write', payroll: 'write', new: 'write' },
+    databases: { shop: 'write', payroll: 'write', new: 'write', leased: 'write' },
   },
   shop: { databases: { shop: 'write' } },
   grafana: { databases: { shop: 'read', new: 'read' } },
@@ -49,6 +49,9 @@ const sqlFrame = (type: number, sql: string, ...rest: Buffer[]) =>
 /** Builds a page request for the open database, from the words that follow its id. */
 const pageFrame = (schema: number, ...words: number[]) =>
   frame(18, Buffer.concat([0, ...words].map((word) => uint64(word))), schema);
+
+const leaseFrame = (schema: number, ...fields: Buffer[]) =>
+  frame(18, Buffer.concat([uint64(0), ...fields]), schema);
 
 /** One row for every request type, and several where the outcome depends on the SQL. */
 export const rows: Readonly<Record<string, Row>> = {
@@ -97,6 +100,17 @@ export const rows: Readonly<Record<string, Row>> = {
   unlockPages: { send: pageFrame(141, 0), allowed: readers },
   commitPages: { send: pageFrame(142, 1, 0, 0), allowed: ['admin'] },
   commitOutcome: { send: pageFrame(143, 1, 1, 0), allowed: ['admin'] },
+  // The databases of a claim follow its id, name, duration and their number.
+  claimLease: {
+    send: leaseFrame(160, text('a'.repeat(32)), text('a'), uint64(1000), uint64(1), text('leased')),
+    allowed: ['admin'],
+  },
+  // Without a claim of that id, these three do nothing. See test/gateway/leases.test.ts.
+  renewLease: { send: leaseFrame(161, text('')), allowed: accepted },
+  leaveLease: { send: leaseFrame(162, text('')), allowed: accepted },
+  revokeLease: { send: leaseFrame(164, text('')), allowed: accepted },
+  leaseOf: { send: leaseFrame(163, text('shop')), allowed: readers },
+  joinLease: { send: leaseFrame(165, text('')), allowed: readers },
   add: { send: request.add(3, 'c:3'), allowed: operators },
   join: { send: frame(12, both(5, 'e:5'), 128), allowed: operators },
   assign: { send: request.assign(2, 1), allowed: operators },

@@ -4,6 +4,7 @@ import type { ListedDatabase } from '../../admin/database-list.ts';
 import type { Settings } from '../../admin/database-settings.ts';
 import { type CopyProgress, Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
+import { releaseLease } from '../../admin/leases.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { databaseSettingTable, unknownSetting } from '../../protocol/database-settings.ts';
@@ -56,6 +57,18 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .action(async (from: string, to: string, options: ServersOptions) => {
       await withBar(terminal, to, (show) => databases(options).rename(from, to, show));
       say(terminal, `${from} is now ${to}`);
+    });
+  withServers(group.command('release'), CHANGE_TIMEOUT_MS)
+    .description('make the holder of a lease (dqlited run --exclusive) hand over to a standby')
+    .argument('<name>', 'the database')
+    .action(async (name: string, options: ServersOptions) => {
+      const next = await releaseLease(leaderOf(options), name, (holder) =>
+        say(terminal, `waiting for ${holder} to stop, or for its lease to expire`),
+      );
+      say(
+        terminal,
+        `${name} is ${next === undefined ? 'released, and no standby was waiting' : `now leased to ${next}`}`,
+      );
     });
   withServers(group.command('vacuum'), CHANGE_TIMEOUT_MS)
     .description('reclaim the space left by deleted rows')
@@ -143,8 +156,12 @@ function tableOf(databases: readonly ListedDatabase[]): string {
   return textTable(['NAME', 'SIZE', 'TABLES', 'LAST WRITE'], rows);
 }
 
-function databases({ servers, dial, timeout }: ServersOptions): Databases {
-  return new Databases(new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout })));
+function leaderOf({ servers, dial, timeout }: ServersOptions): LeaderAccess {
+  return new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
+}
+
+function databases(options: ServersOptions): Databases {
+  return new Databases(leaderOf(options));
 }
 
 async function withBar(

@@ -75,7 +75,7 @@ function statusText(status: AnyStatus): string {
     ['connections', String(status.connections)],
     ['databases', status.databases.join(', ') || 'none'],
   ]);
-  return `${fields}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
+  return `${fields}${leasesText(status)}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
 }
 
 /**
@@ -181,6 +181,18 @@ function turnsText({ longestTurns }: AnyStatus): string | undefined {
     return `${thread} thread ${ms.toFixed(0)} ms${why}`;
   });
   return `${turns.join(', ')}, in the last minute`;
+}
+
+/** Renders a table of the holders and standbys of `dqlited run --exclusive`. */
+function leasesText({ leases = [] }: AnyStatus): string {
+  if (leases.length === 0) return '';
+  const rows = leases.map(({ database, holder, standbys }) => [
+    database,
+    holder?.name ?? 'none',
+    holder?.state ?? '-',
+    standbys.join(', ') || 'none',
+  ]);
+  return `\n${textTable(['LEASED DATABASE', 'HOLDER', 'STATE', 'STANDBYS'], rows)}`;
 }
 
 /** Renders a table of the SQL requests in flight. */

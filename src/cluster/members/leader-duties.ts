@@ -35,7 +35,11 @@ export interface LeaderDutiesDependencies {
     readonly stopped: string | undefined;
   };
   /** The database store. This class keeps it informed of what the members support. */
-  readonly store: { takesParts: boolean; memberWithoutPageAccess: string | undefined };
+  readonly store: {
+    takesParts: boolean;
+    memberWithoutPageAccess: string | undefined;
+    readonly leaseSupport: Map<ServerId, boolean>;
+  };
   readonly logger: Logger;
 }
 
@@ -97,6 +101,7 @@ export class LeaderDuties {
       configuration: () => raft.consensus.latest.configuration,
       report: (address) =>
         reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
+      leaseSupport: store.leaseSupport,
       onAnswer: (all, withoutPageAccess) => {
         store.memberWithoutPageAccess = withoutPageAccess;
         store.takesParts = all;

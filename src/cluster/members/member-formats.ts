@@ -17,6 +17,8 @@ export interface MemberFormatsDependencies {
    * request.
    */
   readonly report: (address: string) => Promise<Report>;
+  /** Receives whether each member that responds enforces leases. */
+  readonly leaseSupport?: Map<ServerId, boolean>;
   /**
    * Called with true if every member supports all the log entry formats that this version can
    * write, and with false otherwise.
@@ -45,6 +47,7 @@ export class MemberFormats {
     this.#deps = deps;
     this.#able.add(deps.self);
     this.#pageAccess.set(deps.self, true);
+    deps.leaseSupport?.set(deps.self, true);
   }
 
   /** Polls the members until `stop` is called. */
@@ -63,7 +66,10 @@ export class MemberFormats {
     if (this.#stopped) return;
     this.#publish();
     for (const { address, id } of this.#deps.configuration().servers) {
-      const isCurrent = this.#able.has(id) && this.#pageAccess.get(id) === true;
+      const isCurrent =
+        this.#able.has(id) &&
+        this.#pageAccess.get(id) === true &&
+        this.#deps.leaseSupport?.get(id) !== false;
       if (!isCurrent && !this.#asking.has(id)) void this.#ask(id, address);
     }
   }
@@ -78,12 +84,14 @@ export class MemberFormats {
     this.#asking.add(id);
     const [wasAble, hadPageAccess] = [this.#able.has(id), this.#pageAccess.get(id)];
     try {
-      const { formats = 0, id: found, pageAccess } = await this.#deps.report(address);
+      const { formats = 0, id: found, leases, pageAccess } = await this.#deps.report(address);
       if (found === id && formats >= knownFormats) this.#able.add(id);
       if (found === id) this.#pageAccess.set(id, pageAccess === true);
+      if (found === id) this.#deps.leaseSupport?.set(id, leases === true);
     } catch (error) {
       // Whatever the error, the member is queried again on the next poll.
       if (isUnknownRequest(error)) this.#pageAccess.set(id, false);
+      if (isUnknownRequest(error)) this.#deps.leaseSupport?.set(id, false);
     }
     this.#asking.delete(id);
     const isNews = wasAble !== this.#able.has(id) || hadPageAccess !== this.#pageAccess.get(id);

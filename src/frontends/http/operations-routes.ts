@@ -79,6 +79,7 @@ function readingRoutes(operations: Operations): readonly Route[] {
       return {
         ...status,
         databases: status.databases.filter((name) => sees(identity, name)),
+        leases: status.leases?.filter(({ database }) => sees(identity, database)),
         statements: status.statements.filter(({ database }) => sees(identity, database)),
       };
     }),

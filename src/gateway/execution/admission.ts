@@ -22,7 +22,7 @@ export function tryAdmit(context: ExecutionContext, call: Call): boolean {
     return !connection.writing && conditions.committed && conditions.proven;
   tally.writes = true;
   if (transaction.state.kind !== 'concurrent') return writeAccess.tryTake();
-  connection.checkWrites();
+  writeAccess.checkWrites();
   return true;
 }
 

@@ -64,6 +64,18 @@ export class PageTransaction {
     return this.#lock.isHeld;
   }
 
+  /** Makes later transactions write under this lease, or under none. */
+  joinLease(id: string | undefined): void {
+    this.unlock(true);
+    this.#lock.release();
+    this.#deps.writeAccess.lease = id;
+  }
+
+  /** Takes the write lock away if it was taken under the lease `id`. */
+  leaseEnded(id: string): void {
+    if (this.#deps.writeAccess.lease === id) this.abort(DqliteError.of('leaseEnded'));
+  }
+
   /** Starts a transaction that sees every write acknowledged before this request. */
   *begin(): Steps<ResponseOf<'pinned'>> {
     this.#checkMembers();
@@ -95,6 +107,7 @@ export class PageTransaction {
   *lock(writer: bigint): Steps {
     if (this.#abortedBy !== undefined) throw this.#abortedBy;
     if (this.#writing !== undefined) return;
+    this.#deps.writeAccess.checkWrites();
     if (this.#database.store.refusesWrites) throw DqliteError.of('diskFull');
     if (this.#snapshot.isNewest) yield* this.#lock.untilSettled();
     // Fail before `take`, so that the client keeps its reservation or its place in the queue.
@@ -115,6 +128,7 @@ export class PageTransaction {
   /** Waits for the client's turn to write. See `PageLock`. */
   *queue(waitMs: number, holdMs: number): Steps {
     if (this.#writing !== undefined) return;
+    this.#deps.writeAccess.checkWrites();
     try {
       yield* this.#lock.reserve(waitMs);
       yield* this.#untilHeadCommitted();
@@ -204,8 +218,10 @@ export class PageTransaction {
     const snapshot = this.#snapshot;
     try {
       const { name: version, pageCount } = snapshot;
+      const { isLockedOut, lease } = this.#deps.writeAccess;
+      const isIdle = lease === undefined ? undefined : Number(snapshot.isNewest && !isLockedOut);
       const pages = yield* snapshot.read(changed.length <= maxAttachedPages ? changed : []);
-      return { kind: 'pinned', version, pageCount, invalid, changed, pages };
+      return { kind: 'pinned', version, pageCount, invalid, changed, pages, isIdle };
     } catch (error) {
       // The client never learns of this version, so the next one cannot be described relative to it.
       snapshot.forget();

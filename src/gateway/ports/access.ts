@@ -187,6 +187,13 @@ const needs: {
   unlockPages: 'sql',
   commitPages: 'sql',
   commitOutcome: 'sql',
+  joinLease: 'sql',
+  leaseOf: 'database',
+  // The handlers of these four check the permissions on each database of the claim.
+  claimLease: 'entry',
+  renewLease: 'entry',
+  leaveLease: 'entry',
+  revokeLease: 'entry',
   add: 'cluster',
   join: 'cluster',
   assign: 'cluster',

@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
+import type { Server } from '../../protocol/log.ts';
 import {
   knownArchiveFormat,
   knownFormats,
@@ -10,10 +11,11 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/responses.ts';
 import { roleOfClient } from '../../protocol/roles.ts';
 import type { Change, Transition } from '../../raft/events.ts';
+import { checkNewMember } from '../leases/lease-support.ts';
 import type { Leader } from '../ports/cluster-view.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { waitForPromise } from '../waiting/waits.ts';
+import { resultOf, waitForPromise } from '../waiting/waits.ts';
 
 const noServer = { id: 0n, address: '' };
 
@@ -103,6 +105,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
       formats: knownFormats,
       archiveFormat: knownArchiveFormat,
       pageAccess: true,
+      leases: true,
     });
   });
   yield* session.task.pause((task) => waitForPromise(answer, task), undefined);
@@ -171,10 +174,14 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
 
 /** Submits a membership change to Raft and responds to the client. */
 export function* change(session: Session, wanted: Change): Steps {
-  const { consensus, machine } = session.shared;
+  const { cluster, consensus, machine } = session.shared;
   mustLead(session);
   if (wanted.id === 0n)
     throw DqliteError.of(wanted.kind === 'assign' ? 'serverNotFound' : 'badServerId');
+  if (machine.leases.newest.claims.length > 0) {
+    const added = addedBy(wanted, consensus.latest.configuration.servers);
+    if (added !== undefined) yield* resultOf(session.task, checkNewMember(machine, cluster, added));
+  }
   // Before adding a server, stop splitting large transactions into several log entries. The new
   // server may not support split transactions, and one could otherwise start just as it joins the
   // cluster.
@@ -182,6 +189,16 @@ export function* change(session: Session, wanted: Change): Steps {
   yield* session.task.pause((task) => waitForPromise(consensus.change(wanted), task), undefined);
   session.login.audit('cluster changed', { ...wanted });
   session.reply({ kind: 'empty', unused: 0n });
+}
+
+/** Returns the server that a change would make a member, if any. */
+function addedBy(
+  wanted: Change,
+  members: readonly Server[],
+): Pick<Server, 'address' | 'id'> | undefined {
+  if (wanted.kind !== 'replace') return wanted.kind === 'add' ? wanted : undefined;
+  const former = members.find(({ id }) => id === wanted.id);
+  return former && { id: wanted.by, address: former.address };
 }
 
 /** Tells a follower which entry it must apply before it can serve a read. */

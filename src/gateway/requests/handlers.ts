@@ -33,6 +33,7 @@ import {
 import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
+import * as leaseHandlers from './leases.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
 import * as pageHandlers from './pages.ts';
@@ -80,6 +81,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   checkedDump: unlessWitness(checkedDump),
   load,
   ...pageHandlers,
+  ...leaseHandlers,
   list: unlessWitness(list),
   cluster,
   logs,

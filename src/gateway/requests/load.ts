@@ -59,7 +59,7 @@ function begin(
   pageCount: number,
   digest: PagesDigest | undefined,
 ): NewContent {
-  open.connection.checkWrites();
+  open.checkWrites();
   if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
   const { database } = replicaOf(session, open);
   const { head, store } = database;

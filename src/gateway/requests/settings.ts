@@ -44,7 +44,8 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   tell(session, filename);
 }
 
-function* untilProvenLeader(session: Session): Steps {
+/** @throws DqliteError `notLeader` */
+export function* untilProvenLeader(session: Session): Steps {
   const { leaderProof, machine } = session.shared;
   if (machine.leadershipPending) yield* session.untilReady();
   if (machine.leadingTerm !== undefined && !leaderProof.held()) {

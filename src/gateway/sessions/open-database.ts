@@ -218,6 +218,11 @@ export class OpenDatabase {
     return this.#writeAccess.holdsLock || this.#pages?.holdsLock === true;
   }
 
+  /** @throws DqliteError `mayOnlyRead`, `leased` */
+  checkWrites(): void {
+    this.#writeAccess.checkWrites();
+  }
+
   /** Resets the per-request state. */
   startRequest(): void {
     this.conditions.reset(this.transaction.hasSnapshot);

@@ -4,6 +4,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
+import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
@@ -104,6 +105,9 @@ export class Shared {
   weight = 0n;
   /** When this server last became ready to serve as the leader. */
   leadingSince = Number.NEGATIVE_INFINITY;
+  /** The name of the cluster, once a request has needed it. Some clusters have none. */
+  clusterName: string | undefined;
+  readonly leaseKeeper: LeaseKeeper;
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
   readonly leaderWatch: LeaderWatch;
@@ -136,6 +140,15 @@ export class Shared {
     this.logIn = deps.logIn;
     this.identifyGrant = deps.identifyGrant;
     this.identify = deps.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
+    this.leaseKeeper = new LeaseKeeper({
+      clock,
+      machine: deps.machine,
+      fence: (name, id) => {
+        const replica = deps.machine.replicas.get(name);
+        const writers = replica && this.#databases.get(replica)?.pageWriters.values();
+        for (const writer of [...(writers ?? [])]) writer.leaseEnded(id);
+      },
+    });
     this.leaderProof = new LeaderProof(consensus);
     this.followerReads = new FollowerReads({
       clock,

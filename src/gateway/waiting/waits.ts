@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
+import type { Steps, Task } from './task.ts';
 
 /** Resumes the waiter in the next turn of the event loop. */
 export function waitForTurn(clock: Clock, waiter: Waiter): Wait {
@@ -34,6 +35,16 @@ export function waitForPromise(
     },
   );
   return wait;
+}
+
+/** Pauses the task until `promise` settles, and returns its value. See `waitForPromise`. */
+export function* resultOf<Result>(task: Task, promise: Promise<Result>): Steps<Result> {
+  let result!: Result;
+  const settled = promise.then((value) => {
+    result = value;
+  });
+  yield* task.pause((waiter) => waitForPromise(settled, waiter), 'notLeader');
+  return result;
 }
 
 /** A wait that fails with `error` after `timeoutMs`. A timeout of 0 means no limit. */

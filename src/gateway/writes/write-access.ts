@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { conflictCode } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
+import { textOfName } from '../../protocol/kinds.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection } from '../../sql/engine.ts';
@@ -30,6 +31,8 @@ export interface WriteAccessDependencies {
 
 /** Decides when a session may write to its database. */
 export class WriteAccess {
+  /** The lease under which the session writes. Change it only while the lock is not held. */
+  lease: string | undefined;
   readonly #deps: WriteAccessDependencies;
   readonly #lock: WriteLock;
   #holdsLock = false;
@@ -43,9 +46,31 @@ export class WriteAccess {
     return this.#holdsLock;
   }
 
-  /** True if another session holds the lock. */
+  /** True if another session holds the lock, or if a lease keeps this one from taking it. */
   get isLockedOut(): boolean {
-    return this.#lock.held && !this.#holdsLock;
+    return !this.#holdsLock && (this.#lock.held || this.#leaseHolder()?.id !== this.lease);
+  }
+
+  /**
+   * Checks that the client may write. A transaction that took the lock before a lease was granted
+   * may finish, because the lease's holder waits for it.
+   * @throws DqliteError `mayOnlyRead`, `leased`, `leaseEnded`
+   */
+  checkWrites(): void {
+    this.#deps.connection.checkWrites();
+    if (!this.#holdsLock || this.lease !== undefined) this.#checkLease();
+  }
+
+  #leaseHolder(): { readonly id: string; readonly name: string } | undefined {
+    const { machine, replica } = this.#deps;
+    return machine.leases.newest.holders.get(replica.database.name);
+  }
+
+  #checkLease(): void {
+    const holder = this.#leaseHolder();
+    if (holder?.id === this.lease) return;
+    if (holder === undefined) throw DqliteError.of('leaseEnded');
+    throw DqliteError.refusal('leased', holder.name, textOfName(this.#deps.replica.database.name));
   }
 
   /** True if `take` would return immediately. */
@@ -59,9 +84,9 @@ export class WriteAccess {
    * false, the caller must use `take`.
    */
   tryTake(): boolean {
-    const { connection, machine, replica } = this.#deps;
+    const { machine, replica } = this.#deps;
     if (machine.transferring || machine.refusesWrites || !replica.written) return false;
-    connection.checkWrites();
+    this.checkWrites();
     this.#holdsLock ||= this.#lock.tryTake();
     return this.#holdsLock;
   }
@@ -69,11 +94,12 @@ export class WriteAccess {
   /**
    * Takes the write lock, waiting if necessary. The session holds it until `release`.
    * @param busyTimeoutMs overrides the session's busy timeout
-   * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
+   * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, and the errors of
+   * `checkWrites`
    */
   *take(busyTimeoutMs?: number): Steps {
-    const { connection, machine } = this.#deps;
-    connection.checkWrites();
+    const { machine } = this.#deps;
+    this.checkWrites();
     // During a leadership transfer, wait rather than reject the write, because the next leader may
     // accept it.
     if (!machine.transferring) this.#checkWriteAllowed();
@@ -125,6 +151,7 @@ export class WriteAccess {
         // Fail if the lock has been lost, because publishing could then overwrite what other
         // sessions have written in the meantime.
         if (!this.#holdsLock) throw lockedSnapshot();
+        if (this.lease !== undefined) this.#checkLease();
         const step = steps.next();
         if (step.done === true) return step.value;
         yield* task.pause((waiter) => waitForTurn(clock, waiter), 'notLeader');
@@ -176,7 +203,7 @@ export class WriteAccess {
     const { machine, replica } = this.#deps;
     const { database } = replica;
     const isSame = database.slotOf(1, version) === database.slotOf(1, database.head);
-    if (machine.transferring || !isSame) return false;
+    if (machine.transferring || !isSame || this.isLockedOut) return false;
     this.#holdsLock ||= this.#lock.tryTake();
     return this.#holdsLock;
   }
@@ -187,6 +214,9 @@ export class WriteAccess {
     // Recheck leadership. The previous holder may have released the lock because leadership was
     // lost, and this session may not have been notified yet.
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');
+    if (this.#leaseHolder()?.id === this.lease) return;
+    this.release();
+    this.#checkLease();
   }
 
   /**

@@ -60,6 +60,8 @@ export type Status = {
   readonly scrub: ScrubStatus;
   readonly connections: number;
   readonly databases: readonly string[];
+  /** The leases of `dqlited run --exclusive`. Older releases omit this field. */
+  readonly leases?: readonly LeaseStatus[];
   /**
    * Each thread's longest event loop iteration in the last minute, which is how long clients or
    * peers had to wait.
@@ -87,6 +89,22 @@ export type AsideStatus = {
   /** When the files were set aside, in ISO 8601 format. */
   readonly at: string;
   readonly why: string;
+};
+
+/** The instances of `dqlited run --exclusive` that have claimed a database. */
+export type LeaseStatus = {
+  readonly database: string;
+  /** Undefined if the standbys are waiting for another database. */
+  readonly holder:
+    | {
+        readonly name: string;
+        /** `silent` if it has stopped renewing, and `released` if it has been told to hand over. */
+        readonly state: 'active' | 'silent' | 'released';
+        readonly leaseMs: number;
+      }
+    | undefined;
+  /** In the order in which they take over. */
+  readonly standbys: readonly string[];
 };
 
 /** This server's view of the cluster's archive. */

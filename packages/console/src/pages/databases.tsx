@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import { addressOf } from '../address.ts';
 import type { Database } from '../api.ts';
 import { CreateDatabase, ImportDatabase } from '../components/database-dialogs.tsx';
+import { Leases } from '../components/leases.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, number, time } from '../format.ts';
@@ -126,6 +127,7 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
           )}
         </p>
       )}
+      <Leases status={status} />
     </section>
   );
 }

@@ -1,0 +1,147 @@
+// The requests of `dqlited run --exclusive`. See src/protocol/leases.ts.
+
+import { DqliteError, WireError } from '../../base/errors.ts';
+import { leasesDatabase } from '../../protocol/internal-files.ts';
+import { textOfName } from '../../protocol/kinds.ts';
+import {
+  type Claim,
+  isClaimId,
+  type LeaseState,
+  maxClaimNameLength,
+  maxLeaseMs,
+  minLeaseMs,
+} from '../../protocol/leases.ts';
+import { maxNameBytes, type RequestOf } from '../../protocol/requests.ts';
+import type { StoredClaim } from '../../replica/lease-file.ts';
+import { checkMembers } from '../leases/lease-support.ts';
+import { checkCommitsPages, checkDatabase } from '../ports/access.ts';
+import type { Session } from '../sessions/session.ts';
+import type { Steps } from '../waiting/task.ts';
+import { resultOf } from '../waiting/waits.ts';
+import { untilProvenLeader } from './settings.ts';
+
+export function* claimLease(session: Session, request: RequestOf<'claimLease'>): Steps {
+  const { cluster, consensus, leaseKeeper, machine } = session.shared;
+  const { durationMs, id, name } = request;
+  const claim = { id, name, durationMs, databases: [...new Set(request.databases)] };
+  checkClaim(session, claim);
+  yield* untilProvenLeader(session);
+  const members = consensus.latest.configuration.servers;
+  yield* resultOf(session.task, checkMembers(machine, cluster, members));
+  const clusterName = yield* begin(session, request);
+  const known = claimOf(session, id);
+  // A lease from before a restore or a recovery keeps other writers out until it expires, but its
+  // holder has cached another history.
+  const isObsolete =
+    known !== undefined && known.state !== 'standby' && known.cluster !== clusterName;
+  if (isObsolete) return yield* tell(session, 'none');
+  leaseKeeper.claim(
+    claim,
+    clusterName,
+    members.map((member) => String(member.id)),
+  );
+  const stored = leaseKeeper.find(id);
+  if (stored === undefined) return yield* tell(session, 'none');
+  const { holders } = machine.leases.newest;
+  const holder = stored.databases.map((database) => holders.get(database)).find(Boolean);
+  const isDraining =
+    stored.state === 'held' && stored.databases.some((one) => isWritten(session, one));
+  yield* tell(session, isDraining ? 'draining' : stored.state, holder);
+}
+
+export function* renewLease(session: Session, request: RequestOf<'renewLease'>): Steps {
+  const clusterName = yield* begin(session, request);
+  const claim = claimOf(session, request.id);
+  if (claim?.cluster !== clusterName || claim.state === 'standby')
+    return yield* tell(session, 'none');
+  session.shared.leaseKeeper.renew(claim);
+  yield* tell(session, claim.state, claim);
+}
+
+export function* leaveLease(session: Session, request: RequestOf<'leaveLease'>): Steps {
+  yield* begin(session, request);
+  const claim = claimOf(session, request.id);
+  if (claim !== undefined) session.shared.leaseKeeper.leave(claim);
+  yield* tell(session, 'none');
+}
+
+export function* leaseOf(session: Session, request: RequestOf<'leaseOf'>): Steps {
+  yield* begin(session, request);
+  const holder = session.shared.machine.leases.newest.holders.get(request.filename);
+  yield* tell(session, holder?.state ?? 'none', holder);
+}
+
+export function* revokeLease(session: Session, request: RequestOf<'revokeLease'>): Steps {
+  yield* begin(session, request);
+  const claim = claimOf(session, request.id);
+  if (claim === undefined || claim.state === 'standby') return yield* tell(session, 'none');
+  session.shared.leaseKeeper.revoke(claim);
+  if (claim.state === 'held') {
+    const databases = claim.databases.map(textOfName);
+    session.login.audit('cluster changed', { kind: 'release', databases, holder: claim.name });
+  }
+  yield* tell(session, 'revoked', claim);
+}
+
+export function* joinLease(session: Session, { database, id }: RequestOf<'joinLease'>): Steps {
+  const clusterName = yield* begin(session, { format: 0n });
+  const open = session.database(database);
+  const isObsolete = (claimOf(session, id)?.cluster ?? clusterName) !== clusterName;
+  // A client whose lease is obsolete gets an id that no claim has, so that its writes are refused.
+  open.pages.joinLease(id === '' ? undefined : isObsolete ? 'obsolete' : id);
+  session.reply({ kind: 'empty', unused: 0n });
+}
+
+/** Confirms that this server is the leader, and returns the name of the cluster. */
+function* begin(session: Session, { format }: { readonly format: bigint }): Steps<string> {
+  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  const { shared, task } = session;
+  shared.clusterName ??= (yield* resultOf(task, shared.cluster.report(undefined))).cluster;
+  yield* untilProvenLeader(session);
+  return shared.clusterName ?? '';
+}
+
+/** Responds once the state of the leases that the response reveals is committed. */
+function* tell(session: Session, state: LeaseState, holder?: StoredClaim): Steps {
+  const replica = session.shared.machine.replicas.get(leasesDatabase);
+  if (replica !== undefined && replica.database.speculativeCount > 0) {
+    const version = replica.database.headVersion;
+    yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
+  }
+  session.reply({ kind: 'lease', state, id: holder?.id ?? '', holder: holder?.name ?? '' });
+}
+
+/** Returns the claim with this id, provided that the client could have made it. */
+function claimOf({ identity, shared }: Session, id: string): StoredClaim | undefined {
+  const claim = shared.leaseKeeper.find(id);
+  for (const database of claim?.databases ?? []) checkCommitsPages(identity, database);
+  return claim;
+}
+
+function checkClaim({ identity, shared }: Session, claim: Claim): void {
+  const { databases, durationMs, id, name } = claim;
+  const isValid =
+    isClaimId(id) &&
+    /^[ -~]+$/.test(name) &&
+    name.length <= maxClaimNameLength &&
+    durationMs >= minLeaseMs &&
+    durationMs <= maxLeaseMs &&
+    databases.length > 0;
+  if (!isValid) throw new WireError('a claim to a lease is malformed');
+  for (const database of databases) {
+    if (database === '' || database === ':memory:') throw DqliteError.of('badDatabaseName');
+    if (database.length > maxNameBytes) throw DqliteError.of('databaseNameTooLong');
+    if (shared.machine.settings.isReserved(database)) throw DqliteError.of('reservedDatabaseName');
+    checkDatabase(identity, database);
+    checkCommitsPages(identity, database);
+  }
+}
+
+/** Returns true if a transaction is writing to the database, may be about to, or is not committed yet. */
+function isWritten({ shared }: Session, name: string): boolean {
+  const replica = shared.machine.replicas.get(name);
+  if (replica === undefined) return false;
+  const { speculativeCount, writer } = replica.database;
+  const { held, waiting } = shared.databaseOf(replica).locks.lock;
+  return held || waiting > 0 || writer !== undefined || speculativeCount > 0;
+}

@@ -1,0 +1,72 @@
+// Reads and builds the table of an internal database whose columns are all text.
+
+import { pageBytes } from '../protocol/commands.ts';
+import { afterVarint, type ReadPage, visitRecords } from '../vfs/table-cells.ts';
+import {
+  type Child,
+  firstPage,
+  type InternalTable,
+  leafCell,
+  parentsOf,
+  rootPage,
+  withCells,
+} from './table-file.ts';
+
+/** The values of a row, decoded as Latin-1. A row must fit in a page. */
+export type TextRow = readonly string[];
+
+export function readTextRows(read: ReadPage): TextRow[] {
+  const rows: TextRow[] = [];
+  visitRecords(read, rootPage, (page, record) => void rows.push(textsOf(page, record)));
+  return rows;
+}
+
+/** Builds all pages of a file that contains these rows. */
+export function pagesOfTextRows(table: InternalTable, rows: readonly TextRow[]): Buffer[] {
+  const belowRoot: Buffer[] = [];
+  let level = leavesOf(rows);
+  while (level.length > 1) {
+    const firstNumber = rootPage + 1 + belowRoot.length;
+    for (const { page } of level) belowRoot.push(page);
+    level = parentsOf(level, firstNumber);
+  }
+  const roots = level.map(({ page }) => page);
+  return [firstPage(table, rootPage + belowRoot.length), ...roots, ...belowRoot];
+}
+
+/** Returns a record's leading TEXT columns. */
+function textsOf(page: Buffer, record: number): string[] {
+  const texts: string[] = [];
+  const headerEnd = record + (page[record] ?? 0);
+  for (let at = record + 1, start = headerEnd; at < headerEnd; ) {
+    let type = 0;
+    for (const end = afterVarint(page, at); at < end; at++) {
+      type = type * 128 + ((page[at] ?? 0) & 0x7f);
+    }
+    if (type < 13 || type % 2 === 0) break;
+    const end = start + (type - 13) / 2;
+    texts.push(page.toString('latin1', start, end));
+    start = end;
+  }
+  return texts;
+}
+
+/** Builds the leaf pages. Even an empty table has one. */
+function leavesOf(rows: readonly TextRow[]): Child[] {
+  const leaves: Child[] = [];
+  let cells: Buffer[] = [];
+  let usedBytes = 8;
+  const endLeaf = (lastRowid: number): void => {
+    leaves.push({ page: withCells(Buffer.alloc(pageBytes), 0, cells), lastRowid });
+    cells = [];
+    usedBytes = 8;
+  };
+  for (const [before, row] of rows.entries()) {
+    const cell = leafCell(before + 1, row);
+    if (usedBytes + 2 + cell.length > pageBytes) endLeaf(before);
+    cells.push(cell);
+    usedBytes += 2 + cell.length;
+  }
+  endLeaf(rows.length);
+  return leaves;
+}
