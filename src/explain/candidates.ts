@@ -19,6 +19,12 @@ export interface Candidates {
 /** Longer expressions are not considered for an index. */
 const MAX_EXPRESSION_TOKENS = 40;
 
+/**
+ * Unlikely terms are tried only to fill up this number. The search takes time for each, and an ORM
+ * lists every column of every table.
+ */
+const MIN_TERMS = 12;
+
 /** With these arguments, a date function is rejected in an index, but only once there is a row. */
 const volatileArguments = ['now', 'localtime', 'utc', 'subsec', 'subsecond'];
 
@@ -33,35 +39,38 @@ export function candidatesOf(
 ): Candidates {
   const reader = new TermReader(table, withoutQualifiers(text), spell);
   const { tokens } = reader;
-  const found: Term[] = table.foreignKeys.map((name) => ({ text: name }));
-  const lists: Term[][] = found.length > 1 ? [[...found]] : [];
+  const likely: Term[] = table.foreignKeys.map((name) => ({ text: name }));
+  const unlikely: Term[] = [];
+  const lists: Term[][] = likely.length > 1 ? [[...likely]] : [];
   const extremes: string[] = [];
-  const collations = new Set<string>();
   const sorted = [table.leadingKey, ...table.indexes.map(({ terms }) => terms[0]?.text)];
   for (const [at, { word }] of tokens.entries()) {
     const column = reader.columnAt(at);
-    if (column !== undefined) found.push({ text: column });
-    const expression = reader.expressionAt(at);
-    if (expression !== undefined) found.push(expression.term);
-    if (word === 'BY' || word === 'DISTINCT') lists.push(reader.listAt(at + 1));
-    if (word === 'LIKE') collations.add('NOCASE');
-    if (word === 'COLLATE') collations.add(tokens[at + 1]?.name?.toUpperCase() ?? '');
-    // These two refer to columns without naming them.
-    if (word === 'NATURAL' || (word === 'BY' && tokens[at + 1]?.kind === 'number')) {
-      found.push(...table.columns.map((name) => ({ text: name })));
+    if (column !== undefined) {
+      (reader.isOnlyListed(at) ? unlikely : likely).push({ text: column });
+      likely.push(...reader.collationsNear(at).map((collation) => ({ text: column, collation })));
     }
+    const expression = reader.expressionAt(at);
+    if (expression !== undefined) likely.push(expression.term);
+    if (word === 'BY' || word === 'DISTINCT') lists.push(reader.listAt(at + 1));
+    if (word === 'BY')
+      likely.push(
+        ...(lists.at(-1) ?? []).map(({ text, isExpression }) => ({
+          text,
+          ...(isExpression && { isExpression }),
+        })),
+      );
     if ((word === 'MIN' || word === 'MAX') && tokens[at + 3]?.word === ')') {
       const argument = reader.columnAt(at + 2);
       if (argument !== undefined && !sorted.includes(argument)) extremes.push(argument);
     }
   }
-  const plain = distinct(found);
-  const collated = [...collations].flatMap((collation) =>
-    plain.map((term) => ({ ...term, collation })),
-  );
+  // A statement can use a column without naming it, as through `*` or a natural join.
+  unlikely.push(...table.columns.map((name) => ({ text: name })));
+  const count = Math.max(distinct(likely).length, MIN_TERMS);
   return {
     table,
-    terms: [...plain, ...collated],
+    terms: distinct([...likely, ...unlikely]).slice(0, count),
     lists: distinct(lists.filter((list) => list.length > 0)),
     extremes,
   };
@@ -86,11 +95,14 @@ class TermReader {
   readonly tokens: readonly Token[];
   readonly #columns: ReadonlyMap<string | undefined, string>;
   readonly #spell: (name: string) => string;
+  /** How often each name occurs. */
+  readonly #counts = new Map<string | undefined, number>();
 
   constructor({ columns }: Table, tokens: readonly Token[], spell: (name: string) => string) {
     this.tokens = tokens;
     this.#columns = new Map(columns.map((name) => [folded(name), name]));
     this.#spell = spell;
+    for (const { name } of tokens) this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
   }
 
   columnAt(at: number): string | undefined {
@@ -117,12 +129,10 @@ class TermReader {
   listAt(start: number): Term[] {
     const terms: Term[] = [];
     for (let at = start; ; at++) {
-      const column = this.columnAt(at);
-      const found =
-        this.expressionAt(at) ??
-        (column === undefined ? undefined : { term: { text: column }, end: at + 1 });
+      const source = this.#resultColumnFor(at);
+      const found = this.#termAt(source ?? at);
       if (found === undefined) return terms;
-      at = found.end;
+      at = source === undefined ? found.end : at + 1;
       const isCollated = this.#wordAt(at) === 'COLLATE';
       const collation = isCollated ? this.tokens[at + 1]?.name?.toUpperCase() : undefined;
       if (isCollated) at += 2;
@@ -134,6 +144,51 @@ class TermReader {
       if (this.#wordAt(at) === 'ORDER' && this.#wordAt(start - 2) === 'PARTITION') at++;
       else if (this.#wordAt(at) !== ',') return terms;
     }
+  }
+
+  /** Returns true if a column seems to be no more than an item in a list, such as a result. */
+  isOnlyListed(at: number): boolean {
+    const [before = '', after = ''] = [this.#wordAt(at - 1), this.#wordAt(at + 1)];
+    if (![',', 'SELECT'].includes(before) || ![',', 'AS', 'FROM'].includes(after)) return false;
+    const alias = after === 'AS' ? this.tokens[at + 2]?.name : undefined;
+    return alias === undefined || alias === this.tokens[at]?.name || this.#counts.get(alias) === 1;
+  }
+
+  /** Returns the collations under which a column may be compared, on either side of an operator. */
+  collationsNear(at: number): string[] {
+    const near = this.tokens.slice(Math.max(0, at - 4), at + 6);
+    const named = near.flatMap(({ name }, i) =>
+      near[i - 1]?.word === 'COLLATE' ? (name?.toUpperCase() ?? []) : [],
+    );
+    return this.#wordAt(at + 1) === 'LIKE' ? ['NOCASE', ...named] : named;
+  }
+
+  #termAt(at: number): Found | undefined {
+    const text = this.columnAt(at);
+    return (
+      this.expressionAt(at) ?? (text === undefined ? undefined : { term: { text }, end: at + 1 })
+    );
+  }
+
+  /** If a sort term is the number or the alias of a result column, returns where that begins. */
+  #resultColumnFor(at: number): number | undefined {
+    const { kind, name, text } = this.tokens[at] ?? {};
+    if (kind !== 'number' && (name === undefined || this.#termAt(at) !== undefined))
+      return undefined;
+    // Walk back to the SELECT, and note the commas and the alias on the way.
+    let starts: number[] = [];
+    let aliasAt = -1;
+    for (let i = at - 1, depth = 0; i >= 0 && depth >= 0; i--) {
+      const word = this.#wordAt(i);
+      depth += Number(word === ')') - Number(word === '(');
+      if (depth !== 0) continue;
+      if (word === 'FROM') [starts, aliasAt] = [[], -1];
+      if (word === 'AS' && this.tokens[i + 1]?.name === name) aliasAt = i;
+      if (word === ',' || word === 'SELECT') starts.push(i + 1);
+      if (word !== 'SELECT') continue;
+      return kind === 'number' ? starts.at(-Number(text)) : starts.find((one) => one < aliasAt);
+    }
+    return undefined;
   }
 
   #callAt(start: number): Found | undefined {

@@ -33,13 +33,16 @@ export function explain(engine: Engine, schema: Schema, text: string): Explanati
   const objects = objectsFor(tokens, schema, keyword !== 'SELECT');
   // The plan of an insert lists a scan of each child table, which runs only while a foreign key is
   // violated. An index would not speed it up.
-  const onlyInserts = keyword === 'INSERT' && tokens[2]?.word !== 'REPLACE';
+  const replaces = tokens.some(
+    ({ word }, at) => word === 'REPLACE' && tokens[at + 1]?.word === 'INTO',
+  );
+  const onlyInserts = keyword === 'INSERT' && !replaces;
   const copy = new SchemaCopy(engine, { ...schema, objects }, !onlyInserts);
   const plan = planOf(copy, sql);
   if (plan.length === 0) return { ...nothing, summary: 'The statement searches no table.' };
   const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
   const allTokens = [...tokens, ...bodies.flatMap((object) => tokensOf(object.sql))];
-  const tables = copy.tables();
+  const tables = copy.tablesOf(sql);
   const candidates = tables.map((table) =>
     candidatesOf(table, allTokens, (name) => copy.spelled(name)),
   );

@@ -5,6 +5,7 @@ import type { Index } from './schema-copy.ts';
 export interface KnownIndex extends Index {
   readonly name: string;
   readonly isPartial?: boolean;
+  readonly isPrimary?: boolean;
   /** The columns whose min() or max() this index finds directly if they come next in it. */
   readonly extremes?: readonly string[];
 }
@@ -39,9 +40,16 @@ export function costOf(plan: readonly PlanStep[], indexes: readonly KnownIndex[]
   for (const detail of detailsOf(plan)) {
     if (detail.startsWith('USE TEMP B-TREE')) sorts += / OF ORDER BY$/.test(detail) ? 0.5 : 1;
     const isLoop = /^(SCAN|SEARCH) /.test(detail);
-    if (!isLoop || / VIRTUAL TABLE INDEX |^SCAN (\d+ )?CONSTANT ROWS?$/.test(detail)) continue;
+    if (!isLoop || / VIRTUAL TABLE INDEX |^SCAN (CONSTANT ROW|\d+-ROW VALUES CLAUSE)$/.test(detail))
+      continue;
     const line = `${detail.replace(/ LEFT-JOIN$/, '')} `;
-    const index = indexes.find(({ name }) => line.includes(` INDEX ${name} `));
+    const index =
+      indexes.find(({ name }) => line.includes(` INDEX ${name} `)) ??
+      // The key of a WITHOUT ROWID table is not named, and the table only by its alias.
+      indexes.find(
+        ({ isPrimary, terms }) =>
+          isPrimary && line.includes(` USING PRIMARY KEY (${terms[0]?.text}=`),
+      );
     const terms = / USING .*? \((.*\?\)?)\) $/s.exec(line)?.[1]?.split(' AND ') ?? [];
     const equalities = terms.filter((term) => term.endsWith('=?')).length;
     if (index !== undefined) uses.push({ index, equalities });

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { SqliteConnection } from '../sql/connection.ts';
 import type { Engine } from '../sql/engine.ts';
-import { quotedName, runOwn, type SqlValue } from '../sql/own-sql.ts';
+import { ownRows, quotedName, runOwn, type SqlValue } from '../sql/own-sql.ts';
 import { scratchDatabase } from '../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
 import type { Schema } from './schema.ts';
@@ -26,6 +26,7 @@ export interface Index {
 export interface ExistingIndex extends Index {
   readonly name: string;
   readonly isPartial: boolean;
+  readonly isPrimary: boolean;
 }
 
 /** An ordinary table, which can have indexes. */
@@ -111,20 +112,29 @@ export class SchemaCopy {
     return [...plan, ...programs.filter(({ steps }) => steps.length > 0)];
   }
 
-  tables(): Table[] {
+  /** Returns the ordinary tables that a statement or its triggers open. */
+  tablesOf(sql: string): Table[] {
+    const rootPages = new Set<SqlValue | undefined>();
+    ownRows(this.#connection, `EXPLAIN ${sql}`, [], ([, opcode, , rootPage]) => {
+      if (['OpenRead', 'OpenWrite', 'ReopenIdx'].includes(String(opcode))) rootPages.add(rootPage);
+    });
     const names = this.#column(
-      "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name",
+      `SELECT name FROM pragma_table_list
+       WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite!_%' ESCAPE '!'
+         AND name COLLATE NOCASE IN (SELECT tbl_name FROM sqlite_schema WHERE rootpage IN (${[...rootPages].join()}))
+       ORDER BY name`,
     );
     return names.map((name) => ({
       name,
       columns: this.#column('SELECT name FROM pragma_table_xinfo(?)', name),
       foreignKeys: this.#column('SELECT "from" FROM pragma_foreign_key_list(?)', name),
       leadingKey: this.#column('SELECT name FROM pragma_table_xinfo(?) WHERE pk = 1', name)[0],
-      indexes: this.#run('SELECT name, partial FROM pragma_index_list(?)', name).map(
-        ([index, partial]) => ({
+      indexes: this.#run('SELECT name, partial, origin FROM pragma_index_list(?)', name).map(
+        ([index, partial, origin]) => ({
           name: String(index),
           table: name,
           isPartial: partial === 1n,
+          isPrimary: origin === 'pk',
           terms: this.#termsOf(String(index)),
         }),
       ),

@@ -45,7 +45,7 @@ export async function readSchema(query: Query): Promise<Schema> {
 /**
  * Returns the objects that a statement may depend on, so that the cost of explaining it does not
  * grow with the rest of the schema. Anything whose name occurs counts, which errs toward too many.
- * @param writes whether triggers and the children of foreign keys matter
+ * @param writes whether triggers and foreign keys matter
  */
 export function objectsFor(
   statement: readonly Token[],
@@ -70,7 +70,10 @@ export function objectsFor(
     for (const object of byName.get(name ?? '') ?? []) {
       if (found.has(object)) continue;
       found.add(object);
-      for (const token of tokensOf(object.sql)) names.add(token.name);
+      const tokens = tokensOf(object.sql);
+      for (const [at, token] of tokens.entries()) {
+        if (writes || tokens[at - 1]?.word !== 'REFERENCES') names.add(token.name);
+      }
       // Only its virtual table marks a shadow table as one, which must not be given an index.
       if (object.type === 'table') names.add(folded(object.name).replace(/_[^_]*$/, ''));
     }

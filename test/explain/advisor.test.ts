@@ -1,9 +1,12 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
+import { candidatesOf } from '../../src/explain/candidates.ts';
 import { explain } from '../../src/explain/explain.ts';
 import { type Explanation, planLines } from '../../src/explain/explanation.ts';
 import { readSchema, type Schema } from '../../src/explain/schema.ts';
+import { SchemaCopy } from '../../src/explain/schema-copy.ts';
+import { tokensOf } from '../../src/explain/tokens.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -74,7 +77,7 @@ function expertOn(sql: string): string {
 }
 
 t.test('the suggestions remove every scan of a statement that selects few rows', (t) => {
-  const readsAll = /GROUP BY|DISTINCT|OVER|NOT EXISTS|orders ORDER BY|products ORDER BY/;
+  const readsAll = /GROUP BY|DISTINCT|OVER|NOT EXISTS|orders"? ORDER BY|products ORDER BY/;
   for (const sql of needyStatements.filter((one) => !readsAll.test(one))) {
     t.equal(workOf(shop.path, sql, creates(explain(engine, shop.schema, sql))).wasted, 0, sql);
   }
@@ -189,6 +192,16 @@ t.test('virtual tables and the functions that servers add are planned', async (t
     () => explain(engine, { objects: [table], statistics: [] }, 'SELECT * FROM t'),
     /t cannot be used: no such collation sequence: own/,
   );
+});
+
+t.test('the search does not grow with the columns that an ORM lists', async (t) => {
+  const columns = Array.from({ length: 200 }, (_, i) => `c${i}`);
+  const { schema } = await databaseOf(`CREATE TABLE wide (${columns.join()})`);
+  const sql = `SELECT ${columns.map((name) => `w.${name} AS wide_${name}`).join()} FROM wide w
+    WHERE w.c150 = ? ORDER BY wide_c160`;
+  const [table] = new SchemaCopy(engine, schema, true).tablesOf(sql);
+  t.ok(table && candidatesOf(table, tokensOf(sql), String).terms.length <= 12);
+  t.match(creates(explain(engine, schema, sql)), / ON wide \(c150, c160\);$/);
 });
 
 t.test('no index is suggested that would fail on rows', (t) => {

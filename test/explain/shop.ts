@@ -70,6 +70,9 @@ SELECT country, city, count(*) FROM customers GROUP BY country, city
 SELECT DISTINCT country FROM customers
 SELECT * FROM reviews WHERE product_id = 7 ORDER BY rating DESC
 SELECT * FROM order_items WHERE product_id = 7
+SELECT * FROM order_items WHERE order_id = 7 ORDER BY quantity
+SELECT status AS state, total AS amount FROM orders ORDER BY state, amount DESC LIMIT 5
+SELECT "orders"."id", "orders"."coupon", "orders"."total" FROM "orders" ORDER BY 2 ASC, 3 DESC LIMIT 5
 SELECT * FROM jobs WHERE queue = 'q1' AND done = 1 ORDER BY priority DESC, run_at LIMIT 1
 SELECT * FROM orders WHERE (created_at, id) > (1990, 5) ORDER BY created_at, id LIMIT 20
 SELECT o.* FROM customers c JOIN orders o ON o.customer_id = c.id WHERE c.email = 'e7'
