@@ -53,6 +53,7 @@ const gateway = new Gateway({
     findLeader: async () => undefined,
     memberLogs: async () => [],
     backupSnapshot: async () => ({ state: 'refused' }),
+    archiveHeartbeat: async () => true,
     feedPiece: () => Promise.reject(new Error('this server has no feeds')),
     newestEntry: async () => machine.newestEntry,
     report: plainReport,

@@ -190,6 +190,7 @@ const frequentFiles = [
   'archive/deaths',
   'archive/operator',
   'archive/planted-bugs',
+  'archive/resting',
   'archive/timelines',
   'archive/large-copies',
   'docs/commands',

@@ -1,5 +1,7 @@
 import type { Index, Instant } from '../base/ids.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
+import { guardedStore } from './guarded-store.ts';
+import type { Heartbeat } from './heartbeat.ts';
 import type { ArchiveHealth } from './holder.ts';
 import type { CollectorPace } from './log-collector.ts';
 import { numberOf, type TimelineName } from './names.ts';
@@ -65,6 +67,10 @@ function outsiderProblem(address: string): string {
   return `${address} is writing to the archive but is not a member of this cluster: stop it, along with any other server that was left out of a recovery`;
 }
 
+function restingProblem(address: string, remainingMs: number): string {
+  return `${address} wrote the archive for another cluster, or before a recovery, and may only be idle: if it has stopped, archiving resumes in ${Math.ceil(remainingMs / 1000)} s`;
+}
+
 /**
  * Keeps a cluster's archive up to date. Every server runs this class, but only the holder of the
  * lease writes (see writer-lease.ts). tenure-plan.ts chooses the timeline, and writing-tenure.ts
@@ -92,15 +98,18 @@ export class ArchiveWriter {
   #knownCreatedMs: number | undefined;
   /** Set when this server lacks the next entries, and should let one that has them take over. */
   #mustYield = false;
+  /** The renewal that is under way. */
+  #renewal: Promise<void> | undefined;
 
   /** Starts the background tasks, which run until `stop` is called. */
   constructor(deps: ArchiveWriterDependencies) {
     const { clock, intervalMs, wallClockMs } = deps;
     this.#requests = new SnapshotRequests(clock);
     this.#knownCreatedMs = deps.knownCreatedMs;
-    this.#deps = deps;
     this.#lease = new WriterLease(deps);
-    this.#planner = new TenurePlanner(deps);
+    const store = guardedStore(deps.archive.store, () => this.#endRest());
+    this.#deps = { ...deps, archive: deps.archive.through(store) };
+    this.#planner = new TenurePlanner(this.#deps);
     this.#firstOffsetMs = wallClockMs() - clock.now();
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, longestStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
@@ -110,7 +119,7 @@ export class ArchiveWriter {
     // These are separate tasks, because each may block on the store for a long time and must not
     // delay the others.
     this.#storing = repeat(readingMs, () => this.#store());
-    this.#renewing = repeat(renewalMs, () => this.#renew());
+    this.#renewing = repeat(renewalMs, () => this.#renewOnce());
     this.#collecting = repeat(pauseMs, () => this.#collect());
     this.#works = [
       this.#storing,
@@ -134,10 +143,14 @@ export class ArchiveWriter {
       holder,
       isCopy,
       outsider,
+      restingRival: resting,
       assumedReachableUntil: vouchedUntil,
     } = this.#lease;
     const proof = this.#ownProof();
-    const rival = hasTwin ? twinProblem : outsider && outsiderProblem(outsider.address);
+    const rival = hasTwin
+      ? twinProblem
+      : ((outsider && outsiderProblem(outsider.address)) ??
+        (resting && restingProblem(resting.address, resting.remainingMs)));
     const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
       writer: holder?.released === false ? holder.address : undefined,
@@ -156,6 +169,11 @@ export class ArchiveWriter {
     };
   }
 
+  /** Receives the writer's heartbeat. Returns true if that writer may rest, as far as this server goes. */
+  hear(heartbeat: Heartbeat): boolean {
+    return this.#lease.hear(heartbeat);
+  }
+
   /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */
   snapshot({ acknowledges, id }: SnapshotRequest): SnapshotProgress | undefined {
     const { health, held, holder } = this.#lease;
@@ -166,6 +184,7 @@ export class ArchiveWriter {
     const tenure = this.#tenure();
     // Restores and `backup list` learn from the lease object how far the archive reaches.
     if (isDone && holder?.end?.timeline === tenure?.plan.timeline.name) {
+      this.#lease.wake();
       this.#renewing.runSoon();
       return { state: 'done' };
     }
@@ -182,6 +201,7 @@ export class ArchiveWriter {
     this.#tenure()?.endSnapshots();
     // Do not wait for snapshots and digests, which may be slow and must not delay the final flush.
     await Promise.all([this.#collecting, this.#storing, this.#renewing].map((work) => work.stop()));
+    await this.#endRest();
     await this.#tenure()?.confirm();
     await this.#tenure()?.collect(true);
     await this.#store();
@@ -194,6 +214,26 @@ export class ArchiveWriter {
     const { isCopy, outsider, proof } = this.#lease;
     if (isCopy) return undefined;
     return outsider ? outsider.ownProof : (this.#tenure()?.proof ?? proof);
+  }
+
+  /**
+   * Precedes every request to the store, other than those for the lease. During a rest, another
+   * cluster may have taken over, or the archive may have been replaced.
+   */
+  async #endRest(): Promise<void> {
+    const { leaseNumber } = this.#lease;
+    while (this.#lease.isResting) {
+      this.#lease.wake();
+      await this.#renewOnce();
+      if (leaseNumber !== this.#lease.leaseNumber) throw new Error('the lease has ended');
+    }
+  }
+
+  #renewOnce(): Promise<void> {
+    this.#renewal ??= this.#renew().finally(() => {
+      this.#renewal = undefined;
+    });
+    return this.#renewal;
   }
 
   async #renew(): Promise<void> {
@@ -287,6 +327,10 @@ export class ArchiveWriter {
     if (this.#tenure() === undefined && !this.#mustYield) await this.#beginTenure();
     await this.#tenure()?.collect(this.#requests.isWaitingForLog);
     this.#storing.runSoon();
+    // Restores rely on an idle lease, so withdraw it even if the new entries are not yet due for upload.
+    const { end, idleUntilMs } = this.#lease.holder ?? {};
+    const hasNewEntries = (this.#tenure()?.commitIndex ?? 0) > (end?.index ?? 0);
+    if (idleUntilMs !== undefined && hasNewEntries) this.#renewing.runSoon();
   }
 
   async #beginTenure(): Promise<void> {
@@ -336,12 +380,14 @@ export class ArchiveWriter {
 
   async #applicant(): Promise<Applicant> {
     const { clock, source } = this.#deps;
-    const { knownAt, lacksSpace, leads, members, others, role } = await source.read(0 as Index, 0);
+    const log = await source.read(0 as Index, 0);
+    const { commitIndex, knownAt, lacksSpace, leads, others, role } = log;
     const hasData = role !== undefined && role !== 'spare';
     const keepsUp = leads || !lacksSpace;
     const canWrite = hasData && keepsUp && clock.now() - knownAt < staleMs;
     this.#lease.proof = this.#tenure()?.proof ?? this.#lease.proof;
     const mayLeaveGap = () => this.#planner.mayLeaveGap();
-    return { canWrite, leads, alone: others === 0, members: members.map(String), mayLeaveGap };
+    const members = log.members.map(String);
+    return { canWrite, leads, alone: others === 0, members, commitIndex, mayLeaveGap };
   }
 }

@@ -24,6 +24,11 @@ export class Archive {
     return this.#key !== undefined;
   }
 
+  /** Returns the same archive, accessed through another view of its store. */
+  through(store: ObjectStore): Archive {
+    return new Archive(store, this.cluster, this.#key);
+  }
+
   /** Returns true if there is nothing that a restore could start from. */
   async isEmpty(): Promise<boolean> {
     for (const timeline of [this.timeline(firstTimeline), ...(await this.laterTimelines())]) {

@@ -62,6 +62,16 @@ export interface Holder {
   /** The current name of the writer's cluster. Releases before 0.4.0 omit this and `health`. */
   readonly cluster?: string | undefined;
   readonly health?: ArchiveHealth;
+  /**
+   * Set if the writer may leave the object unchanged for this long (see lease-rest.ts). Releases
+   * before 0.4.0 neither set nor respect it.
+   */
+  readonly restMs?: number | undefined;
+  /**
+   * Set if the whole log was archived at `completeMs`. The writer renews the lease by this time, or
+   * as soon as there is a new write, unless it fails first.
+   */
+  readonly idleUntilMs?: number | undefined;
 }
 
 /**

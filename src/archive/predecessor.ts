@@ -2,9 +2,9 @@ import { Archive } from './archive.ts';
 import { holderOf } from './holder.ts';
 import { firstTimeline } from './names.ts';
 import { firstWriteMs } from './periods.ts';
-import type { LeaseDependencies } from './writer-lease.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
-/** A running cluster has advanced its archive within this time. */
+/** A running cluster has advanced its archive within this time, unless its writer is resting. */
 const silenceMs = 15_000;
 
 /**
@@ -14,10 +14,11 @@ const silenceMs = 15_000;
  * @param createdMs when this cluster's archive was created
  */
 export async function findPredecessor(
-  { archive, self, wallClockMs }: LeaseDependencies,
+  { archive, otherAddresses, self, wallClockMs }: ArchiveWriterDependencies,
   createdMs: number,
 ): Promise<string | undefined> {
   const timeline = archive.timeline(firstTimeline);
+  const addresses = [self.address, ...(await otherAddresses())];
   let latest: { readonly name: string; readonly endMs: number } | undefined;
   for await (const directory of archive.store.list('')) {
     const name = directory.slice(0, -1);
@@ -27,9 +28,9 @@ export async function findPredecessor(
       () => undefined,
     );
     if (holder === undefined) continue;
-    const { address, completeMs: endMs = 0, released } = holder;
-    const hasStopped =
-      released || address === self.address || wallClockMs() - (endMs || createdMs) > silenceMs;
+    const { address, completeMs: endMs = 0, released, restMs = 0 } = holder;
+    const isSilent = wallClockMs() - (endMs || createdMs) > silenceMs + restMs;
+    const hasStopped = released || addresses.includes(address) || isSilent;
     if (hasStopped && endMs < createdMs && endMs >= (latest?.endMs ?? 0)) latest = { name, endMs };
   }
   if (latest === undefined || !(await timeline.hasFirstEntry())) return undefined;

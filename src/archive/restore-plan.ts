@@ -11,6 +11,8 @@ import { type UnfinishedTimeline, unfinishedAfter } from './unfinished-timeline.
 /** How long a restore waits for the archive to catch up with a very recent target time. */
 export const catchUpTimeoutMs = 10_000;
 const retryMs = 500;
+/** An idle writer withdraws its lease's `idleUntilMs` within this time after a write. */
+const wakeMs = 5000;
 /**
  * The longest time span of one archived log object (piece). A piece is named after the time of its
  * last transaction, but one that was merged from smaller pieces may also hold transactions from
@@ -49,6 +51,8 @@ export interface Extent {
   readonly index: Index;
   /** The timeline contained every write acknowledged before this time. */
   readonly completeMs: number;
+  /** The cluster was idle at `completeMs`, and its writer knew of no write before this time. */
+  readonly idleUntilMs?: number | undefined;
   /**
    * Whether a later timeline took over at this point. Objects beyond it, such as those that a writer
    * leaves when a share is remounted under it, are then no evidence of a loss.
@@ -83,6 +87,11 @@ export interface RestorePlan {
   readonly damagedIds?: readonly string[];
   /** Set if the target is the newest state, and that is in a timeline that cannot be restored. */
   readonly unfinished?: UnfinishedTimeline | undefined;
+  /**
+   * Set if the archive was last confirmed to be complete at this time, before the target, and the
+   * cluster is presumed to have stayed idle. `extent` then reaches the target.
+   */
+  readonly idleSinceMs?: number | undefined;
 }
 
 const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
@@ -101,8 +110,8 @@ export async function planRestore(
     const timelines = await archive.timelines();
     const timeline = await chooseTimeline(timelines, holder, wish);
     const found = await extentOf(timeline, timelines, holder);
-    const extent =
-      found.completeMs > nowMs + catchUpTimeoutMs ? { ...found, completeMs: 0 } : found;
+    const isAhead = found.completeMs > nowMs + catchUpTimeoutMs;
+    const extent = isAhead ? { ...found, completeMs: 0, idleUntilMs: undefined } : found;
     const plan = { timeline, extent, stretch: wholeLog, beforeMs, force };
     if (beforeMs === undefined) {
       if (timeline !== timelines.at(-1)) return plan;
@@ -111,6 +120,12 @@ export async function planRestore(
       return { ...plan, unfinished };
     }
     const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
+    const hasHadTimeToWake = !mayGrow || beforeMs + wakeMs <= (wish.nowMs ?? 0) + waitedMs;
+    const { completeMs: idleSinceMs, idleUntilMs = 0 } = extent;
+    if (idleSinceMs < beforeMs && beforeMs <= idleUntilMs && hasHadTimeToWake) {
+      const idle = { ...plan, extent: { ...extent, completeMs: beforeMs }, idleSinceMs };
+      return { ...idle, stretch: await chooseStretch(idle, beforeMs) };
+    }
     if (beforeMs <= extent.completeMs || !mayGrow) {
       return { ...plan, stretch: await chooseStretch(plan, beforeMs) };
     }
@@ -128,7 +143,8 @@ export async function extentOf(
   holder: Holder | undefined,
 ): Promise<Extent> {
   if ((holder?.end?.timeline ?? firstTimeline) === timeline.name && holder !== undefined) {
-    return { index: holder.end?.index ?? (0 as Index), completeMs: holder.completeMs ?? 0 };
+    const { completeMs = 0, end, idleUntilMs } = holder;
+    return { index: end?.index ?? (0 as Index), completeMs, idleUntilMs };
   }
   for (const later of timelines.filter(({ name }) => name > timeline.name).reverse()) {
     const previous = (await later.start())?.previous;

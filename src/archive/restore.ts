@@ -59,6 +59,8 @@ export interface Restored {
   readonly isAtEdge: boolean;
   /** Whether the restore ran to the end of the log, with no record of where that log should end. */
   readonly isEndUnconfirmed: boolean;
+  /** See `RestorePlan`. */
+  readonly idleSinceMs: number | undefined;
   /** A later timeline, whose writes the restore lacks. */
   readonly unfinished: UnfinishedTimeline | undefined;
 }
@@ -235,6 +237,7 @@ async function replayPlanned(
     skipped: [],
     isAtEdge,
     isEndUnconfirmed: plan.beforeMs === undefined && extent.isUnknown === true,
+    idleSinceMs: plan.idleSinceMs,
     unfinished: plan.unfinished,
   };
 }

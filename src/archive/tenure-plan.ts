@@ -99,7 +99,13 @@ export class TenurePlanner {
       // Diverged histories can overlap in time, if another cluster kept writing the previous one.
       // Preserve that overlap, so that a restore can tell that its target time is ambiguous.
       currentFromMs: cause === 'diverged' ? departedMs : Math.max(completeMs, departedMs),
-      previous: { timeline: timeline.name, index: proven?.index ?? end.index, completeMs },
+      previous: {
+        timeline: timeline.name,
+        index: proven?.index ?? end.index,
+        completeMs,
+        // Any other cause means that writes may have followed.
+        idleUntilMs: cause === 'diverged' ? proven?.idleUntilMs : undefined,
+      },
     };
     const name = newTimelineName(number);
     // Seed the running hash of the entries with the timeline's name, so that a log object from

@@ -83,6 +83,8 @@ export interface TimelineStart {
     readonly timeline: names.TimelineName;
     readonly index: Index;
     readonly completeMs: number;
+    /** See `Holder`. */
+    readonly idleUntilMs?: number | undefined;
   };
 }
 

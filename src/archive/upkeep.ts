@@ -17,6 +17,9 @@ const firstIntervalMs = 30_000;
 const maxCheckIntervalMs = 3_600_000;
 const checkPartOfKeep = 1 / 10;
 const verifyPartOfKeep = 1 / 4;
+/** Expiry takes most of a check's requests, so a settled writer leaves it out of most checks. */
+const maxExpiryIntervalMs = 6 * 3_600_000;
+const expiryPartOfKeep = 1 / 40;
 /** A task is repeated ahead of its regular interval only after this multiple of its duration. */
 const restRatio = 100;
 /** A verification that takes less than this is also worth repeating on demand. */
@@ -89,7 +92,7 @@ export interface UpkeepHost {
 
 /**
  * Looks after the stored objects during one period of holding the lease. A *check* is frequent and
- * cheap: it lists the current timeline to find missing objects, and removes expired ones. A
+ * cheap: it lists the current timeline to find missing objects, and may remove expired ones. A
  * *verification* reads every object back, and counts once a later check has passed.
  */
 export class Upkeep {
@@ -98,6 +101,8 @@ export class Upkeep {
   readonly #host: UpkeepHost;
   readonly #checks: Schedule;
   readonly #verifications: Schedule;
+  readonly #beganAt: number;
+  #expiredAt = Number.NEGATIVE_INFINITY;
   /** When the last verification began, on the wall clock. */
   #readMs: number | undefined;
   /** The snapshots that the last check left in the timeline. */
@@ -108,6 +113,7 @@ export class Upkeep {
     this.leaseNumber = host.lease.leaseNumber;
     this.#deps = deps;
     this.#host = host;
+    this.#beganAt = clock.now();
     this.#checks = new Schedule(clock, Math.min(maxCheckIntervalMs, keepMs * checkPartOfKeep));
     this.#verifications = new Schedule(
       clock,
@@ -150,7 +156,7 @@ export class Upkeep {
   }
 
   async #check(): Promise<boolean> {
-    const { archive, keepMs, wallClockMs } = this.#deps;
+    const { archive, wallClockMs } = this.#deps;
     const { health } = this.#host.lease;
     const [tenure, readMs] = [this.#host.tenure(), this.#readMs];
     const last = tenure?.restorableIndex;
@@ -167,9 +173,25 @@ export class Upkeep {
     if (tenure !== this.#host.tenure()) return false;
     health.damage = undefined;
     health.verifiedMs = readMs ?? health.verifiedMs;
-    const nowMs = this.#host.cautiousNowMs();
-    await this.#reportLostSnapshots();
-    await removeExpired(archive, name, nowMs - keepMs, nowMs);
+    const listed = await this.#reportLostSnapshots(timeline);
+    if (listed === undefined || this.#isExpiryDue()) await this.#expire(timeline);
+    else this.#kept = { timeline, snapshots: listed };
+    return true;
+  }
+
+  #isExpiryDue(): boolean {
+    const { clock, keepMs } = this.#deps;
+    const intervalMs = Math.min(maxExpiryIntervalMs, keepMs * expiryPartOfKeep);
+    const isSettled = clock.now() - this.#beganAt > maxCheckIntervalMs;
+    return !isSettled || clock.now() - this.#expiredAt >= intervalMs;
+  }
+
+  /** Removes expired objects, and updates the warnings that expire too. */
+  async #expire(timeline: Timeline): Promise<void> {
+    const { archive, clock, keepMs } = this.#deps;
+    const { health } = this.#host.lease;
+    const [beganAt, nowMs] = [clock.now(), this.#host.cautiousNowMs()];
+    await removeExpired(archive, timeline.name, nowMs - keepMs, nowMs);
     this.#kept = { timeline, snapshots: await timeline.snapshots() };
     if (health.createdMs !== undefined && health.createdMs < nowMs - keepMs)
       health.createdMs = undefined;
@@ -179,16 +201,21 @@ export class Upkeep {
         () => health.predecessor,
       );
     }
-    return true;
+    this.#expiredAt = beganAt;
   }
 
-  /** The newest state does not need the older snapshots, but earlier restore points may. */
-  async #reportLostSnapshots(): Promise<void> {
-    if (this.#kept === undefined) return;
-    const ids = new Set((await this.#kept.timeline.snapshots()).map(({ id }) => id));
-    const lost = this.#kept.snapshots.find(({ id }) => !ids.has(id));
+  /**
+   * The newest state does not need the older snapshots, but earlier restore points may. Returns the
+   * snapshots of `current`, if the last check looked at that timeline.
+   */
+  async #reportLostSnapshots(current: Timeline): Promise<SnapshotName[] | undefined> {
+    const kept = this.#kept;
+    if (kept === undefined) return undefined;
+    const listed = await kept.timeline.snapshots();
+    const lost = kept.snapshots.find(({ id }) => !listed.some((one) => one.id === id));
     this.#kept = undefined;
     if (lost !== undefined) this.#report(missingSnapshot(lost));
+    return kept.timeline === current ? listed : undefined;
   }
 
   #report(damage: string): void {

@@ -13,6 +13,8 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
    * Rejects if the leader does not respond or does not support the request.
    */
   readonly newestEntry: () => Promise<Index>;
+  /** Returns the addresses of the other members. */
+  readonly otherAddresses: () => Promise<readonly string[]>;
   /** Checks whether all members support archive format 2. */
   readonly membersKnowFormat: () => Promise<boolean>;
   /** Called when this server starts a timeline other than the first. */

@@ -2,12 +2,17 @@ import { randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
+import { type Heartbeat, HeartbeatWatch, type ReceivedHeartbeat } from './heartbeat.ts';
 import { type ArchiveHealth, decodeHolder, encodeHolder, type Holder } from './holder.ts';
+import { hasNews, LeaseRest } from './lease-rest.ts';
 import { firstTimeline, type TimelineName, writerName } from './names.ts';
 
-/** The interval at which the writer renews the lease and the other servers poll it. */
+/**
+ * The interval at which the writer sends heartbeats and, unless it is resting, renews the lease. A
+ * server that gets no heartbeats polls the lease at the same interval.
+ */
 export const renewalMs = 3000;
-/** Another server takes over if the lease has not been renewed for this long. */
+/** Another server takes over if it has seen neither a renewal nor a heartbeat for this long. */
 const expiryMs = 10_000;
 /** The leader waits this much longer before it takes the lease, to give followers the first chance. */
 const leaderDelayMs = 2 * renewalMs;
@@ -44,6 +49,8 @@ export interface Proof {
   readonly completeMs: number;
   /** `completeMs`, converted to this server's monotonic clock. */
   readonly completeAt: Instant;
+  /** See `Holder`. Set only in a proof that was taken from another writer's lease. */
+  readonly idleUntilMs?: number | undefined;
 }
 
 /** The state of a server that is competing for the lease. */
@@ -57,6 +64,7 @@ export interface Applicant {
   readonly alone: boolean;
   /** The ids of the cluster's members, in the form that the lease object uses. */
   readonly members: readonly string[];
+  readonly commitIndex: Index;
   /** Checks whether the server's log lacks the entries at the end of the archive. */
   readonly mayLeaveGap: () => Promise<boolean>;
 }
@@ -75,11 +83,14 @@ export interface LeaseDependencies {
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
+  /** Sends a heartbeat to the other members. Resolves to the ids of those that have accepted it. */
+  readonly sendHeartbeat: (heartbeat: Heartbeat) => Promise<readonly string[]>;
 }
 
 /**
  * Elects the server that writes the archive, using a lease object in the archive itself. Followers
- * are preferred, because the leader is busier.
+ * are preferred, because the leader is busier. The writer's heartbeats spare the other members from
+ * polling that object, and let the writer leave it alone while nothing changes.
  *
  * Nothing is lost if two servers write concurrently (see names.ts). The lease therefore needs no
  * synchronized clocks, and may briefly have two holders.
@@ -106,9 +117,34 @@ export class WriterLease {
    * lease.
    */
   #ownTag: string | undefined;
-  #seen: { readonly tag: string | undefined; readonly at: Instant } | undefined;
+  /** The version of the lease that another server holds, and its holder's last sign of life. */
+  #seen: { readonly version: string | undefined; readonly at: Instant } | undefined;
   /** When the store last accepted a renewal from this server. */
   #confirmedAt = Number.NEGATIVE_INFINITY as Instant;
+  /** The offset from the monotonic clock to the wall clock at that time. */
+  #confirmedOffsetMs = 0;
+  /** When this server last renewed the lease, or found that it could rest instead. */
+  #vouchedAt = Number.NEGATIVE_INFINITY as Instant;
+  /** Rules out resting until a renewal has succeeded. */
+  #mustRenew = false;
+  readonly #rest: LeaseRest;
+  readonly #heartbeats: HeartbeatWatch;
+  #members: readonly string[] = [];
+  /**
+   * Set once this server has found that taking over might leave a gap. While the `#positions` stay the
+   * same, it looks again at growing intervals, because it may only have been catching up.
+   */
+  #declined:
+    | { readonly positions: string; readonly since: Instant; readonly retryAt: number }
+    | undefined;
+  /**
+   * The runs that may be resting with this server's consent: its own, those whose heartbeats it has
+   * received, and the one that held the lease when it started.
+   */
+  readonly #knownRuns = new Set<string | undefined>([this.#run]);
+  #hasRead = false;
+  /** A run that has rested without this server's consent, so it must belong to another cluster. */
+  #clonedRun: string | undefined;
   #holder: Holder | undefined;
   #acquiredAt = Number.NEGATIVE_INFINITY as Instant;
   /** Whether this server has seen a member of its own cluster hold the lease. */
@@ -119,6 +155,8 @@ export class WriterLease {
 
   constructor(deps: LeaseDependencies) {
     this.#deps = deps;
+    this.#rest = new LeaseRest(deps.clock, deps.archive.store);
+    this.#heartbeats = new HeartbeatWatch(deps.clock);
   }
 
   /** Whether this server holds the lease. */
@@ -135,11 +173,25 @@ export class WriterLease {
   }
 
   /**
-   * The time until which the lease holder may assume that the store is reachable, based on its last
-   * successful renewal.
+   * The time until which the lease holder may assume that the store is reachable, because no renewal
+   * has failed or is overdue.
    */
   get assumedReachableUntil(): Instant {
-    return (this.#confirmedAt + renewalMs + renewalSlackMs) as Instant;
+    return (this.#vouchedAt + renewalMs + renewalSlackMs) as Instant;
+  }
+
+  /**
+   * Whether this server has skipped renewals, and so cannot know whether the lease, or the archive,
+   * is still there. It must `wake` and renew before it uses the store.
+   */
+  get isResting(): boolean {
+    const hasSkipped = this.held && this.#vouchedAt > this.#confirmedAt;
+    return hasSkipped && this.#deps.clock.now() - this.#confirmedAt >= renewalMs;
+  }
+
+  /** Makes the next call to `renew` write the lease object. */
+  wake(): void {
+    this.#mustRenew = true;
   }
 
   /**
@@ -148,7 +200,7 @@ export class WriterLease {
    */
   get isUndisputed(): boolean {
     const isCurrent = this.held && this.#deps.clock.now() < this.assumedReachableUntil;
-    return isCurrent && this.#confirmedAt - this.#acquiredAt >= 2 * renewalMs;
+    return isCurrent && this.#vouchedAt - this.#acquiredAt >= 2 * renewalMs;
   }
 
   /** Whether this cluster has only ever seen the archive being written by another, live cluster. */
@@ -168,13 +220,27 @@ export class WriterLease {
   }
 
   /**
-   * Whether another process with this server's id has taken the lease, which means that a copy of
-   * its data directory is running elsewhere.
+   * Whether another process with the id of this server, or of another member, has taken the lease,
+   * which means that a copy of a data directory is running elsewhere.
    */
   get hasTwin(): boolean {
     const holder = this.#holder;
-    const isOther = holder?.server === this.#deps.self.server && holder.run !== this.#run;
-    return isOther && this.#leaseNumber > 0 && !holder.released;
+    if (holder === undefined || holder.released) return false;
+    if (holder.run !== undefined && holder.run === this.#clonedRun) return true;
+    const isOther = holder.server === this.#deps.self.server && holder.run !== this.#run;
+    return isOther && this.#leaseNumber > 0;
+  }
+
+  /**
+   * Set while only the rest of another cluster's writer keeps this server from taking the lease. A
+   * resting writer cannot be told from a dead one.
+   */
+  get restingRival(): { readonly address: string; readonly remainingMs: number } | undefined {
+    const [holder, seen, restMs] = [this.#holder, this.#seen, this.#rivalRestMs()];
+    if (holder === undefined || seen === undefined || restMs === 0) return undefined;
+    const overdueMs = this.#deps.clock.now() - seen.at - expiryMs;
+    const remainingMs = Math.max(0, restMs - overdueMs);
+    return overdueMs < 0 ? undefined : { address: holder.address, remainingMs };
   }
 
   /**
@@ -192,42 +258,139 @@ export class WriterLease {
 
   /** Renews the lease, or acquires it if it is free. Call this every `renewalMs`. */
   async renew(applicant: Applicant): Promise<void> {
-    const { archive, clock } = this.#deps;
+    this.#members = applicant.members;
     if (!applicant.canWrite) await this.release(applicant);
-    else if (this.held && (await this.#write(applicant, this.#ownTag, false))) return;
-    const found = await archive.store.get(writerName(archive.cluster));
+    const isKept = this.held && (await this.#keep(applicant));
+    if (isKept || (!this.#follows(applicant) && (await this.#poll(applicant)))) {
+      void this.#sendHeartbeat(this.#describe(applicant, false));
+    }
+  }
+
+  /**
+   * Takes note of the writer's heartbeat. Returns true if this server relies on heartbeats, and will
+   * not take the lease as long as they keep coming.
+   */
+  hear(heartbeat: Heartbeat): boolean {
+    const { clock, self } = this.#deps;
+    const { cluster, run, server } = heartbeat.holder;
+    const isMember = cluster === self.cluster && this.#members.includes(server);
+    if (!isMember || server === self.server) return false;
+    if (this.held) {
+      this.wake();
+      return false;
+    }
+    this.#heartbeats.latest = { ...heartbeat, receivedAt: clock.now() };
+    this.#knownRuns.add(run);
+    if (run === this.#clonedRun) this.#clonedRun = undefined;
+    return this.#heartbeats.trusted !== undefined;
+  }
+
+  /** Renews the lease, or rests. Returns false if the lease object has changed. */
+  async #keep(applicant: Applicant): Promise<boolean> {
+    const { clock, wallClockMs } = this.#deps;
+    const [stored, next] = [this.#holder, this.#describe(applicant, false)];
+    const now = clock.now();
+    const hasJumped = Math.abs(wallClockMs() - now - this.#confirmedOffsetMs) > slewMs;
+    const isOver = now + renewalMs >= this.#confirmedAt + (stored?.restMs ?? 0);
+    const mayRest = next.restMs !== undefined && !isOver && !hasJumped && !this.#mustRenew;
+    if (!mayRest || stored === undefined || hasNews(stored, next)) {
+      return this.#write(next, this.#ownTag);
+    }
+    this.#vouchedAt = now;
+    return true;
+  }
+
+  /** Adopts what the writer's heartbeats say. Returns true if that makes polling unnecessary. */
+  #follows(applicant: Applicant): boolean {
+    const heard = this.held ? undefined : this.#heartbeats.trusted;
+    if (heard === undefined) return false;
+    if (heard.receivedAt > (this.#seen?.at ?? Number.NEGATIVE_INFINITY)) this.#adopt(heard);
+    const now = this.#deps.clock.now();
+    const isCurrent = now - heard.receivedAt < renewalMs + renewalSlackMs;
+    const declined = this.#declined;
+    const holdsBack = declined?.positions === this.#positions(applicant) && now < declined.retryAt;
+    const wantsLease = applicant.canWrite && !holdsBack && this.#waitMs(applicant) === 0;
+    return isCurrent && !wantsLease && !this.#heartbeats.isReadDue;
+  }
+
+  /** Describes the ends of the archive and of this server's log. */
+  #positions({ commitIndex }: Applicant): string {
+    return JSON.stringify([this.#holder?.end, commitIndex]);
+  }
+
+  #decline(applicant: Applicant): void {
+    const [now, positions] = [this.#deps.clock.now(), this.#positions(applicant)];
+    const since = this.#declined?.positions === positions ? this.#declined.since : now;
+    this.#declined = { positions, since, retryAt: now + (now - since) };
+  }
+
+  #adopt({ holder, receivedAt }: ReceivedHeartbeat): void {
+    this.#holder = holder;
+    this.#seen = { version: versionOf(holder), at: receivedAt };
+    this.#outsider = undefined;
+    this.health = { ...holder.health };
+    this.proof = this.#proofIn(holder, receivedAt);
+    this.begun = holder.begun;
+  }
+
+  /** Reads the lease object, and acquires the lease if it is free. Returns true if it has written it. */
+  async #poll(applicant: Applicant): Promise<boolean> {
+    const { archive, clock } = this.#deps;
+    const heard = this.#heartbeats.latest;
+    const found = await archive.store.get(writerName(archive.cluster)).catch((error: unknown) => {
+      this.#heartbeats.distrust();
+      throw error;
+    });
     const holder = found && decodeHolder(found.bytes);
+    this.#heartbeats.compare(heard, holder);
     if (this.held && this.#isOwnUnconfirmed(holder)) {
       this.#ownTag = found?.tag;
-      await this.#write(applicant, this.#ownTag, false);
-      return;
+      return this.#write(this.#describe(applicant, false), this.#ownTag);
     }
     // Another server has written the lease, or the archive was replaced, so this server's cached
     // state is stale.
     this.#ownTag = undefined;
     this.#holder = holder;
-    if (this.#seen === undefined || this.#seen.tag !== found?.tag) {
+    const version = versionOf(holder) ?? found?.tag;
+    if (this.#seen === undefined || this.#seen.version !== version) {
       await this.#inherit(holder);
-      this.#seen = { tag: found?.tag, at: clock.now() };
+      this.#seen = { version, at: clock.now() };
       this.#noteOutsider(applicant, holder);
-      this.proof = this.hasTwin ? undefined : this.#proofIn(holder);
+      this.#noteClone(applicant, holder);
+      this.proof = this.hasTwin ? undefined : this.#proofIn(holder, clock.now());
       this.begun = holder?.begun;
     }
     const unchangedMs = clock.now() - this.#seen.at;
-    if (!applicant.canWrite || unchangedMs < this.#waitMs(applicant)) return;
-    const freeForMs = holder?.released === false ? unchangedMs - expiryMs : unchangedMs;
-    if (freeForMs < gapDelayMs && !applicant.alone && (await applicant.mayLeaveGap())) return;
-    if (!(await this.#write(applicant, found?.tag, false))) return;
+    if (!applicant.canWrite || unchangedMs < this.#waitMs(applicant)) return false;
+    const heldMs = holder?.released === false ? expiryMs + this.#rivalRestMs() : 0;
+    const isEarly = unchangedMs - heldMs < gapDelayMs;
+    if (isEarly && !applicant.alone && (await applicant.mayLeaveGap())) {
+      this.#decline(applicant);
+      return false;
+    }
+    this.#rest.reset();
+    this.#heartbeats.distrust();
+    if (!(await this.#write(this.#describe(applicant, false), found?.tag))) return false;
     this.#leaseNumber++;
     this.#acquiredAt = clock.now();
     this.#hasSeenOwnCluster = true;
+    return true;
   }
 
   /** Releases the lease, so that another server can take over. */
   async release(applicant: Applicant): Promise<void> {
     if (!this.held) return;
-    await this.#write(applicant, this.#ownTag, true);
+    const holder = this.#describe(applicant, true);
+    await this.#write(holder, this.#ownTag);
     this.#ownTag = undefined;
+    await this.#sendHeartbeat(holder);
+  }
+
+  async #sendHeartbeat(holder: Holder): Promise<void> {
+    const { clock, sendHeartbeat } = this.#deps;
+    const sentAt = clock.now();
+    const heartbeat = { holder, leaseNumber: this.#leaseNumber };
+    this.#rest.noteConsent(await sendHeartbeat(heartbeat).catch(() => []), sentAt);
   }
 
   /** Takes note of a lease object that has changed since this server last read it. */
@@ -239,16 +402,38 @@ export class WriterLease {
     else if (this.#seen !== undefined && holder?.released === false) this.#isCopy = true;
   }
 
-  #noteOutsider({ canWrite, members }: Applicant, holder: Holder | undefined): void {
+  #noteOutsider({ canWrite }: Applicant, holder: Holder | undefined): void {
     // Treat the lease holder as a non-member only if this server is in contact with the leader
     // (`canWrite`). Otherwise, this server's member list may be missing new members.
-    const isMember = !this.#isForeign() && members.includes(holder?.server ?? '');
-    if (!canWrite || holder === undefined || holder.released || isMember) {
+    if (!canWrite || holder === undefined || holder.released || this.#isMember()) {
       this.#outsider = undefined;
       return;
     }
     const first = this.#outsider ?? { since: this.#deps.clock.now(), ownProof: this.proof };
     this.#outsider = { ...first, address: holder.address };
+  }
+
+  /** Whether the lease was last held by a server that has the id of a member. */
+  #isMember(): boolean {
+    return !this.#isForeign() && this.#members.includes(this.#holder?.server ?? '');
+  }
+
+  #noteClone({ canWrite }: Applicant, holder: Holder | undefined): void {
+    if (!this.#hasRead) this.#knownRuns.add(holder?.run);
+    this.#hasRead = true;
+    const isUnknown = holder?.restMs !== undefined && !this.#knownRuns.has(holder.run);
+    if (isUnknown && canWrite && this.#isMember()) this.#clonedRun = holder.run;
+  }
+
+  /**
+   * Returns how long the holder may be silent because it is resting in another cluster. A member of
+   * this one gets no such allowance, since it renews the lease as soon as a heartbeat goes unanswered.
+   */
+  #rivalRestMs(): number {
+    const holder = this.#holder;
+    if (this.held || holder?.restMs === undefined) return 0;
+    const wasMember = holder.run === this.#heartbeats.latest?.holder.run;
+    return this.hasTwin || !(wasMember || this.#isMember()) ? holder.restMs : 0;
   }
 
   /**
@@ -265,47 +450,46 @@ export class WriterLease {
    * conversion relies on both servers' wall clocks, and any skew makes the archive appear further
    * behind than it is.
    */
-  #proofIn(holder: Holder | undefined): Proof | undefined {
+  #proofIn(holder: Holder | undefined, seenAt: Instant): Proof | undefined {
     if (holder?.completeMs === undefined) return undefined;
     const { clock, wallClockMs } = this.#deps;
     const { ageMs, completeMs, end = { timeline: firstTimeline, index: 0 as Index } } = holder;
     const byWallClock = clock.now() - (wallClockMs() - completeMs);
-    const latest = clock.now() - (ageMs ?? 0);
+    const latest = seenAt - (ageMs ?? 0);
     // `latest` is the latest instant at which the archive can have been complete, given the age
     // that the lease holder recorded. If clock skew puts the wall-clock estimate after `latest`,
     // err on the safe side and use the instant that is the same distance before `latest`.
     const completeAt = latest - Math.abs(latest - byWallClock);
-    return { ...end, completeMs, completeAt: completeAt as Instant };
+    const { idleUntilMs } = holder;
+    return { ...end, completeMs, completeAt: completeAt as Instant, idleUntilMs };
   }
 
   /** Returns how long the lease must have gone without a renewal before this server may take it. */
   #waitMs({ alone, leads }: Applicant): number {
     const holder = this.#holder;
     const delayMs = leads && !alone ? leaderDelayMs : 0;
-    if (this.isCopy) return copyDelayMs;
+    const restMs = this.#rivalRestMs();
+    if (this.isCopy) return copyDelayMs + restMs;
     if (holder === undefined || holder.released) return delayMs;
-    if (this.hasTwin || this.#isForeign()) return expiryMs;
+    if (this.hasTwin || this.#isForeign() || restMs > 0) return expiryMs + restMs;
     if (holder.leads && !leads) return 0;
     // This server itself held the lease before it restarted.
     if (holder.server === this.#deps.self.server) return 0;
     return expiryMs + delayMs;
   }
 
-  /** Conditionally writes the lease object. Returns false if its tag is not `expected`. */
-  async #write(
-    { alone, leads }: Applicant,
-    expected: string | undefined,
-    released: boolean,
-  ): Promise<boolean> {
-    const { archive, clock, self, wallClockMs } = this.#deps;
+  /** Returns the lease as this server would write it now, except for the number of the renewal. */
+  #describe({ alone, commitIndex, leads, members }: Applicant, released: boolean): Holder {
+    const { clock, self, wallClockMs } = this.#deps;
     const { proof } = this;
     const ageMs = proof && Math.ceil(clock.now() - proof.completeAt);
+    // A wall clock that was running ahead must not make the archive appear complete up to a future
+    // time.
+    const completeMs = proof && Math.min(proof.completeMs, wallClockMs() - (ageMs ?? 0) + slewMs);
     const holder: Holder = {
       ...self,
-      renewal: ++this.#renewal,
-      // A wall clock that was running ahead must not make the archive appear complete up to a
-      // future time.
-      completeMs: proof && Math.min(proof.completeMs, wallClockMs() - (ageMs ?? 0) + slewMs),
+      renewal: this.#renewal,
+      completeMs,
       leads: leads && !alone,
       released,
       run: this.#run,
@@ -314,14 +498,37 @@ export class WriterLease {
       begun: this.begun,
       health: { ...this.health },
     };
+    const isFresh = ageMs !== undefined && ageMs < renewalMs + renewalSlackMs;
+    const isIdle = isFresh && commitIndex <= (proof?.index ?? 0);
+    const others = members.filter((id) => id !== self.server);
+    const restMs = this.#rest.allowedMs(holder, isIdle, others);
+    if (restMs === undefined) return holder;
+    const idleUntilMs = isIdle ? wallClockMs() + restMs + renewalSlackMs : undefined;
+    return { ...holder, restMs, idleUntilMs };
+  }
+
+  /** Conditionally writes the lease object. Returns false if its tag is not `expected`. */
+  async #write(next: Holder, expected: string | undefined): Promise<boolean> {
+    const { archive, clock, wallClockMs } = this.#deps;
+    const holder = { ...next, renewal: ++this.#renewal };
     const name = writerName(archive.cluster);
+    const offsetMs = wallClockMs() - clock.now();
+    this.#mustRenew = true;
     const tag = await archive.store.replace(name, encodeHolder(holder), expected);
     this.#seen = undefined;
     if (tag === undefined) return false;
+    this.#mustRenew = false;
     this.#ownTag = tag;
     this.#outsider = undefined;
     this.#confirmedAt = clock.now();
+    this.#confirmedOffsetMs = offsetMs;
+    this.#vouchedAt = this.#confirmedAt;
     this.#holder = holder;
     return true;
   }
+}
+
+/** Identifies one renewal. Returns undefined for a lease in format 1, which lacks `run`. */
+function versionOf(holder: Holder | undefined): string | undefined {
+  return holder?.run === undefined ? undefined : `${holder.run}/${holder.renewal}`;
 }

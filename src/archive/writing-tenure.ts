@@ -95,6 +95,11 @@ export class WritingTenure {
     return { timeline: this.plan.timeline.name, index, completeMs: beforeMs, completeAt: before };
   }
 
+  /** The cluster's commit index as of the last `collect`. */
+  get commitIndex(): Index | undefined {
+    return this.#collector.latest?.commitIndex;
+  }
+
   /** The error that is stalling a snapshot upload, if any. */
   get problem(): string | undefined {
     return this.#snapshots.problem;

@@ -360,6 +360,12 @@ export const requestTable = {
     doc: 'Asks for a snapshot in the backup archive. The format is 0, as in INQUIRE. The response is a `report` with the progress, and the client repeats the request until that says `done`: see `src/protocol/backup.ts`.',
     fields: { format: uint64, id: text, acknowledges: uint64, forwarded: uint64 },
   },
+  archiveHeartbeat: {
+    type: 18,
+    schemas: [backupSchema + 1],
+    doc: "Sent by the archive's writer to the other members: see `src/archive/heartbeat.ts`. The format is 0, as in INQUIRE. The response is a `report`, whose `accepted` says that the member does not poll the archive's lease.",
+    fields: { format: uint64, heartbeat: text },
+  },
   weight: {
     type: 19,
     schemas: [0],

@@ -117,6 +117,8 @@ export class Daemon {
       dial,
       signal: this.#stopping.signal,
       backupSnapshot: (request) => this.#operations.backupSnapshot(request),
+      // A server without an archive never competes for its lease.
+      archiveHeartbeat: async (text) => this.#archive?.hear(text) ?? config.backupTo === undefined,
       feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal) =>
         this.#operations.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),

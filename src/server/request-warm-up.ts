@@ -149,6 +149,7 @@ const noCluster: ClusterView = {
   memberLogs: never,
   feedPiece: never,
   backupSnapshot: never,
+  archiveHeartbeat: never,
   serverAt: never,
   isConnected: never,
   report: never,

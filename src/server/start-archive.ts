@@ -2,6 +2,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
 import { bufferSizes } from '../archive/buffer-sizes.ts';
+import { encodeHeartbeat, type Heartbeat } from '../archive/heartbeat.ts';
 import { readKey } from '../archive/place.ts';
 import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
@@ -11,11 +12,13 @@ import type { ArchiveThreadData } from '../operations/backup/archive-messages.ts
 import { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { DatabaseDigests } from '../operations/backup/database-digests.ts';
 import { type Config, memoryBudget } from '../operations/settings/config.ts';
+import type { Server } from '../protocol/log.ts';
 import { knownArchiveFormat } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import { readKnownArchive, writeKnownArchive } from '../storage/directory/known-archive.ts';
+import { ArchiveHeartbeats } from './archive-heartbeats.ts';
 import { garbageBytes } from './daemon-options.ts';
 
 /** The timeout for asking a member which archive format it supports. */
@@ -62,9 +65,14 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   // to query it.
   const questions = new NewestEntryQuestions(deps);
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
+  const heartbeats = new ArchiveHeartbeats(deps.dial);
+  deps.signal.addEventListener('abort', () => heartbeats.close());
   const answers = {
+    sendHeartbeat: (heartbeat: Heartbeat) =>
+      heartbeats.send(otherMembers(deps), encodeHeartbeat(heartbeat)),
     newestEntry: async () => (await questions.ask()).index,
     rememberArchive: (createdMs: number) => writeKnownArchive(deps.directory, location, createdMs),
+    otherAddresses: async () => otherMembers(deps).map(({ address }) => address),
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
@@ -75,17 +83,18 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
  * Returns true if every member supports the current archive format. An unreachable member is
  * assumed to run an old release.
  */
-async function membersKnowFormat({
-  consensus,
-  dial,
-  identity,
-}: ArchiveDependencies): Promise<boolean> {
+async function membersKnowFormat(deps: ArchiveDependencies): Promise<boolean> {
   const signal = AbortSignal.timeout(reportTimeoutMs);
-  const others = consensus.latest.configuration.servers.filter(({ id }) => id !== identity.id);
   const reports = await Promise.all(
-    others.map(({ address }) => reportOf(address, undefined, signal, dial).catch(() => undefined)),
+    otherMembers(deps).map(({ address }) =>
+      reportOf(address, undefined, signal, deps.dial).catch(() => undefined),
+    ),
   );
   return reports.every((report) => (report?.archiveFormat ?? 1) >= knownArchiveFormat);
+}
+
+function otherMembers({ consensus, identity }: ArchiveDependencies): Server[] {
+  return consensus.latest.configuration.servers.filter(({ id }) => id !== identity.id);
 }
 
 /** Builds the archive thread's startup data. Returns undefined if there is no archive. */

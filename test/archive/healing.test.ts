@@ -234,15 +234,16 @@ t.test('a snapshot that is under way does not hide that the archive has vanished
 
 t.test('only a neighbor that had stopped counts as a predecessor', async (t) => {
   const { site } = await siteWithWrites();
-  const predecessorOf = async (id, name) => {
+  const predecessorOf = async (id, name, forMs, others = []) => {
     const log = new SimulatedLog(site.clock, site.random);
-    const { writer } = site.start(id, { name, log });
-    await Promise.all([log.grow(), site.run(3 * minute)]);
+    const { writer } = site.start(id, { name, log, otherAddresses: async () => others });
+    await Promise.all([log.grow(), site.run(forMs)]);
     return writer.progress.health.predecessor;
   };
-  t.equal(await predecessorOf(1, 'neighbor'), undefined);
+  t.equal(await predecessorOf(1, 'neighbor', 3 * minute), undefined);
   site.servers[0].isAlive = false;
-  t.equal(await predecessorOf(2, 'successor'), 'cluster');
+  t.equal(await predecessorOf(2, 'heir', 20_000, ['server 0']), 'cluster', 'at the same address');
+  t.equal(await predecessorOf(3, 'successor', 5 * minute), 'cluster', 'once its rest is over');
 });
 
 t.test(

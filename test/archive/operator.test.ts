@@ -201,9 +201,14 @@ t.test('the archiving server repairs a checkpoint that it cannot upload', async 
   for (let row = 0; row < 20; row++)
     await database.exec('INSERT INTO t VALUES (randomblob(200000))');
   await database.exec("INSERT INTO t VALUES ('a marker')");
+  const writer = () => JSON.parse(readFileSync(objects(/writer$/)[0], 'utf8'));
+  await until(
+    async () =>
+      (await snapshot()).code === 0 && writer().address !== (await cluster.leader()).address,
+    () => 'a follower has taken over the archive',
+  );
   await snapshot();
-  const writer = JSON.parse(readFileSync(objects(/writer$/)[0], 'utf8'));
-  const { directory } = cluster.nodes.find(({ address }) => address === writer.address);
+  const { directory } = cluster.nodes.find(({ address }) => address === writer().address);
   const path = join(directory, checkpointName);
   const offset = readFileSync(path).indexOf('a marker');
   t.ok(offset > 0);

@@ -77,6 +77,7 @@ export class SimulatedBucket {
       });
     };
     return {
+      lacksConditions: !this.#isAtomic,
       list: (folder, after = '') => this.#list(ask, folder, after),
       get: (name) =>
         ask(stepOf('get', name), (): StoredObject | undefined => {

@@ -13,6 +13,9 @@ export const wallStartMs = Date.UTC(2026, 11, 1);
 /** The dependencies of an archive writer that most tests do not care about. */
 export const writerDefaults = {
   onDamage() {},
+  otherAddresses: async () => [],
+  // This is what the writer sees if the other members run a release without heartbeats.
+  sendHeartbeat: async () => [],
   knownCreatedMs: undefined,
   async rememberArchive() {},
   verifyIntervalMs: 7 * 24 * 3_600_000,

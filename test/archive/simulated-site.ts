@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
 import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
+import { decodeHeartbeat, encodeHeartbeat } from '../../src/archive/heartbeat.ts';
 import { restorableRanges } from '../../src/archive/periods.ts';
 import { restore } from '../../src/archive/restore.ts';
 import { seededRandom } from '../../src/base/random.ts';
@@ -33,30 +34,64 @@ export class SimulatedSite {
     nextTurn: (run) => this.#timers.nextTurn(run),
   };
 
-  constructor(settings = {}, seed = 1) {
+  constructor(settings = {}, seed = 1, isAtomic = true) {
     this.settings = { keepMs: 30 * 86_400_000, ...settings };
     this.random = seededRandom(seed);
-    this.bucket = new SimulatedBucket(this.clock, this.random, true);
+    this.bucket = new SimulatedBucket(this.clock, this.random, isAtomic);
     this.log = new SimulatedLog(this.clock, this.random);
   }
 
-  /** Starts a server, or kills and restarts it. */
-  start(id = 0, { name = 'cluster', log = this.log, trailing = 100_000, ...more } = {}) {
-    const before = this.servers[id];
+  /** Decides whether one server's heartbeat reaches another. */
+  isConnected = (_from, _to) => true;
+
+  /**
+   * Starts a server, or kills and restarts it. Servers with the same `log` form a cluster, in which
+   * the members that were never started count as having no archive.
+   * @param slot the server's index in `servers`
+   */
+  start(
+    slot = 0,
+    {
+      id = slot,
+      name = 'cluster',
+      log = this.log,
+      trailing = 100_000,
+      bucket = this.bucket,
+      leads = true,
+      ...more
+    } = {},
+  ) {
+    const before = this.servers[slot];
     if (before) before.isAlive = false;
     const source = before?.source ?? new SimulatedMember(log, this.clock, trailing);
     source.isLeader = true;
-    const server = { isAlive: true, source, knownCreatedMs: before?.knownCreatedMs };
+    const server = {
+      isAlive: true,
+      id,
+      log,
+      leads,
+      source,
+      knownCreatedMs: before?.knownCreatedMs,
+    };
     server.writer = new ArchiveWriter({
       ...writerDefaults,
       sizes: bufferSizes(),
-      archive: new Archive(this.bucket.seenBy(server), name, this.settings.key),
-      source,
+      archive: new Archive(bucket.seenBy(server), name, this.settings.key),
+      source: {
+        read: async (from, maxBytes) => ({
+          ...(await source.read(from, maxBytes)),
+          leads: server.leads,
+        }),
+        openSnapshot: () => source.openSnapshot(),
+        wantSnapshot: () => source.wantSnapshot(),
+        retainFrom() {},
+      },
+      sendHeartbeat: async (heartbeat) => this.#deliver(server, heartbeat),
       newestEntry: async () => log.entries.length,
       self: { server: String(id), address: `server ${id}`, cluster: name },
       clock: {
         ...this.clock,
-        after: (ms, run) => this.clock.after(ms, () => server.isAlive && run()),
+        after: (ms, run) => this.clock.after(ms, () => this.#runIn(server, run)),
       },
       wallClockMs: () => log.wallMs,
       startedAt: this.clock.now(),
@@ -72,8 +107,24 @@ export class SimulatedSite {
       ...this.settings,
       ...more,
     });
-    this.servers[id] = server;
+    this.servers[slot] = server;
     return server;
+  }
+
+  /** Runs a server's timer callback: never if the server is dead, and late if it is paused. */
+  #runIn(server, run) {
+    if (server.isPaused) this.clock.after(100, () => this.#runIn(server, run));
+    else if (server.isAlive) run();
+  }
+
+  #deliver(sender, heartbeat) {
+    const accepts = (id) => {
+      const to = this.servers.find((one) => one?.log === sender.log && one.id === Number(id));
+      if (to === undefined) return true;
+      if (to === sender || !to.isAlive || !this.isConnected(sender, to)) return false;
+      return to.writer.hear(decodeHeartbeat(encodeHeartbeat(heartbeat)));
+    };
+    return sender.isAlive ? sender.source.members.filter(accepts).map(String) : [];
   }
 
   run(forMs) {
@@ -111,6 +162,11 @@ export class SimulatedSite {
 
   names(pattern) {
     return [...this.bucket.objects.keys()].filter((name) => pattern.test(name)).sort();
+  }
+
+  /** Returns the archive itself, whose requests complete only while the simulation runs. */
+  live() {
+    return new Archive(this.bucket.seenBy(reader), 'cluster', this.settings.key);
   }
 
   /** Returns a copy of the archive, which can be read while the simulation stands still. */

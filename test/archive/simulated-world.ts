@@ -1,6 +1,7 @@
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
 import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
+import type { Heartbeat } from '../../src/archive/heartbeat.ts';
 import { decodeHolder } from '../../src/archive/holder.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index } from '../../src/base/ids.ts';
@@ -82,6 +83,9 @@ export class SimulatedWorld {
   readonly #isAtomic: boolean;
   readonly #isPlanned: boolean = false;
   readonly #aim: (typeof aims)[number];
+  readonly #rests: boolean;
+  /** The server whose heartbeats are lost for now, in both directions. */
+  #cutOff: number | undefined;
   /** The offset of each server's clock from the true time. */
   readonly #clockErrorsMs = [0, 0, 0];
   /** Until this time, one member acts as an older release that supports only archive format 1. */
@@ -95,8 +99,11 @@ export class SimulatedWorld {
   /**
    * @param plan if given, selects a short scripted run in which the archive stores snapshots,
    * merges log objects and deletes old ones
+   * @param rests whether the members accept heartbeats, and clients pause for long enough that the
+   * writer rests. Otherwise the members poll the lease, as they do beside an older release.
    */
-  constructor(seed: number, plan?: Plan) {
+  constructor(seed: number, plan?: Plan, rests = false) {
+    this.#rests = rests;
     this.#random = seededRandom(seed);
     const { int } = this.#random;
     this.#isAtomic = int(0, 2) > 0;
@@ -129,7 +136,9 @@ export class SimulatedWorld {
     this.#inBackground(1, 40, async () => {
       await this.#log.grow();
       // Occasionally pause all writes for a while.
-      if (this.#aim === 'answers' && this.#random.int(1, 20) === 1) {
+      if (this.#rests && this.#random.int(1, 30) === 1) {
+        await this.#log.pause(1000, 60_000);
+      } else if (this.#aim === 'answers' && this.#random.int(1, 20) === 1) {
         await this.#log.pause(500, 3000);
       } else if (!this.#isPlanned && this.#random.int(1, 1000) === 1) {
         await this.#log.pause(1000, 30_000);
@@ -158,7 +167,8 @@ export class SimulatedWorld {
     const fails = !this.#isPlanned && !this.#isGentle();
     if (this.#aim === 'clocks') this.#inBackground(10_000, 50_000, () => this.#jump());
     if (this.#aim === 'copies') this.#inBackground(20_000, 50_000, () => this.#goBack());
-    if (fails) this.#inBackground(1000, 30_000, () => this.#disturb());
+    if (fails) this.#inBackground(1000, this.#rests ? 60_000 : 30_000, () => this.#disturb());
+    if (fails && this.#rests) this.#inBackground(10_000, 90_000, () => this.#cutOne());
     this.#inBackground(10, 100, async () => {
       this.#watchClaim();
       this.#watchContent();
@@ -187,6 +197,25 @@ export class SimulatedWorld {
     await this.#log.pause(50, 15_000);
     this.#log.clockErrorMs = 0;
     this.#clockErrorsMs.fill(0);
+  }
+
+  async #cutOne(): Promise<void> {
+    if (this.#isCalm) return;
+    this.#cutOff = this.#random.int(0, 2);
+    await this.#log.pause(100, 30_000);
+    this.#cutOff = undefined;
+  }
+
+  async #deliver(from: number, heartbeat: Heartbeat): Promise<string[]> {
+    const accepted: string[] = [];
+    for (const to of [0, 1, 2].filter((at) => this.#rests && at !== from)) {
+      await this.#log.pause(1, latencyMs);
+      const life = this.#lives[to];
+      const isCut = this.#cutOff === from || this.#cutOff === to;
+      const answers = life?.isAlive === true && life.frozenUntil <= this.#clock.now() && !isCut;
+      if (answers && life.writer.hear(heartbeat)) accepted.push(String(to));
+    }
+    return accepted;
   }
 
   /** Copies the archive or all data directories, and restores the copy later. */
@@ -260,7 +289,9 @@ export class SimulatedWorld {
    * interval (`#intervalMs`).
    */
   #watchAge(): void {
-    const missing = this.#missingBefore(this.#log.wallMs - this.#intervalMs);
+    // The first write after a rest also waits for a renewal, which takes up to two requests.
+    const renewalMs = this.#rests ? 4 * this.#bucket.weather.slowMs : 0;
+    const missing = this.#missingBefore(this.#log.wallMs - this.#intervalMs - renewalMs);
     if (missing === undefined) return;
     this.#problem ??= `entry ${missing.index} is not in the archive after ${this.#intervalMs} ms, although everything works`;
   }
@@ -313,6 +344,7 @@ export class SimulatedWorld {
         archive: new Archive(store, 'cluster', undefined),
         source: member,
         newestEntry: () => this.#newestEntry(),
+        sendHeartbeat: (heartbeat) => this.#deliver(at, heartbeat),
         self: { server: String(at), address: `server ${at}` },
         clock,
         wallClockMs: () => this.#log.wallMs + this.#clockErrorsMs[at],

@@ -8,19 +8,22 @@ t.setTimeout(600_000);
 const first = numberSetting('ARCHIVE_SEED', 1);
 const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 4, nightly: 12 });
 
-t.test('what the archive calls complete can be restored, whatever fails', async (t) => {
-  await loadHashing();
-  const findings = { restored: 0, lost: 0, damageRefused: 0, timelines: 0 };
-  for (let seed = first; seed < first + seeds; seed++) {
-    const world = new SimulatedWorld(seed);
-    try {
-      await world.run();
-    } catch (error) {
-      t.fail(`ARCHIVE_SEED=${seed} ARCHIVE_SEEDS=1 repeats it: ${(error as Error).message}`);
-      return;
+for (const rests of [false, true]) {
+  const mode = rests ? 'with heartbeats and rests' : 'while the members poll';
+  t.test(`what the archive calls complete can be restored, whatever fails, ${mode}`, async (t) => {
+    await loadHashing();
+    const findings = { restored: 0, lost: 0, damageRefused: 0, timelines: 0 };
+    for (let seed = first; seed < first + seeds; seed++) {
+      const world = new SimulatedWorld(seed, undefined, rests);
+      try {
+        await world.run();
+      } catch (error) {
+        t.fail(`ARCHIVE_SEED=${seed} ARCHIVE_SEEDS=1 repeats it: ${(error as Error).message}`);
+        return;
+      }
+      for (const name of Object.keys(findings)) findings[name] += world.findings[name];
     }
-    for (const name of Object.keys(findings)) findings[name] += world.findings[name];
-  }
-  t.comment(findings);
-  t.ok(findings.restored > findings.lost);
-});
+    t.comment(findings);
+    t.ok(findings.restored > findings.lost);
+  });
+}

@@ -170,6 +170,7 @@ export class Harness {
         findLeader: async () => this.leaderOfVoters,
         memberLogs: async () => this.memberLogs,
         backupSnapshot: async () => ({ state: 'refused' }),
+        archiveHeartbeat: async () => true,
         feedPiece: async () => noPiece('lacking'),
         newestEntry: () => this.askLeader(),
         report: plainReport,

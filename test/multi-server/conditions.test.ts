@@ -150,6 +150,8 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   t.notMatch(expired, /cert renew/);
   setDays(0);
   await breakArchive(archive);
+  // An idle server would notice only after its rest.
+  await fetch(`http://${server.address}/app`, { method: 'POST', body: 'CREATE TABLE t (v)' });
   await shows(t, server, ['archive_failing']);
   process.kill(daemon.processId, 'SIGUSR2');
   await shows(t, server, ['archive_failing', 'archive_lagging']);

@@ -109,6 +109,7 @@ export class SqlService implements Service {
         findLeader: async () => undefined,
         memberLogs: async () => [],
         backupSnapshot: async () => ({ state: 'refused' }),
+        archiveHeartbeat: async () => true,
         feedPiece: () => Promise.reject(new Error('this server has no feeds')),
         newestEntry: this.#askLeader,
         report: plainReport,

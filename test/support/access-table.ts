@@ -126,6 +126,10 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('a'), uint64(0), uint64(0)]), 133),
     allowed: operators,
   },
+  archiveHeartbeat: {
+    send: frame(18, Buffer.concat([uint64(0), text('')]), 134),
+    allowed: ['server'],
+  },
   page: {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), uint64(1)]), 129),
     allowed: ['server'],

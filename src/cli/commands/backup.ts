@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { findArchives } from '../../archive/find-archive.ts';
+import { holderOf } from '../../archive/holder.ts';
 import { numberOf, textOf } from '../../archive/names.ts';
 import { restorableRanges } from '../../archive/periods.ts';
 import { reasonFor } from '../../archive/timeline.ts';
@@ -76,6 +77,12 @@ async function printPeriods(
     for (const { cause, fromMs, snapshots, timeline, untilMs } of ranges) {
       const [from, until] = [textOf(fromMs), textOf(untilMs)];
       rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause });
+    }
+    const { completeMs, idleUntilMs } = (await holderOf(archive)) ?? {};
+    if (idleUntilMs !== undefined && ranges.at(-1)?.untilMs === completeMs) {
+      remarks.push(
+        `cluster ${archive.cluster} was idle at the end of its last range: a restore accepts times up to ${textOf(Math.min(idleUntilMs, Date.now()))}, with a warning`,
+      );
     }
     for (const one of await archive.timelines()) {
       const [timeline, start] = [numberOf(one.name), await one.start()];

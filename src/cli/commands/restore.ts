@@ -172,6 +172,12 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
       'warning: the archive has lost the record of where its log ends, so later writes may be missing too: if this is a copy of the archive, check that it is complete',
     );
   }
+  if (restored.idleSinceMs !== undefined) {
+    say(
+      terminal,
+      `warning: the cluster was idle at ${new Date(restored.idleSinceMs).toISOString()}, and the archive records no write since: if the cluster then failed or lost access to the archive, its last writes may be missing`,
+    );
+  }
   if (restored.unfinished) say(terminal, unfinishedWarning(restored.unfinished, restored.timeMs));
   say(terminal, `${outcome}${newestIn(restored)}`);
 }

@@ -20,7 +20,7 @@ import { NewestEntryQuestions } from './newest-entry.ts';
 const REPORT_TIMEOUT_MS = 2000;
 
 export interface ClusterViewDependencies
-  extends Pick<ClusterView, 'backupSnapshot' | 'feedPiece' | 'report'> {
+  extends Pick<ClusterView, 'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'report'> {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
@@ -44,6 +44,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     report,
     currentAt: () => age.currentAt,
     backupSnapshot: deps.backupSnapshot,
+    archiveHeartbeat: deps.archiveHeartbeat,
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {

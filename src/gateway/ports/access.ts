@@ -211,6 +211,7 @@ const needs: {
   actForToken: 'raft',
   page: 'raft',
   changes: 'raft',
+  archiveHeartbeat: 'raft',
   logIn: 'nothing',
 };
 

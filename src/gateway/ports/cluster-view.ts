@@ -54,6 +54,8 @@ export interface ClusterView {
   report(proposal: Founding | undefined): Promise<Report>;
   /** Passes a request for a snapshot to the server that writes the archive. */
   backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
+  /** Receives a heartbeat from the archive's writer. Resolves to true if this server accepts it. */
+  archiveHeartbeat(heartbeat: string): Promise<boolean>;
   /** Returns the change feed records that another server has requested. */
   feedPiece(request: RequestOf<'changes'>): Promise<ResponseOf<'changes'>>;
 }

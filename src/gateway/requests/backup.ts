@@ -21,3 +21,14 @@ export function* backupSnapshot(session: Session, request: RequestOf<'backupSnap
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });
 }
+
+/** Receives a heartbeat from the server that writes the archive. */
+export function* archiveHeartbeat(session: Session, request: RequestOf<'archiveHeartbeat'>): Steps {
+  if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+  let report = '';
+  const response = session.shared.cluster.archiveHeartbeat(request.heartbeat).then((accepted) => {
+    report = JSON.stringify({ accepted });
+  });
+  yield* session.task.pause((task) => waitForPromise(response, task), undefined);
+  session.reply({ kind: 'report', format: 1n, report });
+}

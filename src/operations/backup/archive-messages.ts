@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { BufferSizes } from '../../archive/buffer-sizes.ts';
+import type { Heartbeat } from '../../archive/heartbeat.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
@@ -34,7 +35,12 @@ export interface ArchiveThreadData {
  */
 export type Questions = Pick<
   ArchiveWriterDependencies,
-  'newestEntry' | 'membersKnowFormat' | 'digestDatabases' | 'rememberArchive'
+  | 'newestEntry'
+  | 'membersKnowFormat'
+  | 'digestDatabases'
+  | 'rememberArchive'
+  | 'sendHeartbeat'
+  | 'otherAddresses'
 >;
 
 /** The calls that the archive thread makes to the main thread. */
@@ -46,6 +52,7 @@ interface MainThreadService extends Questions {
 
 /** The calls that the main thread makes to the archive thread. */
 interface ArchiveService {
+  hear(heartbeat: Heartbeat): boolean;
   snapshot(request: SnapshotRequest): SnapshotProgress | undefined;
   contents(): Promise<ArchiveContents>;
   stop(): Promise<void>;

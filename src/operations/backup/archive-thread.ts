@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
+import { decodeHeartbeat } from '../../archive/heartbeat.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
@@ -103,6 +104,16 @@ export class ArchiveThread {
       predecessor: health.createdMs === undefined ? undefined : health.predecessor,
       isSoleWriter: this.#progress.isSoleWriter,
     };
+  }
+
+  /** Passes on the writer's heartbeat. Returns true if this server accepts it. */
+  async hear(text: string): Promise<boolean> {
+    const heartbeat = decodeHeartbeat(text);
+    if (heartbeat === undefined) return false;
+    return this.#channel
+      .remote(services.archive)
+      .call('hear', heartbeat)
+      .catch(() => false);
   }
 
   /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */

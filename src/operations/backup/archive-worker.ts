@@ -34,8 +34,10 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   const writer = new ArchiveWriter({
     ...data,
     newestEntry: () => main.call('newestEntry'),
+    otherAddresses: () => main.call('otherAddresses'),
     membersKnowFormat: () => main.call('membersKnowFormat'),
     digestDatabases: () => main.call('digestDatabases'),
+    sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),
     rememberArchive: (createdMs) => main.call('rememberArchive', createdMs),
     onTimeline: (timeline, start) =>
       main.tell('timeline', timeline, reasonFor(start), start.cause !== 'upgrade'),
@@ -46,6 +48,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     wallClockMs: () => Date.now(),
   });
   channel.serve(services.archive, {
+    hear: (heartbeat) => writer.hear(heartbeat),
     snapshot(request) {
       const progress = writer.snapshot(request);
       main.tell('progress', writer.progress);

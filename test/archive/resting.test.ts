@@ -1,0 +1,89 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { decodeHolder } from '../../src/archive/holder.ts';
+import { builtRelease } from '../support/built-release.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { nightlyOnly } from '../support/settings.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
+import { until } from '../support/until.ts';
+import { sqlite3 } from './restored.ts';
+
+// The first nightly run builds an old release.
+t.setTimeout(900_000);
+
+async function site(t, count) {
+  const to = await temporaryDirectory(t);
+  const out = join(await temporaryDirectory(t), 'app.db');
+  const cluster = await steadyCluster(t, count, ['--backup-to', to]);
+  const sql = (text) => dqlited(['sql', '--servers', cluster.addresses.join(), 'app', text]);
+  await sql('CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  const lease = () => {
+    const name = readdirSync(to, { recursive: true }).find((one) => one.endsWith('/writer'));
+    return name === undefined ? {} : decodeHolder(readFileSync(join(to, name)));
+  };
+  return {
+    to,
+    cluster,
+    sql,
+    lease,
+    untilLease: (isMeant, what) =>
+      until(
+        () => isMeant(lease()),
+        () => `${what}: ${JSON.stringify(lease())}`,
+      ),
+    restore: (...flags) => dqlited(['restore', '--from', to, '--database', 'app', out, ...flags]),
+    values: () => sqlite3(out, 'SELECT group_concat(v) FROM t'),
+  };
+}
+
+t.test('an idle cluster leaves its archive alone, and still restores and fails over', async (t) => {
+  const { cluster, lease, restore, sql, to, untilLease, values } = await site(t, 3);
+  await untilLease(({ idleUntilMs, leads }) => idleUntilMs && !leads, 'a follower rests');
+  for (const node of cluster.nodes) {
+    await until(
+      async () => {
+        const askedMs = Date.now();
+        const { ageMs } = (await cluster.status(node)).archive;
+        return askedMs - ageMs > lease().completeMs + 4000;
+      },
+      () => `${node.address} knows more than the lease object says`,
+    );
+  }
+  t.match(await dqlited(['backup', 'verify', '--from', to]), { code: 0 });
+  t.match(await dqlited(['backup', 'list', '--from', to]), { code: 0, err: /was idle/ });
+
+  const writer = cluster.at(lease().address);
+  await writer.process.kill();
+  const at = ['--at', new Date(lease().completeMs + 2000).toISOString()];
+  t.match(await restore(...at), { code: 0, err: /warning: the cluster was idle at/ });
+  t.equal(values(), '1');
+
+  await sql('INSERT INTO t VALUES (2)');
+  const writtenMs = Date.now();
+  await untilLease(({ completeMs }) => completeMs > writtenMs, 'another member has taken over');
+  t.same(await restore(...at).then(({ err }) => /warning/.test(err)), false);
+  await restore();
+  t.equal(values(), '1,2');
+  t.equal(lease().end.timeline, '000001');
+});
+
+t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (t) => {
+  const { cluster, lease, restore, sql, untilLease, values } = await site(t, 2);
+  await untilLease(({ restMs }) => restMs > 0, 'the writer rests');
+  cluster.command = builtRelease('46f3c92a');
+  const old = await cluster.add();
+  await cluster.untilRoles({ voter: 3 });
+  await untilLease(({ leads, restMs }) => restMs === undefined && !leads, 'a follower renews');
+  const { renewal, run } = lease();
+  await untilLease((now) => now.run !== run || now.renewal > renewal + 7, 'time has passed');
+  t.match(lease(), { run, restMs: undefined }, 'the old member leaves the lease alone');
+  t.match((await cluster.status(old)).archive, { writer: lease().address, lags: false });
+
+  await sql('INSERT INTO t VALUES (2)');
+  const writtenMs = Date.now();
+  await untilLease(({ completeMs }) => completeMs > writtenMs, 'the write is archived');
+  await restore();
+  t.equal(values(), '1,2');
+});
