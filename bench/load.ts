@@ -72,6 +72,8 @@ export interface Target {
    * server.
    */
   readonly begin?: string | undefined;
+  /** Further settings of the load generator. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 /** Creates the benchmark's tables. */
@@ -103,9 +105,13 @@ export async function runLoad(
 }
 
 /** Returns the environment for a load generator. */
-export function environmentFor({ begin = '', certificates = '' }: Target): NodeJS.ProcessEnv {
+export function environmentFor({
+  begin = '',
+  certificates = '',
+  environment,
+}: Target): NodeJS.ProcessEnv {
   // biome-ignore lint/style/noProcessEnv: the program inherits the environment
-  return { ...process.env, LOAD_BEGIN: begin, LOAD_CERTIFICATES: certificates };
+  return { ...process.env, ...environment, LOAD_BEGIN: begin, LOAD_CERTIFICATES: certificates };
 }
 
 /** Runs a program and returns its output lines. Calls `onFirst` when the first line arrives. */

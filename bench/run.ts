@@ -17,6 +17,7 @@ import { questions } from './overview/questions.ts';
 import { measureOverview } from './overview/run.ts';
 import { pictureOf } from './picture.ts';
 import { perSecond, summarizeCells, titleOf } from './report.ts';
+import { measureShop, shopParts, shopSystems } from './shop/run.ts';
 import { type Surroundings, surroundingsFor } from './surroundings.ts';
 import { number, tablesOf } from './table.ts';
 
@@ -131,6 +132,37 @@ program
   .option('--json <file>', 'the output file for the results', join(results, 'overview.json'))
   .option('--report <files...>', 'generate the page from these JSON files instead of measuring')
   .action(measureOverview);
+
+program
+  .command('shop')
+  .description(
+    'measures speed and bytes per commit on a database with indexes, beside PostgreSQL and rqlite',
+  )
+  .addOption(
+    new Option('--parts <names...>', 'what to measure').choices(shopParts).default([...shopParts]),
+  )
+  .addOption(
+    new Option('--systems <names...>', 'what to run; the control is a second cluster of dqlited')
+      .choices(shopSystems)
+      .default(['dqlited', 'postgres', 'rqlite']),
+  )
+  .option('--before <commit>', 'also run the dqlited of this commit, or of this built checkout')
+  .option('--speed-cells <cells...>', 'the cells of `speed`', ['insert@1', 'insert@64', 'report@4'])
+  .option('--byte-cells <cells...>', 'the cells of `bytes`', [
+    'insert@200/s',
+    'insert@1',
+    'insert@64',
+  ])
+  .option('--rounds <n>', 'the number of times to measure each cell of `speed`', positive, 5)
+  .option('--seconds <n>', 'the length of such a round', positive, 10)
+  .option('--byte-seconds <n>', 'how long each unpaced cell of `bytes` runs', positive, 60)
+  .option('--paced-seconds <n>', 'how long each paced cell of `bytes` runs', positive, 300)
+  .option('--orders <n>', 'the initial number of orders', positive, 1_000_000)
+  .option('--aging-inserts <n>', 'the inserts before any measurement', notNegative, 100_000)
+  .option('--directory <dir>', 'where to create the data directories (use a real disk)', results)
+  .option('--json <file>', 'the output file for the samples', join(results, 'shop.json'))
+  .addOption(new Option('--isolated').hideHelp())
+  .action(measureShop);
 
 // Exit quietly if stdout is closed early, as happens when the output is piped to `head`.
 process.stdout.on('error', () => process.exit(0));

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -13,8 +12,8 @@ import (
 )
 
 // A driver for servers that accept SQL over HTTP. Like their own clients, it sends one request per
-// operation. Only the insert and read workloads are supported. A separate file implements each
-// protocol by defining connectorTo, prepare, requestFor and isFailure.
+// operation. Transactions are not supported. A separate file implements each protocol by defining
+// connectorTo, prepare, supports, requestFor, isFailure and rowsIn.
 
 type httpConnector struct{ leader string }
 
@@ -39,7 +38,7 @@ func (c httpConnection) Close() error {
 }
 
 func (c httpConnection) PrepareContext(_ context.Context, query string) (driver.Stmt, error) {
-	if query != insertRow && query != readRow {
+	if !supports(query) {
 		return nil, errors.ErrUnsupported
 	}
 	return httpStatement{c, query}, nil
@@ -66,8 +65,8 @@ func (s httpStatement) Query([]driver.Value) (driver.Rows, error)  { return nil,
 
 // send runs a statement and returns the raw response. Decoding is skipped, because it would only
 // measure the client.
-func (c httpConnection) send(ctx context.Context, sql string, value driver.Value) ([]byte, error) {
-	path, body := requestFor(sql, value)
+func (c httpConnection) send(ctx context.Context, sql string, values []driver.NamedValue) ([]byte, error) {
+	path, body := requestFor(sql, values)
 	request, err := http.NewRequestWithContext(ctx, "POST", "http://"+c.server+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -86,16 +85,16 @@ func (c httpConnection) send(ctx context.Context, sql string, value driver.Value
 }
 
 func (s httpStatement) ExecContext(ctx context.Context, values []driver.NamedValue) (driver.Result, error) {
-	_, err := s.connection.send(ctx, s.sql, values[0].Value)
+	_, err := s.connection.send(ctx, s.sql, values)
 	return driver.RowsAffected(1), err
 }
 
 func (s httpStatement) QueryContext(ctx context.Context, values []driver.NamedValue) (driver.Rows, error) {
-	answer, err := s.connection.send(ctx, s.sql, values[0].Value)
+	answer, err := s.connection.send(ctx, s.sql, values)
 	if err != nil {
 		return nil, err
 	}
-	return &httpRows{bytes.Count(answer, []byte(text))}, nil
+	return &httpRows{rowsIn(answer)}, nil
 }
 
 type httpRows struct{ left int }

@@ -36,7 +36,12 @@ func prepare(driver.Connector) error {
 	return errors.New("the tables are made with dqlite's protocol")
 }
 
-func requestFor(sql string, value driver.Value) (path, body string) {
+func supports(sql string) bool { return sql == insertRow || sql == readRow }
+
+func rowsIn(answer []byte) int { return bytes.Count(answer, []byte(text)) }
+
+func requestFor(sql string, values []driver.NamedValue) (path, body string) {
+	value := values[0].Value
 	argument := fmt.Sprintf(`{"type":"text","value":"%s"}`, value)
 	if id, isNumber := value.(int64); isNumber {
 		argument = fmt.Sprintf(`{"type":"integer","value":"%d"}`, id)

@@ -12,11 +12,15 @@
 // of JSON. `leader` prints the leader's address. `first` prints "ready", waits for a line on stdin,
 // and exits after the next successful write.
 //
+// LOAD_RATE paces `run` at that many operations per second, and LOAD_OPERATIONS ends it after that
+// many.
+//
 // The program calls go-dqlite's driver directly, because database/sql would add considerable CPU
 // overhead.
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -56,6 +60,13 @@ func main() {
 	default:
 		fail("no such command: " + strings.Join(os.Args[1:], " "))
 	}
+}
+
+// numberIn returns the value of an environment variable, or 0 if it is not set.
+func numberIn(variable string) int {
+	number, err := strconv.Atoi(cmp.Or(os.Getenv(variable), "0"))
+	check(err)
+	return number
 }
 
 func check(err error) {

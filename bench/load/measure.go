@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -52,6 +53,34 @@ type tally struct {
 // The delay between reconnection attempts.
 const redialPause = 10 * time.Millisecond
 
+var (
+	rate          = int64(numberIn("LOAD_RATE"))
+	maxOperations = int64(numberIn("LOAD_OPERATIONS"))
+	// The operations that all connections have begun. Counted only if one of the limits above is set.
+	begun atomic.Int64
+)
+
+// nextTurn waits until the next operation is due, and returns the time from which its latency
+// counts. That includes the wait for a free connection. It returns false if the run is over.
+func nextTurn(now, begin, end time.Time) (time.Time, bool) {
+	if rate == 0 && maxOperations == 0 {
+		return now, now.Before(end)
+	}
+	number := begun.Add(1)
+	if !now.Before(end) || (maxOperations > 0 && number > maxOperations) {
+		return now, false
+	}
+	if rate == 0 {
+		return now, true
+	}
+	due := begin.Add(time.Duration(number * int64(time.Second) / rate))
+	if due.After(now) {
+		time.Sleep(due.Sub(now))
+		return time.Now(), true
+	}
+	return due, true
+}
+
 // run opens all connections, prints "ready", and measures for `duration`.
 func run(connector driver.Connector, work workload, connections int, duration time.Duration) (report, error) {
 	ctx := context.Background()
@@ -86,13 +115,17 @@ func repeat(connector driver.Connector, work workload, s *session, begin, end ti
 	result := tally{errors: map[string]int{}, inSecond: make([]int, 1+int(end.Sub(begin)/time.Second))}
 	at := time.Now()
 	lastSuccess := at
-	for at.Before(end) {
+	for {
+		started, goesOn := nextTurn(at, begin, end)
+		if !goesOn {
+			break
+		}
 		s.writes, s.conflicts = 0, 0
 		err := work.operation(s)
 		now := time.Now()
 		result.conflicts += s.conflicts
 		if err == nil {
-			result.latencies = append(result.latencies, now.Sub(at))
+			result.latencies = append(result.latencies, now.Sub(started))
 			result.writes += min(1, s.writes)
 			result.inSecond[min(int(now.Sub(begin)/time.Second), len(result.inSecond)-1)]++
 			result.waits = append(result.waits, now.Sub(lastSuccess))

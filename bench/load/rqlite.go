@@ -72,19 +72,22 @@ func prepare(connector driver.Connector) error {
 	return nil
 }
 
-func requestFor(sql string, value driver.Value) (path, body string) {
+func supports(string) bool { return true }
+
+func requestFor(sql string, values []driver.NamedValue) (path, body string) {
 	path = "/db/execute"
-	if sql == readRow {
+	if strings.HasPrefix(sql, "SELECT") {
 		path = "/db/query"
 	}
-	switch value := value.(type) {
-	case nil:
-		return path, fmt.Sprintf(`[[%q]]`, sql)
-	case int64:
-		return path, fmt.Sprintf(`[[%q, %d]]`, sql, value)
-	default:
-		return path, fmt.Sprintf(`[[%q, %q]]`, sql, value)
+	text := fmt.Appendf(nil, "[[%q", sql)
+	for _, one := range values {
+		text = fmt.Appendf(text, ", %#v", one.Value)
 	}
+	return path, string(text) + "]]"
+}
+
+func rowsIn(answer []byte) int {
+	return bytes.Count(answer, []byte(`"values":[[`)) + bytes.Count(answer, []byte("],["))
 }
 
 func isFailure(answer []byte) bool { return bytes.Contains(answer, []byte(`"error"`)) }

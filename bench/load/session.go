@@ -29,8 +29,8 @@ type session struct {
 	connection connection
 	statements []statement
 	random     *rand.Rand
-	parameters [3]driver.NamedValue
-	columns    [2]driver.Value
+	parameters [5]driver.NamedValue
+	columns    [4]driver.Value
 	// The number of writes in the current operation.
 	writes int
 	// The number of times that the current operation was retried.

@@ -10,9 +10,10 @@ export async function importFile(
   { addresses, certificates }: RunningCluster,
   file: string,
   command = program,
+  database = 'imported',
 ): Promise<void> {
   const tls = certificates === undefined ? [] : tlsFlags(certificates);
-  const args = ['import', '--servers', addresses.join(), ...tls, 'imported', file];
+  const args = ['import', '--servers', addresses.join(), ...tls, database, file];
   await promisify(execFile)(command, args);
 }
 

@@ -18,35 +18,40 @@ const { lock } = (await import(join(root, 'scripts/lock.mjs'))) as {
 const cache = join(root, 'test/interop/bin');
 
 /**
- * Builds an earlier release from the git history, without its addon, and returns the path of its
- * `dqlited` executable. The build is cached across tests.
+ * Builds an earlier release from the git history, by default without its addon, and returns the path
+ * of its `dqlited` executable. The build is cached across tests.
  */
-export function builtRelease(commit: string): string {
+export function builtRelease(commit: string, { withAddon = false } = {}): string {
   // Include a hash of this checkout's npm packages in the cache directory's name. A release may
   // share those packages, so it must be rebuilt when they change.
   const packages = createHash('sha256')
     .update([...packagesIn(root)].join())
     .digest('hex');
-  const checkout = join(cache, `release-${commit}-${packages.slice(0, 8)}`);
+  const checkout = join(
+    cache,
+    `release-${commit}-${packages.slice(0, 8)}${withAddon ? '-addon' : ''}`,
+  );
   mkdirSync(cache, { recursive: true });
   const { release } = lock(`${checkout}.lock`);
   try {
-    if (!existsSync(join(checkout, 'compiled-src'))) build(commit, checkout);
+    if (!existsSync(join(checkout, 'compiled-src'))) build(commit, checkout, withAddon);
   } finally {
     release();
   }
   return join(checkout, 'bin/dqlited');
 }
 
-function build(commit: string, checkout: string): void {
+function build(commit: string, checkout: string, withAddon: boolean): void {
   rmSync(checkout, { recursive: true, force: true });
   mkdirSync(checkout);
   const archive = join(checkout, 'archive.tar');
   run('git', '-C', root, 'archive', '--output', archive, commit);
   run('tar', '-xf', archive, '-C', checkout);
   for (const unused of [archive, join(checkout, 'test')]) rmSync(unused, { recursive: true });
+  const addonBuild = join(checkout, 'native-aio/build.mjs');
+  if (withAddon) run(process.execPath, addonBuild);
   // Remove this file so that the release does not run cargo, which takes a minute.
-  rmSync(join(checkout, 'native-aio/build.mjs'));
+  rmSync(addonBuild);
   const program = join(checkout, 'bin/dqlited');
   const present = packagesIn(root);
   if ([...packagesIn(checkout)].every((one) => present.has(one))) {

@@ -1,0 +1,194 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { RunningCluster } from '../contestant.ts';
+import { type LoadReport, runLoad } from '../load.ts';
+import { spreadOf } from '../report.ts';
+import { surroundingsFor } from '../surroundings.ts';
+import type { ShopSize } from './database.ts';
+import {
+  deviceWriteBytes,
+  diskWriteBytes,
+  filesBelow,
+  loopbackBytes,
+  watchDirectories,
+} from './meters.ts';
+import type { System } from './systems.ts';
+
+/** A workload of load/shop.go, and how it is driven. */
+export interface ShopCell {
+  readonly name: string;
+  readonly workload: string;
+  readonly connections: number;
+  /** Operations per second. If undefined, each connection runs as fast as it can. */
+  readonly rate?: number | undefined;
+}
+
+/** The figures that a measurement can yield. Bytes are per operation. */
+export interface Figures {
+  readonly perSecond: number;
+  readonly p99Ms: number;
+  readonly networkBytes: number;
+  readonly logBytes?: number | undefined;
+  /** What the median server wrote. This leaves out the server that also writes the archive. */
+  readonly diskBytes?: number | undefined;
+  /** A third of what reached the block device, less the growth of the archive. */
+  readonly deviceBytes?: number | undefined;
+  readonly archivedLogBytes?: number | undefined;
+  /** The growth of the whole archive, with any snapshots that were uploaded meanwhile. */
+  readonly archiveBytes?: number | undefined;
+  readonly snapshots?: number | undefined;
+  /** The largest size of a data directory, as a multiple of the size of the data. */
+  readonly peakRatio?: number | undefined;
+}
+
+export interface Sample extends Figures {
+  readonly system: string;
+  readonly cell: string;
+  readonly errors: LoadReport['errors'];
+}
+
+export interface Setup {
+  /** Where to create the data directories. */
+  readonly directory: string;
+  /** The shop database as an SQLite file. */
+  readonly file: string;
+  readonly size: ShopSize;
+  /** The inserts that precede all measurements, and leave the indexes' pages partly filled. */
+  readonly agingInserts: number;
+  readonly log: (line: string) => void;
+}
+
+const agingTimeoutMs = 3_600_000;
+/** Long enough for the last commit to reach every server and the archive. */
+const settleMs = 2000;
+
+/** A running cluster that holds the shop database. */
+export class Shop {
+  readonly #system: System;
+  readonly #setup: Setup;
+  readonly #directories: string[] = [];
+  readonly #closers: (() => unknown)[] = [];
+  #cluster!: RunningCluster;
+  #load: string | undefined;
+  #archive: string | undefined;
+
+  private constructor(system: System, setup: Setup) {
+    this.#system = system;
+    this.#setup = setup;
+  }
+
+  static async open(system: System, setup: Setup, hasArchive: boolean): Promise<Shop> {
+    const shop = new Shop(system, setup);
+    try {
+      await shop.#start(hasArchive);
+      return shop;
+    } catch (error) {
+      await shop.close();
+      throw error;
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const close of this.#closers.splice(0).reverse()) await close();
+  }
+
+  /** Measures a workload's speed and network traffic. */
+  async time(cell: ShopCell, seconds: number): Promise<Sample> {
+    return (await this.#run(cell, seconds * 1000)).sample;
+  }
+
+  /** Like `time`, but also counts what is stored, which takes some CPU time itself. */
+  async count(cell: ShopCell, seconds: number): Promise<Sample> {
+    const before = await this.#totals();
+    const peakBytes = watchDirectories(this.#directories);
+    const { operations, sample } = await this.#run(cell, seconds * 1000);
+    const after = await this.#totals();
+    const growth = (
+      name: keyof Omit<typeof before, 'disks'>,
+      per = operations,
+    ): number | undefined =>
+      after[name] === undefined ? undefined : (after[name] - (before[name] ?? 0)) / per;
+    const disks = after.disks.map((bytes, at) => bytes - (before.disks[at] ?? 0));
+    const deviceBytes = growth('deviceBytes');
+    return {
+      ...sample,
+      deviceBytes: deviceBytes && (deviceBytes - (growth('archiveBytes') ?? 0)) / disks.length,
+      logBytes: growth('logBytes'),
+      diskBytes: spreadOf(disks).median / operations,
+      archivedLogBytes: growth('archivedLogBytes'),
+      archiveBytes: growth('archiveBytes'),
+      snapshots: growth('snapshots', 1),
+      peakRatio: peakBytes() / (await this.#system.dataBytes(this.#cluster)),
+    };
+  }
+
+  async #start(hasArchive: boolean): Promise<void> {
+    const { agingInserts, directory, file, log, size } = this.#setup;
+    const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, directory);
+    this.#closers.push(() => surroundings.close());
+    if (hasArchive) {
+      const archive = mkdtempSync(join(directory, 'archive-'));
+      this.#closers.push(() => rmSync(archive, { recursive: true, force: true }));
+      this.#archive = archive;
+    }
+    const contestant = this.#system.contestant(this.#archive);
+    this.#load = contestant.load;
+    this.#cluster = await contestant.start({
+      ...surroundings,
+      newDirectory: async (id) => {
+        const path = await surroundings.newDirectory(id);
+        this.#directories.push(path);
+        return path;
+      },
+    });
+    this.#closers.push(() => this.#cluster.stop());
+    await this.#system.fill(this.#cluster, file, size);
+    const aging = { name: 'aging', workload: 'shop-insert', connections: 64 };
+    if (agingInserts > 0) await this.#run(aging, agingTimeoutMs, agingInserts);
+    const megabytes = (await this.#system.dataBytes(this.#cluster)) / 1e6;
+    log(`${this.#system.name} holds ${megabytes.toFixed(1)} MB`);
+  }
+
+  async #run(cell: ShopCell, durationMs: number, maxOperations = 0) {
+    const { customers, orders } = this.#setup.size;
+    const environment = {
+      LOAD_ORDERS: String(orders),
+      LOAD_CUSTOMERS: String(customers),
+      LOAD_RATE: String(cell.rate ?? 0),
+      LOAD_OPERATIONS: String(maxOperations),
+    };
+    const target = { addresses: this.#cluster.addresses, environment };
+    let networkBefore = 0;
+    const begin = (): void => {
+      networkBefore = loopbackBytes();
+    };
+    const report = await runLoad(target, cell, Math.round(durationMs), begin, this.#load);
+    const { errors, operations, p99Us, seconds } = report;
+    const system = this.#system.name;
+    if (operations === 0) throw new Error(`${system}, ${cell.name}: ${JSON.stringify(errors)}`);
+    const sample: Sample = {
+      system,
+      cell: cell.name,
+      errors,
+      perSecond: operations / seconds,
+      p99Ms: p99Us / 1000,
+      networkBytes: (loopbackBytes() - networkBefore) / operations,
+    };
+    return { operations, sample };
+  }
+
+  async #totals() {
+    await pause(settleMs);
+    const archived = this.#archive === undefined ? [] : filesBelow(this.#archive);
+    const bytesOf = (files: typeof archived): number | undefined =>
+      archived.length === 0 ? undefined : files.reduce((sum, { bytes }) => sum + bytes, 0);
+    return {
+      ...(await this.#system.counters(this.#cluster)),
+      deviceBytes: deviceWriteBytes(this.#setup.directory),
+      disks: this.#cluster.servers.map(({ processId }) => diskWriteBytes(processId)),
+      archivedLogBytes: bytesOf(archived.filter(({ path }) => /\/log\/[^/]+$/.test(path))),
+      archiveBytes: bytesOf(archived),
+    };
+  }
+}
