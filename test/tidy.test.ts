@@ -21,7 +21,7 @@ const imports = {
   sql: 'protocol vfs',
   replica: 'protocol raft pages vfs sql',
   'gateway/ports': 'protocol raft',
-  'gateway/statements': 'sql gateway/ports',
+  'gateway/statements': 'protocol sql gateway/ports',
   'gateway/waiting': 'sql gateway/ports',
   'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/waiting',

@@ -1,4 +1,5 @@
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { internalHint } from '../base/sql-hints.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
@@ -32,7 +33,7 @@ export class LockedDatabase {
     return leader.withConnection(async (connection) => {
       const database = await DatabaseConnection.open(connection, name, leader.signal);
       const locked = new LockedDatabase(leader, name, database);
-      await database.exec('BEGIN EXCLUSIVE', [], leader.signal);
+      await database.exec(`${internalHint}BEGIN EXCLUSIVE`, [], leader.signal);
       // Read a row to wait until earlier writes have committed. BEGIN is not enough, because the
       // server acknowledges it without waiting for them.
       await locked.schemaCookie();
@@ -84,7 +85,7 @@ export class LockedDatabase {
   }
 
   #exec(sql: string): Promise<unknown> {
-    return this.#enqueue(() => this.#database.exec(sql, [], this.#leader.signal));
+    return this.#enqueue(() => this.#database.exec(internalHint + sql, [], this.#leader.signal));
   }
 
   /**
@@ -121,7 +122,7 @@ export async function integerOf(
   signal: AbortSignal | undefined,
 ): Promise<bigint | undefined> {
   let value: bigint | undefined;
-  for await (const { rows } of database.query(sql, [], signal)) {
+  for await (const { rows } of database.query(internalHint + sql, [], signal)) {
     for (const [cell] of rows) if (cell?.type === 'integer') value = cell.value;
   }
   return value;

@@ -5,6 +5,12 @@
  */
 export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';
 
+/**
+ * Put in front of a statement, this keeps it out of the statement statistics. It marks the SQL that
+ * dqlited sends on its own behalf, and a client's statements when they are replayed.
+ */
+export const internalHint = '/*dqlited:internal*/';
+
 /** Returns true if the statement at `offset` starts with `hint`. */
 export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
   for (let i = 0; i < hint.length; i++) if (sql[offset + i] !== hint.charCodeAt(i)) return false;

@@ -20,6 +20,7 @@ import { addSessionCommands } from './commands/sessions.ts';
 import { addSettingsCommand } from './commands/settings.ts';
 import { addSqlCommand } from './commands/sql.ts';
 import { addStartCommand } from './commands/start.ts';
+import { addStatementsCommand } from './commands/statements.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top.ts';
 import { addWatchCommand } from './commands/watch.ts';
@@ -49,6 +50,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
   addHealthCommand(program, terminal);
   addTopCommand(program, terminal);
   addSessionCommands(program, terminal);
+  addStatementsCommand(program, terminal);
   addExplainCommand(program, terminal);
 
   program.commandsGroup('Configure a cluster:');

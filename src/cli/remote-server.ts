@@ -31,6 +31,11 @@ const calls = {
   load: () => ({ path: '/api/load', revive: bucketLimits }),
   sessions: () => ({ path: '/api/sessions' }),
   kill: (id) => ({ method: 'POST', path: `/api/sessions/${id}/kill` }),
+  statements: (query) => ({ path: `/api/statements?${queryString(query)}` }),
+  resetStatements: (database) => ({
+    method: 'DELETE',
+    path: `/api/statements?${queryString({ database })}`,
+  }),
   settings: () => ({ path: '/api/settings' }),
   change: (name, value) => ({ method: 'PUT', path: `/api/settings/${name}`, body: value }),
   invite: (invitation) => ({
@@ -135,6 +140,11 @@ function transportFailure(address: string, error: NodeJS.ErrnoException): Error 
   return new Failure(
     `${address} closed the connection without an HTTP response: it is stopping, runs with --no-http, or is not dqlited`,
   );
+}
+
+function queryString(parameters: object): string {
+  const given = Object.entries(parameters).filter(([, value]) => value !== undefined);
+  return String(new URLSearchParams(given));
 }
 
 /** A server id is a number in JSON, or a string if it exceeds 2^53. */

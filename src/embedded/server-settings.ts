@@ -374,6 +374,12 @@ export interface ServerSettings {
    */
   readonly maxLiveMemory?: number | string;
   /**
+   * Memory for the statistics that `dqlited statements` shows; 0 turns them off.
+   * The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.
+   * Default: `8MiB`
+   */
+  readonly maxStatisticsMemory?: number | string;
+  /**
    * Maximum TLS handshakes per second from one address, for clients without a valid certificate.
    * Excess handshakes are delayed. Raise the limit if many password clients share one proxy and open a connection for each request.
    * Default: `64`

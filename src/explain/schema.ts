@@ -1,3 +1,4 @@
+import { internalHint } from '../base/sql-hints.ts';
 import type { Value } from '../protocol/values.ts';
 import { folded, type Token, tokensOf } from './tokens.ts';
 
@@ -23,7 +24,7 @@ export type Query = (sql: string, onRow: (row: readonly Value[]) => void) => Pro
 export async function readSchema(query: Query): Promise<Schema> {
   const rowsOf = async (sql: string): Promise<string[][]> => {
     const rows: string[][] = [];
-    await query(sql, (row) => {
+    await query(internalHint + sql, (row) => {
       rows.push(row.map((value) => (value.type === 'null' ? '' : String(value.value))));
     });
     return rows;

@@ -50,7 +50,10 @@ export class RequestLoop {
   ) {
     const requestEnded = (): void => this.#work();
     const admit = (session: Session): void => events.admit(session);
-    const ended = (session: Session): void => events.ended(session);
+    const ended = (session: Session): void => {
+      this.#watch.abandon();
+      events.ended(session);
+    };
     this.session = new Session(shared, client, { requestEnded, admit, ended }, trace);
     this.#output = client.output;
     this.#watch = new RequestWatch(shared, this.session.phases, trace);
@@ -236,6 +239,7 @@ export class RequestLoop {
     // a leader is known.
     if (failure.code === 'notLeader') yield* session.untilLeaderKnown();
     session.shared.times.failed(failure.code);
+    this.#watch.fail(failure);
     session.replies.fail(failure, session.open);
     if (!accessErrors.has(failure.code)) return;
     session.login.audit('refused', { reason: failure.message });

@@ -58,6 +58,7 @@ const checkedDumpSchema = extensionSchema + 2;
  */
 const pageSchema = extensionSchema + 1;
 const settingsSchema = extensionSchema + 2;
+const statisticsSchema = extensionSchema + 16;
 const changesSchema = extensionSchema + 4;
 const backupSchema = extensionSchema + 5;
 
@@ -320,6 +321,12 @@ export const requestTable = {
     schemas: [extensionSchema],
     doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
+  },
+  statistics: {
+    type: 18,
+    schemas: [statisticsSchema],
+    doc: "Asks for this server's statement statistics on one database, or on all if the name is empty, or resets them. The format is 0, as in INQUIRE. The response is a `report` with one line of JSON for each statement: see `src/protocol/statement-statistics.ts`.",
+    fields: { format: uint64, filename: nameText, resets: uint64 },
   },
   page: {
     type: 18,

@@ -41,6 +41,8 @@ export class Replica {
   onCapacity: (() => void) | undefined;
   /** Called when a session has to wait for another session's transaction to commit. */
   onCommitNeeded: (() => void) | undefined;
+  /** Called when a committed transaction has deleted the database. */
+  onDeleted: (() => void) | undefined;
   /** Returns the number of sessions waiting for the write lock. Set by the gateway. */
   waitingWriters = (): number => 0;
   readonly #limits: SpeculationLimits;
@@ -127,6 +129,7 @@ export class Replica {
     this.#transactions--;
     this.#pages -= transaction.changedPages;
     this.#replicated = !transaction.deletes;
+    if (!this.#replicated) this.onDeleted?.();
   }
 
   /**
@@ -154,6 +157,7 @@ export class Replica {
     this.#checkParts();
     this.database.applyRemote(pages, pageCount);
     this.#replicated = !isDeletion(pages);
+    if (!this.#replicated) this.onDeleted?.();
   }
 
   /**

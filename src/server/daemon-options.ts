@@ -220,6 +220,7 @@ export function sessionLimits(config: Config): SessionLimits {
     leaderWaitMs: Math.min(2 * electionTimeoutMs(config), LONGEST_LEADER_WAIT_MS),
     statementTimeoutMs: config.statementTimeout,
     slowStatementMs: config.slowStatement,
+    maxStatisticsBytes: config.maxStatisticsMemory,
     maxStalledQueryMs: config.queryStallTimeout,
     maxStatementsPerSession: config.maxStatements,
     maxReturningBytes: config.maxReturningSize,

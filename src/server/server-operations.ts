@@ -50,6 +50,7 @@ import { asideFolders } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { requestSnapshot } from './backup-snapshot.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
+import { ClusterStatements } from './cluster-statements.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
@@ -84,6 +85,7 @@ export class ServerOperations implements Operations {
   readonly #modules: ObservedModules;
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
+  readonly #statements: ClusterStatements;
   readonly #turns = watchTurns();
   readonly #recent = new RecentOverview(() => this.overview(), nodeClock);
   #meter: ProcessMeter | undefined;
@@ -91,6 +93,7 @@ export class ServerOperations implements Operations {
   constructor(deps: DaemonDependencies, modules: ObservedModules) {
     this.#modules = modules;
     this.#deps = deps;
+    this.#statements = new ClusterStatements(modules.gateway.shared, modules.resources.dial);
     this.#history = new LoadHistory(() => this.#load());
   }
 
@@ -317,6 +320,11 @@ export class ServerOperations implements Operations {
       conditions: async () => (await this.overview()).conditions ?? [],
     });
   }
+
+  statements: Operations['statements'] = (query, sees) => this.#statements.report(query, sees);
+
+  resetStatements: Operations['resetStatements'] = (database, owns) =>
+    this.#statements.reset(database, owns);
 
   async slowStatements(): Promise<readonly SlowText[]> {
     return this.#modules.slowStatements.list();

@@ -1,7 +1,7 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { type FailedTransaction, transitionAfterFailure } from '../base/failed-transaction.ts';
 import { commits as isCommit, type Savepoints, savepointsAfter } from '../base/savepoints.ts';
-import { keepChildRowsHint } from '../base/sql-hints.ts';
+import { internalHint, keepChildRowsHint } from '../base/sql-hints.ts';
 import {
   onlyReads,
   pragmaOf,
@@ -111,6 +111,8 @@ export class ClientSession {
   commits = 0;
   /** The number of statements that failed because their transaction conflicted with another one. */
   conflicts = 0;
+  /** Set while statements run again that the statistics have already counted. */
+  isReplaying = false;
   /** The freshness that reads require when this server answers them as a follower. */
   #accepted = newest;
   /**
@@ -195,10 +197,11 @@ export class ClientSession {
       await this.#refuseWrite(sql);
     }
     const commits = inTransaction ? isCommit(this.#savepoints, control) : mayWrite(sql);
-    const ask = (session: WireSession) =>
-      this.#keepsChildRows(sql)
-        ? session.run(keepChildRowsHint + sql, parameters, reader).catch(rethrowWithoutHint)
-        : session.run(sql, parameters, reader);
+    const ask = (session: WireSession) => {
+      const hints = this.#hintsFor(sql);
+      const ran = session.run(hints + sql, parameters, reader);
+      return hints === '' ? ran : ran.catch((error) => rethrowWithout(hints, error));
+    };
     try {
       const ran = await this.#ask(sql, { ask, reader, commits });
       this.#trackForeignKeys(sql);
@@ -237,6 +240,14 @@ export class ClientSession {
     if (!this.isEarlyHrana || this.#rollbackCause === undefined) return;
     const error = DqliteError.of('transactionAborted', this.#rollbackCause.message);
     this.#failed ??= { kind: 'aborted', savepoints: this.#savepoints, error };
+  }
+
+  #hintsFor(sql: string): string {
+    const hints = this.#keepsChildRows(sql) ? keepChildRowsHint : '';
+    // A replay must not fail because the hint makes the statement too long.
+    const isMarked =
+      this.isReplaying && Buffer.byteLength(hints + internalHint + sql) <= this.maxStatementBytes;
+    return isMarked ? hints + internalHint : hints;
   }
 
   #keepsChildRows(sql: string): boolean {
@@ -285,7 +296,9 @@ export class ClientSession {
   }
 
   #runOwn(sql: 'BEGIN' | 'ROLLBACK', reader?: RowsReader): Promise<Ran> {
-    const ask = (session: WireSession) => session.run(sql, noParameters, reader ?? noReader);
+    // The ROLLBACK stands in for the client's own.
+    const text = sql === 'BEGIN' ? internalHint + sql : sql;
+    const ask = (session: WireSession) => session.run(text, noParameters, reader ?? noReader);
     return this.#ask(sql, { ask, reader, commits: false });
   }
 
@@ -560,10 +573,10 @@ function controlOf(sql: string): TransactionControl | undefined {
 }
 
 /** Makes the position of an error refer to the client's own SQL. */
-function rethrowWithoutHint(error: unknown): never {
+function rethrowWithout(hints: string, error: unknown): never {
   if (!(error instanceof DqliteError) || error.position === undefined) throw error;
   const { code, message, position, wire } = error;
-  throw DqliteError.restored(code, wire, message, position - keepChildRowsHint.length);
+  throw DqliteError.restored(code, wire, message, position - hints.length);
 }
 
 /**

@@ -50,6 +50,8 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
   let restarts = 0;
   /** Counts the conflicts of the transaction that begins at `start`. */
   let conflicts = 0;
+  /** The number of leading steps that a server has already executed once. */
+  let executed = 0;
   const goesBack = (): boolean => {
     if (start?.commits !== session.commits || !steps.rewind(start.step)) return false;
     session.resetTo(start.state, conflicts >= CONFLICTS_BEFORE_LOCK);
@@ -68,11 +70,14 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
     // whether the session's conflict counter increases.
     const conflictsBefore = session.conflicts;
     let failure: { readonly error: unknown } | undefined;
+    session.isReplaying = step < executed;
     try {
       await steps.run(step);
     } catch (error) {
       failure = { error };
     }
+    session.isReplaying = false;
+    if (!(failure?.error instanceof TransactionLost)) executed = Math.max(executed, step + 1);
     const mayRunAgain =
       failure?.error instanceof TransactionLost
         ? ++restarts <= MAX_RESTARTS

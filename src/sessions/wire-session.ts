@@ -1,4 +1,5 @@
 import { DqliteError } from '../base/errors.ts';
+import { internalHint } from '../base/sql-hints.ts';
 import { pragmaOf } from '../base/sql-kinds.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import { Framer } from '../protocol/framer.ts';
@@ -161,7 +162,7 @@ export class WireSession implements LinkUser {
   async #makeSettings(settings: readonly string[]): Promise<void> {
     for (const setting of settings) {
       try {
-        await this.run(setting, noParameters, noReader);
+        await this.run(internalHint + setting, noParameters, noReader);
       } catch (error) {
         // Ignore SQLITE_ERROR, since the setting failed the same way when the client first ran it.
         if (!(error instanceof DqliteError) || error.wire !== sqliteError) throw error;

@@ -6,10 +6,11 @@ import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { outOfMemory } from './connection-errors.ts';
-import { type Statement, type StorageClass, storageClass } from './engine.ts';
+import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
+import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
 import { type SchemaChange, schemaChangeOf } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
@@ -27,7 +28,7 @@ const transient = -1;
  * SQLITE_STMTSTATUS_REPREPARE counts how often a schema change made SQLite recompile the statement.
  * SQLITE_STMTSTATUS_MEMUSED is the memory used by the statement and its SQL.
  */
-const status = { reprepare: 5, memoryUsed: 99 } as const;
+const status = { fullScanStep: 1, sort: 2, autoIndex: 3, reprepare: 5, memoryUsed: 99 } as const;
 
 /**
  * A statement caches its SQL text if it is no longer than this, because an explicit transaction
@@ -63,6 +64,9 @@ export class SqliteStatement implements Statement {
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
+  #fingerprint: Fingerprint | undefined;
+  /** See `ConnectionUses.names`. Kept until the fingerprint has been computed. */
+  #names: readonly number[] | undefined;
   #shape: RowShape | undefined;
   /**
    * How many times SQLite had recompiled the statement when its columns were cached in `#shape`. If
@@ -89,6 +93,7 @@ export class SqliteStatement implements Statement {
     this.#insertsInto = [...connection.uses.insertsInto];
     this.inserts = this.#insertsInto.length > 0;
     this.table = connection.uses.table;
+    this.#names = connection.uses.names;
     const { attaches, checksIntegrity, introspects, showsSchema } = connection.uses;
     const explains = api.sqlite3_stmt_isexplain(pointer) !== 0;
     this.explains = explains;
@@ -121,6 +126,33 @@ export class SqliteStatement implements Statement {
     const sql = this.#sql ?? this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
     if (sql.length <= mostKeptSqlBytes) this.#sql = sql;
     return sql;
+  }
+
+  get fingerprint(): Fingerprint {
+    if (this.#fingerprint === undefined) {
+      this.#fingerprint = fingerprintOf(
+        this.#sql ?? this.#sqlInPlace(),
+        this.readOnly,
+        this.#names,
+      );
+      this.#names = undefined;
+    }
+    return this.#fingerprint;
+  }
+
+  #sqlInPlace(): Uint8Array {
+    const pointer = this.#api().sqlite3_sql(this.#live()) >>> 0;
+    const { bytes } = this.#connection.core.build.memory;
+    return bytes.subarray(pointer, pointer + cStringLength(bytes, pointer));
+  }
+
+  takeWork(work: Work): void {
+    const pointer = this.#pointer;
+    if (pointer === 0 || this.#connection.core.broken) return;
+    const api = this.#api();
+    work.fullScanSteps = api.sqlite3_stmt_status(pointer, status.fullScanStep, 1) >>> 0;
+    work.sorts = api.sqlite3_stmt_status(pointer, status.sort, 1) >>> 0;
+    work.autoIndexRows = api.sqlite3_stmt_status(pointer, status.autoIndex, 1) >>> 0;
   }
 
   get columnCount(): number {

@@ -4,6 +4,7 @@ import { latin1At } from '../vfs/files/linear-memory.ts';
 import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
+import { nameHash } from './normalize/normalized-text.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
 const action = {
@@ -41,6 +42,9 @@ const volatileFunctions: ReadonlySet<string> = new Set(
 /** Virtual tables that expose the state of the SQL connection. */
 const ownTables: ReadonlySet<string> = new Set(['sqlite_stmt', 'bytecode', 'tables_used']);
 const pragmaTables = 'pragma_';
+
+/** Bounds `ConnectionUses.names`, because nested views can repeat a column any number of times. */
+const maxNames = 8192;
 
 /**
  * Tracks whether statements depend on or modify the state of their SQL connection. Statements that
@@ -102,6 +106,8 @@ export class ConnectionUses {
    * Latin-1.
    */
   readonly insertsInto: string[] = [];
+  /** The `nameHash` of each table and column that the last compiled statement reads or updates. */
+  names: number[] = [];
   /** True if the current statement is ATTACH or DETACH. */
   attaches = false;
   /** The first table that the current statement reads or writes, decoded as Latin-1. */
@@ -132,6 +138,7 @@ export class ConnectionUses {
   /** Resets the per-statement flags. Call this before SQLite compiles or runs a statement. */
   begin(what: 'compile' | 'run'): void {
     this.#isRunning = what === 'run';
+    if (what === 'compile') this.names = [];
     this.bound = false;
     this.controls = false;
     this.volatile = false;
@@ -153,6 +160,7 @@ export class ConnectionUses {
   /** Records one authorizer callback. See `authorize` for the arguments. */
   note(memory: WasmMemory, code: number, first: number, second: number, database: number): void {
     if (this.paused) return;
+    if (code === action.read || code === action.update) this.#noteNames(memory, first, second);
     switch (code) {
       case action.read:
         this.table ??= latin1At(memory.bytes, first);
@@ -226,6 +234,11 @@ export class ConnectionUses {
     const { reports } = pragmaTraits(pragma);
     this.showsSchema ||= reports === 'schema';
     this.checksIntegrity ||= reports === 'integrity';
+  }
+
+  #noteNames({ bytes }: WasmMemory, table: number, column: number): void {
+    if (this.#isRunning || this.names.length >= maxNames) return;
+    this.names.push(nameHash(bytes, table), nameHash(bytes, column));
   }
 
   #noteFunction(name: string): void {

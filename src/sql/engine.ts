@@ -7,6 +7,7 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ReplaySeed } from './engines/host.ts';
+import type { Fingerprint } from './normalize/fingerprint.ts';
 import type { TableRowid } from './table-rowid.ts';
 
 export type { ReplaySeed, Settings };
@@ -329,11 +330,19 @@ export interface StatementDetails {
   readonly explains: boolean;
   readonly connectionBound: boolean;
   readonly analyzes: boolean;
+  readonly fingerprint: Fingerprint;
   readonly parameterNames: readonly (string | undefined)[];
   readonly columns: readonly {
     readonly name: string;
     readonly declaredType: string | undefined;
   }[];
+}
+
+/** The work that SQLite counts for a statement (`sqlite3_stmt_status`). */
+export interface Work {
+  fullScanSteps: number;
+  sorts: number;
+  autoIndexRows: number;
 }
 
 export interface Prepared {
@@ -355,6 +364,8 @@ export interface Statement extends ParameterSink {
   readonly memoryBytes: number;
   /** The SQL text, without parameter values. The caller must not modify it. */
   readonly sql: Uint8Array;
+  /** The normalized statement, which is computed on first use. */
+  readonly fingerprint: Fingerprint;
   readonly parameterCount: number;
   /**
    * Returns a parameter's name including its prefix, such as `:id` or `?2`, or undefined for a bare
@@ -403,6 +414,8 @@ export interface Statement extends ParameterSink {
   readonly inserts?: boolean;
   /** The first table that the statement refers to, decoded as Latin-1. */
   readonly table?: string | undefined;
+  /** Overwrites `work` with the work done since the last call, if SQLite has run the statement. */
+  takeWork(work: Work): void;
   clearBindings(): void;
   /**
    * Advances to the next row. Returns true if there is one, and false when the statement is done.

@@ -1,6 +1,7 @@
 import { assertSession } from '../base/assert.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
+import type { Fingerprint } from './normalize/fingerprint.ts';
 
 export function detailsOf(statement: Statement): StatementDetails {
   const { analyzes, columnCount, connectionBound, explains, parameterCount, readOnly } = statement;
@@ -8,6 +9,7 @@ export function detailsOf(statement: Statement): StatementDetails {
     analyzes,
     connectionBound,
     explains,
+    fingerprint: statement.fingerprint,
     readOnly,
     parameterNames: Array.from({ length: parameterCount }, (_, i) =>
       statement.parameterName(i + 1),
@@ -39,6 +41,10 @@ export class RemoteStatement implements Statement {
 
   get memoryBytes(): number {
     return this.sql.length;
+  }
+
+  get fingerprint(): Fingerprint {
+    return this.details.fingerprint;
   }
 
   get readOnly(): boolean {
@@ -78,6 +84,7 @@ export class RemoteStatement implements Statement {
   bindText(): void {}
   bindBlob(): void {}
   bindNull(): void {}
+  takeWork(): void {}
   clearBindings(): void {}
   reset(): void {}
   finalize(): void {}

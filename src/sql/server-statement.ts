@@ -3,6 +3,7 @@ import { outOfRange } from './connection-errors.ts';
 import type { PresentedAnswer } from './connection-pragmas.ts';
 import { valueByValue } from './connection-statement.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
+import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
 
 /**
  * A statement that the server executes instead of SQLite: either a pragma with at most one row, or
@@ -37,6 +38,10 @@ export class ServerStatement implements Statement {
     this.#values = Object.values(row);
   }
 
+  get fingerprint(): Fingerprint {
+    return fingerprintOf(this.sql, this.readOnly);
+  }
+
   get columnCount(): number {
     return this.#names.length;
   }
@@ -68,6 +73,8 @@ export class ServerStatement implements Statement {
   bindNull(): void {
     throw outOfRange();
   }
+
+  takeWork(): void {}
 
   clearBindings(): void {}
 

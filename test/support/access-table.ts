@@ -130,6 +130,10 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('')]), 134),
     allowed: ['server'],
   },
+  statistics: {
+    send: frame(18, Buffer.concat([uint64(0), text('shop'), uint64(0)]), 144),
+    allowed: ['server'],
+  },
   page: {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), uint64(1)]), 129),
     allowed: ['server'],

@@ -29,6 +29,7 @@ export function inlineSqlThreads(
       });
     const runner = new StatementRunner({
       engine: makeEngine(),
+      now: () => 0,
       store,
       pages: new SharedPages({ read: fails, checksum: fails, isWholeBatch: fails, ask: fails }),
       post: (message: FromSqlThread) => later(() => events.heard(message)),

@@ -1,4 +1,5 @@
 import { checkExists } from '../../admin/check-exists.ts';
+import { internalHint } from '../../base/sql-hints.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
@@ -36,7 +37,7 @@ async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<v
   const source: DumpSource = {
     async query(sql, onRow) {
       size.begin(sql);
-      await session.run(sql, noParameters, {
+      await session.run(internalHint + sql, noParameters, {
         take: (batch) =>
           size.whileSending(batch, async () => {
             for (const row of batch.rows) await onRow(row);
@@ -53,7 +54,7 @@ async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<v
   };
   try {
     await whileConnected(exchange, session, async () => {
-      await session.run('BEGIN', noParameters, noReader);
+      await session.run(`${internalHint}BEGIN`, noParameters, noReader);
       await dumpAsSql(source, { tables: [], preservesRowids: !/^(false|0)$/i.test(preserve) });
     });
     response.end();

@@ -1,4 +1,4 @@
-import { type Identity, readerOf } from '../../gateway/ports/access.ts';
+import { type Identity, readerOf, sees } from '../../gateway/ports/access.ts';
 import { expositionType } from '../../operations/metrics/exposition.ts';
 import { type Health, withoutSql } from '../../operations/observe/health.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
@@ -6,6 +6,7 @@ import { nameOfText } from '../../protocol/kinds.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
+import { statementRoutes } from './statement-routes.ts';
 
 /**
  * Returns the health and metrics routes, which monitoring systems read remotely without a login.
@@ -46,15 +47,6 @@ function publicRoutes(operations: Operations): readonly Route[] {
       handle: async (exchange) => exchange.send(await operations.metrics(), expositionType),
     },
   ];
-}
-
-/**
- * Returns true if the client may see a database and the statements running on it. Administrators
- * may, and so may anyone who can read the database.
- */
-function sees({ rights }: Identity, database: string | undefined): boolean {
-  if (rights === undefined || rights.changesCluster) return true;
-  return database !== undefined && rights.rightTo(nameOfText(database)) !== undefined;
 }
 
 /** Returns the read-only routes that back the console's views. */
@@ -111,6 +103,7 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
   return [
     ...publicRoutes(operations),
     ...readingRoutes(operations),
+    ...statementRoutes(operations),
     {
       method: 'PUT',
       path: '/api/backups/snapshots/:id',

@@ -10,6 +10,7 @@ import type { Database } from '../../vfs/versions/database.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { AnswerConditions } from '../reads/answer-conditions.ts';
 import type { RunningTime } from '../statements/running-time.ts';
+import type { StatementMeter } from '../statements/statement-meter.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { Commits } from '../writes/commits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
@@ -80,6 +81,7 @@ export interface ExecutionContext {
   readonly repeated: KeptStatements;
   readonly ids: ReservedIds;
   readonly tally: Tally;
+  readonly meter: StatementMeter;
   /**
    * Returns true if the session is about to close its database, because leadership was lost, the
    * engine failed, or the session itself is closing.

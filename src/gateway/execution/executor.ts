@@ -85,6 +85,7 @@ export class Executor {
       !connection.autocommit &&
       this.#concurrent.planFor(call, undefined) === 'run';
     if (!mayBegin) return this.run(call);
+    this.#context.meter.identify(call.statement);
     let begun: BegunRead;
     try {
       begun = this.#reads.attempt(call, true);
@@ -123,6 +124,7 @@ export class Executor {
   /** Runs a statement returned by `compile`. */
   run(call: OwnCall): Steps<Answer> {
     const control = controlOf(call.statement);
+    this.#context.meter.identify(call.statement);
     return this.#statement(control, this.#run(call, control));
   }
 
@@ -138,17 +140,22 @@ export class Executor {
     cursor: ParameterCursor,
     dispose: (statement: Statement, isWholeText: boolean) => void,
   ): Steps<number> {
-    const thread = this.#context.transaction.thread();
+    const { meter, transaction } = this.#context;
+    const thread = transaction.thread();
+    meter.startNext();
     if (thread !== undefined) {
       const steps = thread.execute({ sql: sql.subarray(offset), ...cursor.rest });
       const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
       cursor.skip(taken.types, taken.values);
+      if (!isBlankFrom(sql, offset + taken.sql)) meter.finishEarly();
       return offset + taken.sql;
     }
     const { statement, tail } = yield* this.compile(sql, offset, 'run');
     if (statement === undefined) return sql.length;
+    const isLast = isBlankFrom(sql, tail);
     try {
-      yield* this.run({ statement, cursor, isLast: isBlankFrom(sql, tail), wantsRows: false });
+      yield* this.run({ statement, cursor, isLast, wantsRows: false });
+      if (!isLast) meter.finishEarly();
     } finally {
       dispose(statement, offset === 0 && tail >= sql.length);
     }

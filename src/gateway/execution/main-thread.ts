@@ -177,10 +177,11 @@ export class MainThread {
    * called after every attempt on the session's own connection, including failed ones.
    */
   end(statement: Statement): void {
-    const { commits, connection, onRan, running } = this.#context;
+    const { commits, connection, meter, onRan, running } = this.#context;
     running.stop();
     try {
       onRan?.(statement);
+      meter.attempted(statement);
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
@@ -232,7 +233,8 @@ export class MainThread {
   }
 
   #heldRows(statement: Statement): Uint8Array {
-    const { format, limits } = this.#context;
+    const { format, limits, tally } = this.#context;
+    const { rowsSent } = tally;
     const held = new Writer();
     try {
       const more = statement.step();
@@ -243,6 +245,9 @@ export class MainThread {
         end = this.writeBatch(rows, undefined);
       }
       return held.takeBytes();
+    } catch (error) {
+      tally.rowsSent = rowsSent;
+      throw error;
     } finally {
       statement.reset();
     }

@@ -91,6 +91,7 @@ export class StreamedReads {
     const reader = this.#readers.take(this.#user, text);
     const statement = reader?.lent?.statement;
     if (statement === undefined) return refused;
+    this.#context.meter.identify(statement);
     return this.#begin({ statement, parameters, reader }, mayFault);
   }
 
@@ -245,8 +246,9 @@ export class StreamedReads {
       this.#mainThread.end(statement);
       return;
     }
-    const { onRan, running } = this.#context;
+    const { meter, onRan, running } = this.#context;
     onRan?.(reader.lent?.statement);
+    if (!reader.gone) meter.attempted(statement);
     running.stop();
     if (!reader.gone) reader.connection.confined = false;
     this.#mainThread.suspend(reader.connection);

@@ -244,7 +244,10 @@ export class ThreadCall {
       }
       message = running.take();
     }
-    if (message.type !== 'rows') this.#onEnd?.(message);
+    if (message.type !== 'rows') {
+      if (message.executions !== undefined) this.#context.meter.ranOnThread(message.executions);
+      this.#onEnd?.(message);
+    }
     if (message.type !== 'failed') return message;
     if (message.code === 'sessionFailed') throw new SessionBug(message.message);
     const error = this.#errorOf(message);

@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import { textOfName } from '../../protocol/kinds.ts';
+import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import type { Request } from '../../protocol/requests.ts';
 
 /** A client's identity and permissions. Every connection has one, regardless of protocol. */
@@ -209,6 +209,7 @@ const needs: {
   connect: 'raft',
   actFor: 'raft',
   actForToken: 'raft',
+  statistics: 'raft',
   page: 'raft',
   changes: 'raft',
   archiveHeartbeat: 'raft',
@@ -253,6 +254,15 @@ export function checkCommitsPages({ name, rights }: Identity, database: string):
     name,
     textOfName(database),
   );
+}
+
+/**
+ * Returns true if the client may see a database and the statements running on it. Administrators
+ * may, and so may anyone who can read the database.
+ */
+export function sees({ rights }: Identity, database: string | undefined): boolean {
+  if (rights === undefined || rights.changesCluster) return true;
+  return database !== undefined && rights.rightTo(nameOfText(database)) !== undefined;
 }
 
 /** The error codes that mean "access denied". */

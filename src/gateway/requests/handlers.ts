@@ -42,6 +42,7 @@ import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { changeSetting, settings } from './settings.ts';
 import { finalize, prepare } from './statements.ts';
+import { statistics } from './statistics.ts';
 
 /**
  * Handles one kind of request by writing the response, or by throwing the DqliteError to send to
@@ -88,6 +89,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   transfer,
   describe,
   inquire,
+  statistics,
   page,
   changes,
   settings,

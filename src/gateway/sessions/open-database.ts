@@ -17,6 +17,7 @@ import type { DatabaseUse } from '../ports/request-times.ts';
 import { AnswerConditions } from '../reads/answer-conditions.ts';
 import { RepeatedStatements } from '../statements/repeated-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
+import { StatementMeter } from '../statements/statement-meter.ts';
 import { Commits } from '../writes/commits.ts';
 import { WriteAccess } from '../writes/write-access.ts';
 import type { OpenOptions } from './open-options.ts';
@@ -39,6 +40,7 @@ export class OpenDatabase {
   readonly running: RunningTime;
   readonly commits: Commits;
   readonly tally: Tally = { rowsSent: 0, writes: false };
+  readonly meter: StatementMeter;
   readonly format: RowFormat;
   readonly use: DatabaseUse;
   /** True for a read-only session on a follower. */
@@ -83,7 +85,9 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new AnswerConditions({ connection, replica, proof, task });
-    const createWriteAccess = (): WriteAccess =>
+    const { statistics } = shared;
+    const meter = new StatementMeter({ clock, connection, statistics, table: common.statements });
+    const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
       new WriteAccess({
         clock,
         machine,
@@ -93,9 +97,12 @@ export class OpenDatabase {
         leaderWatch,
         task,
         limits,
+        onWaited,
         isLost: () => this.lost,
       });
-    const writeAccess = createWriteAccess();
+    const writeAccess = createWriteAccess((waitedMs) => {
+      meter.lockWaitMs += waitedMs;
+    });
     connection.guardWrites(() => writeAccess.isLockedOut);
     const commits = new Commits({
       machine,
@@ -140,6 +147,7 @@ export class OpenDatabase {
       repeated,
       ids,
       tally: this.tally,
+      meter,
       isLost,
       convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
       onConflict: (table) => common.countConflict(textOfName(table)),
@@ -158,6 +166,7 @@ export class OpenDatabase {
     this.conditions = conditions;
     this.running = running;
     this.commits = commits;
+    this.meter = meter;
     this.format = format;
     this.use = common.use;
     this.follows = follows;
@@ -229,6 +238,7 @@ export class OpenDatabase {
     this.running.reset();
     this.tally.rowsSent = 0;
     this.tally.writes = false;
+    this.meter.lockWaitMs = 0;
     this.commits.hasProposed = false;
   }
 

@@ -1,3 +1,4 @@
+import type { DqliteError } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Request } from '../../protocol/requests.ts';
@@ -21,6 +22,10 @@ export class RequestWatch {
   #request: SqlRequest | undefined;
   #open: OpenDatabase | undefined;
   #waitingSince: Instant | undefined;
+  /** True if the request compiles a statement without running it. */
+  #compiles = false;
+  /** The error of the current request, once it has failed. */
+  #failure: DqliteError | undefined;
 
   constructor(shared: Shared, phases: PhaseClock, trace: RequestTrace | undefined) {
     this.#shared = shared;
@@ -33,12 +38,15 @@ export class RequestWatch {
     this.#phases.arrived();
     this.#trace?.arrives();
     this.#request = undefined;
+    this.#compiles = false;
+    this.#failure = undefined;
   }
 
   /** Called when a decoded request starts. */
   begin(request: Request, open: OpenDatabase | undefined): void {
     this.#trace?.begins(request, open);
     this.#request = isSql(request) ? request : undefined;
+    this.#compiles = request.kind === 'prepare' || request.kind === 'inspect';
     this.#open = open;
     this.#waitingSince = undefined;
   }
@@ -67,6 +75,19 @@ export class RequestWatch {
     };
   }
 
+  /** Called when the request is answered with an error. */
+  fail(failure: DqliteError): void {
+    this.#failure = failure;
+  }
+
+  /** Called when the session ends. A client that gives up on a statement counts as an error. */
+  abandon(): void {
+    if (this.#request === undefined) return;
+    const now = this.#shared.clock.now();
+    this.#open?.meter.finish(this.#waitingSince ?? now, now, this.#open.tally.rowsSent, 'failed');
+    this.#request = undefined;
+  }
+
   /**
    * Called when the response is complete. `present` is the database that the session has open at
    * that point.
@@ -77,12 +98,19 @@ export class RequestWatch {
     const open = this.#open;
     this.#request = undefined;
     this.#open = undefined;
-    if (request === undefined || open === undefined) return;
+    if (open === undefined) return;
+    const { clock, limits, times } = this.#shared;
+    if (request === undefined) {
+      // The client will not get to run a statement that it cannot prepare.
+      if (this.#compiles && this.#failure?.code === 'sqlite')
+        this.#measure(open, present, undefined, clock.now());
+      return;
+    }
     const waited = this.#waitingSince !== undefined;
     const startedAt = this.#waitingSince ?? open.running.beganAt;
-    if (startedAt === undefined) return;
-    const { clock, limits, times } = this.#shared;
     const endedAt = clock.now();
+    this.#measure(open, present, startedAt, endedAt);
+    if (startedAt === undefined) return;
     const durationMs = endedAt - startedAt;
     count(times, open, durationMs);
     // Most requests are short reads that never wait, and need no further accounting.
@@ -94,6 +122,23 @@ export class RequestWatch {
     const phases = this.#phases.phases({ startedAt, beganAt, seenAt, awaitedCommit, endedAt });
     if (waited) times.addPhases(phases);
     if (isSlow) this.#report(request, open, durationMs, phases, present === open, failed);
+  }
+
+  /** Adds the request's last statement to the statistics. */
+  #measure(
+    open: OpenDatabase,
+    present: OpenDatabase | undefined,
+    startedAt: Instant | undefined,
+    endedAt: Instant,
+  ): void {
+    const code = this.#failure?.code;
+    const isOpen = present === open;
+    // After these errors, the client sends the statement to the leader, which counts it.
+    if (code === 'notLeader' || (code === 'interrupted' && !isOpen)) open.meter.discard();
+    else {
+      const outcome = code !== undefined ? 'failed' : isOpen ? 'succeeded' : 'closed';
+      open.meter.finish(startedAt ?? endedAt, endedAt, open.tally.rowsSent, outcome);
+    }
   }
 
   /**

@@ -6,6 +6,7 @@ import type { PageWriters } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import type { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { ReadConnections } from '../reads/read-connections.ts';
+import type { StatementTable } from '../statements/statement-statistics.ts';
 import type { WriteLocks } from '../writes/write-lock.ts';
 import { WriteLock } from '../writes/write-lock.ts';
 
@@ -24,6 +25,7 @@ export class SharedDatabase {
   readonly pageWriters: PageWriters = new Map();
   readonly lockReservation: LockReservation = {};
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
+  readonly statements: StatementTable = new Map();
   /**
    * The number of conflicts in concurrent transactions, per table. A conflict is counted against
    * the table used by the statement that gave a different result when it was replayed.
@@ -35,6 +37,8 @@ export class SharedDatabase {
     const lock = new WriteLock(replica, clock);
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
     replica.waitingWriters = () => lock.waiting;
+    // The name may go to another tenant next.
+    replica.onDeleted = () => this.statements.clear();
     this.locks = { lock, longWrites };
     this.readers = new ReadConnections(replica.database, budget);
     this.reservations = new IdReservations(replica.database);

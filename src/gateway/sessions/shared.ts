@@ -1,6 +1,8 @@
 import type { SessionBug } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { textOfName } from '../../protocol/kinds.ts';
+import type { MemberStatement } from '../../protocol/statement-statistics.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
@@ -18,6 +20,11 @@ import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { LeaderProof, type ReadProof } from '../reads/read-proof.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
+import {
+  StatementStatistics,
+  type StatementTable,
+  statementsOf,
+} from '../statements/statement-statistics.ts';
 import { LeaderWatch } from '../waiting/leader-watch.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
@@ -117,6 +124,7 @@ export class Shared {
   readonly statementCaches: StatementCaches;
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
+  readonly statistics: StatementStatistics;
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
 
   constructor(deps: SharedDependencies) {
@@ -162,6 +170,9 @@ export class Shared {
       self: deps.server.id,
       limitMs: limits.leaderWaitMs,
     });
+    this.statistics = new StatementStatistics(limits.maxStatisticsBytes, () =>
+      this.#statementTables().map(([, table]) => table),
+    );
     this.budget = new MainThreadBudget(limits.budgetMs);
     this.statementCaches = new StatementCaches({
       perSession: limits.maxCachedStatementsPerSession,
@@ -195,6 +206,27 @@ export class Shared {
       this.#databases.set(replica, database);
     }
     return database;
+  }
+
+  /** Describes this server's statistics on the statements of one database, or of all. */
+  *statementsOf(name: string | undefined): Generator<MemberStatement> {
+    const epochOffsetMs = (this.clock.wallMs?.() ?? 0) - this.clock.now();
+    for (const [database, table] of this.#statementTables(name)) {
+      yield* statementsOf(table, textOfName(database), epochOffsetMs);
+    }
+  }
+
+  resetStatements(name: string | undefined): void {
+    for (const [, table] of this.#statementTables(name)) table.clear();
+  }
+
+  #statementTables(only?: string): [name: string, table: StatementTable][] {
+    const tables: [string, StatementTable][] = [];
+    for (const [name, replica] of this.machine.replicas) {
+      const table = this.#databases.get(replica)?.statements;
+      if (table !== undefined && (only ?? name) === name) tables.push([name, table]);
+    }
+    return tables;
   }
 
   /** Returns the request counters of a database. */

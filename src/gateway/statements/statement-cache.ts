@@ -1,3 +1,4 @@
+import { internalHint } from '../../base/sql-hints.ts';
 import type { Statement } from '../../sql/engine.ts';
 
 /**
@@ -139,7 +140,8 @@ export class StatementCache {
     if (this.#limit === 0 || memoryBytes > this.#caches.limits.maxStatementBytes) return false;
     // The caller may have compiled a second copy of a statement that is already cached.
     if (this.#statements.has(text)) return false;
-    const [word] = /^\s*[a-z]+/i.exec(text) ?? [''];
+    const sql = text.startsWith(internalHint) ? text.slice(internalHint.length) : text;
+    const [word] = /^\s*[a-z]+/i.exec(sql) ?? [''];
     return keptWords.has(word.trim().toLowerCase());
   }
 

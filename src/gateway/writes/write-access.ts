@@ -25,6 +25,8 @@ export interface WriteAccessDependencies {
   readonly leaderWatch: LeaderWatch;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'busyTimeoutMs'>;
+  /** Called after each wait for a lock. */
+  readonly onWaited?: ((waitedMs: number) => void) | undefined;
   /** Returns true if leadership has been lost since the session opened the database. */
   readonly isLost: () => boolean;
 }
@@ -229,7 +231,13 @@ export class WriteAccess {
 
   *#waitFor(lock: WriteLock, busyTimeoutMs = this.#busyTimeoutMs()): Steps {
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
-    yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
+    const { clock, onWaited, task } = this.#deps;
+    const since = clock.now();
+    try {
+      yield* task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
+    } finally {
+      onWaited?.(clock.now() - since);
+    }
   }
 
   /**

@@ -27,6 +27,8 @@ const questions: { readonly [Q in Question]: true } = {
   kill: true,
   backups: true,
   backupSnapshot: true,
+  statements: true,
+  resetStatements: true,
   slowStatements: true,
   log: true,
   settings: true,

@@ -1,6 +1,7 @@
 import type { DatabaseUse } from '../../gateway/ports/request-times.ts';
 import type { Interruption, SessionStatus } from '../../gateway/ports/session-status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import type { StatementQuery, StatementReport } from '../../protocol/statement-statistics.ts';
 import type { InvitationMade, InvitationRequest } from '../../security/certificates/invitations.ts';
 import type { ClusterOverview } from './cluster-overview.ts';
 import type { Health } from './health.ts';
@@ -43,6 +44,13 @@ export interface Operations {
   backups(): Promise<ArchiveContents>;
   /** Starts or polls a request for a snapshot in the archive, whichever server writes it. */
   backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
+  /** Returns the whole cluster's statement statistics, for the databases that `sees` selects. */
+  statements(query: StatementQuery, sees?: (database: string) => boolean): Promise<StatementReport>;
+  /** Resets those statistics on every member, for one database or for all that `owns` selects. */
+  resetStatements(
+    database?: string,
+    owns?: (database: string) => boolean,
+  ): Promise<Pick<StatementReport, 'unanswered'>>;
   slowStatements(): Promise<readonly SlowText[]>;
   /** Returns the most recent log lines, newest first. */
   log(): Promise<readonly LogEntry[]>;

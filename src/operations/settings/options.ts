@@ -214,6 +214,13 @@ export const settings = {
     doc: 'Total memory for the results of live queries',
     note: 'When it runs out, the server evicts results that it has already sent. If that is not enough, a query fails with BUSY. A single result may use 7/16 of this limit. The default is raised to four times --max-message-size if that is larger.',
   }),
+  maxStatisticsMemory: setting({
+    kind: size(0, 32 * 1024 ** 2),
+    fallback: 8 * 1024 ** 2,
+    group: 'limits',
+    doc: 'Memory for the statistics that `dqlited statements` shows; 0 turns them off',
+    note: 'The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.',
+  }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,

@@ -56,6 +56,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
     store: threadStore(pageLimits, crc),
+    now: () => performance.now(),
     pages: new SharedPages({
       ...logReading,
       read: (...where) => slice.withoutCpu(() => logReading.read(...where)),

@@ -6,6 +6,7 @@ import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
 import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
 import type { ConnectionState, Counts, ReplaySeed, Settings, StatementDetails } from '../engine.ts';
+import type { Executions } from './executions.ts';
 
 /** SQL text together with its parameters. */
 export interface BoundText extends Parameters {
@@ -140,6 +141,8 @@ interface Rows {
 
 /** The state of a thread after a job. */
 export interface Ended {
+  /** Undefined if the thread did not reply. */
+  readonly executions?: Executions;
   /**
    * The settings of the open transaction's connection. They are reported after every job, because
    * the session must keep them even if the transaction is rolled back.

@@ -20,6 +20,7 @@ import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
+import { ExecutionLog } from './executions.ts';
 import { KeptInsert } from './kept-insert.ts';
 import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './messages.ts';
 import { repeatRows, repeatStatement } from './repetition.ts';
@@ -37,6 +38,8 @@ export interface StatementRunnerDependencies {
   readonly store: ThreadStore;
   readonly pages: SharedPages;
   readonly post: (message: FromSqlThread) => void;
+  /** Returns the monotonic time in milliseconds. */
+  readonly now: () => number;
   /** Wraps a file descriptor as the spill file for the pages that the thread writes. */
   readonly spillFile?: (descriptor: number) => ScratchFile;
   /** Called frequently while a statement runs. */
@@ -51,6 +54,7 @@ export class StatementRunner {
   /** The connection of the session whose explicit transaction is on this thread. */
   #transaction: Used | undefined;
   readonly #keptInsert = new KeptInsert();
+  readonly #executions: ExecutionLog;
   /** A read that is paused until its client has read some rows. */
   #paused: RunningStatement | undefined;
   /** The counters of the connection whose statement failed. */
@@ -67,6 +71,7 @@ export class StatementRunner {
 
   constructor(deps: StatementRunnerDependencies) {
     this.#deps = deps;
+    this.#executions = new ExecutionLog(deps.now);
   }
 
   run(job: Job): void {
@@ -101,7 +106,8 @@ export class StatementRunner {
     this.#takenBefore = before.sql;
     try {
       used.connection.setCounts(job.counts);
-      return startStatement(job, used, this.#deps.post, before, this.#keptInsert.take(job.sql));
+      const kept = this.#keptInsert.take(job.sql);
+      return startStatement(job, used, this.#deps.post, before, kept, this.#executions);
     } catch (error) {
       if (!this.#deps.engine.broken) this.#failedCounts = used.connection.counts();
       this.#end(used, undefined);
@@ -119,6 +125,8 @@ export class StatementRunner {
       if (isBlankFrom(job.sql, taken.sql)) break;
       // Stop at transaction control statements, because the session must see the outcome of each.
       if (transactionControlOf(job.sql, taken.sql) !== undefined) break;
+      this.#executions.end(last.statement);
+      this.#executions.advance(connection);
       last.statement.finalize();
       last = this.#start({ ...job, counts: connection.counts() }, used, taken);
     }
@@ -185,6 +193,7 @@ export class StatementRunner {
     const { engine } = this.#deps;
     const transaction = this.#isTainted ? undefined : this.#transaction;
     return {
+      executions: this.#executions.take(),
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
@@ -293,6 +302,7 @@ export class StatementRunner {
   /** Releases a finished statement, and its connection unless that is still needed. */
   #end(used: Used, running: RunningStatement | undefined): void {
     if (this.#deps.engine.broken) return;
+    if (running !== undefined) this.#executions.end(running.statement);
     const goesOn = used === this.#transaction && !used.connection.autocommit;
     if (goesOn && running?.job.kind === 'write')
       this.#keptInsert.offer(running.statement, running.job.sql);
@@ -356,6 +366,7 @@ function startStatement(
   post: (message: FromSqlThread) => void,
   before: Taken,
   kept: Statement | undefined,
+  executions: ExecutionLog,
 ): RunningStatement {
   const { connection } = used;
   if (job.kind === 'inspect') {
@@ -364,6 +375,7 @@ function startStatement(
   }
   const compiled = compileBound(connection, job, before, kept);
   const { statement, taken } = compiled;
+  executions.begin(statement);
   const run = () => firstStep(job, used, compiled, post);
   try {
     if (job.rows && !isBlankFrom(job.sql, taken.sql)) throw DqliteError.of('statementTail');
@@ -373,6 +385,7 @@ function startStatement(
     if (job.kind === 'write' && isFailedConstraint(error) && connection.autocommit) {
       return { ...withoutRows(job, used, compiled), failure: error };
     }
+    executions.end(statement);
     if (error instanceof DqliteError) statement.finalize();
     throw error;
   }

@@ -1,3 +1,4 @@
+import { internalHint } from '../../../base/sql-hints.ts';
 import { transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
@@ -88,7 +89,7 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
       await runStatement(request, action, answer);
       completed = action + 1;
     } else {
-      await session.run(action, noParameters, noReader);
+      await session.run(internalHint + action, noParameters, noReader);
       const wasRead = inReadTransaction;
       inReadTransaction = action === 'BEGIN';
       if (wasRead) return;

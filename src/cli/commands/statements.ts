@@ -1,0 +1,138 @@
+import { type Command, Option } from 'commander';
+import { Failure, UsageError } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import { integer } from '../../operations/settings/setting-kinds.ts';
+import {
+  type StatementQuery,
+  type StatementReport,
+  type StatementRow,
+  statementSorts,
+  type Unanswered,
+} from '../../protocol/statement-statistics.ts';
+import { duration } from '../duration.ts';
+import { textTable } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import {
+  firstReply,
+  type RunningServerOptions,
+  selectedServers,
+  withRunningServer,
+} from '../running-server.ts';
+import { parserOf, withJson } from '../shared-options.ts';
+
+interface StatementsOptions extends RunningServerOptions, Omit<StatementQuery, 'database'> {
+  readonly json?: boolean;
+  readonly reset?: boolean;
+}
+
+const TIMEOUT_MS = 10_000;
+
+/** Adds `dqlited statements`. */
+export function addStatementsCommand(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('statements')
+    .argument('[DATABASE]', 'the database (default: all that you may see)')
+    .description('show which statements take the most time, in the whole cluster')
+    .addOption(
+      new Option('--sort <COLUMN>', 'the column to sort by, highest first')
+        .choices(Object.keys(statementSorts))
+        .default('total'),
+    )
+    .option('--limit <N>', 'how many statements to show', parserOf(integer('N', 1, 1e9)), 20)
+    .addOption(
+      new Option('--reset', 'clear the statistics on every server instead').conflicts([
+        'sort',
+        'limit',
+      ]),
+    )
+    .addHelpText(
+      'after',
+      `
+Statements that differ only in their values count as one. WAIT is the time spent waiting for the
+write lock. SCANS counts the steps of full scans, and INDEXES the rows put into automatic indexes:
+if either is far above ROWS, an index is probably missing. Columns that are all zero are left out.
+
+Examples:
+  dqlited statements
+  dqlited statements app --sort p99 --limit 5
+  dqlited statements app --reset`,
+    );
+  withJson(withRunningServer(command, TIMEOUT_MS, { variable: true })).action(
+    (database: string | undefined, options: StatementsOptions) => {
+      if (database === '') throw new UsageError('the name of the database is empty');
+      return (options.reset ? reset : show)(terminal, database, options);
+    },
+  );
+}
+
+async function show(
+  terminal: Terminal,
+  database: string | undefined,
+  options: StatementsOptions,
+): Promise<void> {
+  const { json, limit, sort } = options;
+  const { value: report } = await firstReply(
+    selectedServers(options, terminal.environment),
+    (server) => server.ask('statements', { database, limit, sort }),
+  );
+  if (json) await print(terminal, `${toJson(report)}\n`);
+  else await printReport(terminal, report, database);
+  for (const member of report.unanswered) {
+    say(terminal, `${describe(member)}; its statements are missing`);
+  }
+}
+
+async function printReport(
+  terminal: Terminal,
+  { count, statements }: StatementReport,
+  database: string | undefined,
+): Promise<void> {
+  if (count === 0) {
+    const place = database === undefined ? '' : ` for the database ${database}`;
+    say(terminal, `no statements have been recorded${place}`);
+    return;
+  }
+  await print(terminal, statementsTable(statements, database === undefined));
+  if (count > statements.length) {
+    say(terminal, `showing ${statements.length} of ${count} statements: see --limit`, 'dim');
+  }
+}
+
+async function reset(
+  terminal: Terminal,
+  database: string | undefined,
+  options: StatementsOptions,
+): Promise<void> {
+  const { value } = await firstReply(selectedServers(options, terminal.environment), (server) =>
+    server.ask('resetStatements', database),
+  );
+  if (options.json) await print(terminal, `${toJson(value)}\n`);
+  if (value.unanswered.length > 0) {
+    const members = value.unanswered.map(describe).join('; ');
+    throw new Failure(`the statistics were reset only on the other servers, because ${members}`);
+  }
+  say(terminal, 'the statistics were reset');
+}
+
+function describe({ address, reason }: Unanswered): string {
+  return `${address} did not answer (${reason})`;
+}
+
+/** The statement comes last and is never shortened, so that it can be copied. */
+function statementsTable(statements: readonly StatementRow[], showsDatabase: boolean): string {
+  const columns = Object.entries(statementSorts).filter(
+    ([name, field]) => name === 'total' || statements.some((row) => row[field] > 0),
+  );
+  const header = columns.map(([name]) => name.toUpperCase());
+  const rows = statements.map((row) => [
+    ...columns.map(([, field]) => (field.endsWith('Ms') ? time(row[field]) : String(row[field]))),
+    ...(showsDatabase ? [row.database] : []),
+    row.sql,
+  ]);
+  return textTable([...header, ...(showsDatabase ? ['DATABASE'] : []), 'STATEMENT'], rows);
+}
+
+function time(ms: number): string {
+  if (ms >= 1000) return duration(ms);
+  return ms === 0 ? '0' : `${ms.toFixed(ms < 1 ? 3 : ms < 100 ? 1 : 0)}ms`;
+}

@@ -1,0 +1,123 @@
+import { hasHint, internalHint } from '../../base/sql-hints.ts';
+import { SqlLexer } from '../../base/sql-lexer.ts';
+import { NormalizedText, nameHash } from './normalized-text.ts';
+import { QueryNormalizer } from './query-normalizer.ts';
+
+/** What the statistics know a statement by. It contains none of the statement's values. */
+export interface Fingerprint {
+  /** A hash of `sql` that ignores case and spacing. */
+  readonly id: number;
+  readonly sql: string;
+  /** True if `sql` is a complete SELECT, INSERT, UPDATE or DELETE. */
+  readonly canExplain: boolean;
+  /** True for INSERT, UPDATE and DELETE. */
+  readonly changesRows: boolean;
+}
+
+/** Stands for the statements that carry `internalHint`, which are not counted. */
+export const internalId = -1;
+const internal: Fingerprint = { id: internalId, sql: '', canExplain: false, changesRows: false };
+
+/**
+ * Stands for all statements that did not compile. Their text is not kept, because a misplaced quote
+ * makes values indistinguishable from names.
+ */
+export const rejected: Fingerprint = {
+  id: 0,
+  sql: '/* statements that were rejected before they ran */',
+  canExplain: false,
+  changesRows: false,
+};
+
+const queryWords = ['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'WITH', 'REPLACE', 'VALUES'];
+
+/** The keywords that can lead any other statement. */
+const leadingWords: ReadonlySet<string> = new Set(
+  `ALTER ANALYZE ATTACH BEGIN COMMIT CONCURRENT CREATE DEFERRED DETACH DROP END EXCLUSIVE EXISTS
+  IF IMMEDIATE INDEX NOT PRAGMA REINDEX RELEASE ROLLBACK SAVEPOINT TABLE TEMP TEMPORARY TO
+  TRANSACTION TRIGGER UNIQUE VACUUM VIEW VIRTUAL`.split(/\s+/),
+);
+/** The statements in which a pragma or a schema object is named after those keywords. */
+const namingWords = ['ALTER', 'ANALYZE', 'CREATE', 'DROP', 'PRAGMA', 'REINDEX'];
+
+/** Columns that SQLite reports to the authorizer under another name. */
+const rowidNames = ['rowid', 'oid', '_rowid_'].map((name) => nameHash(Buffer.from(name), 0));
+
+const text = new NormalizedText();
+/** Reusing the previous result saves hashing and decoding when only the literals have changed. */
+let latest = rejected;
+
+/**
+ * Normalizes a statement that has compiled.
+ * @param names the `nameHash` of each table and column that SQLite resolved while compiling it. Any
+ * other double-quoted token in an expression may be a string
+ */
+export function fingerprintOf(
+  sql: Uint8Array,
+  readOnly: boolean,
+  names: readonly number[] = [],
+): Fingerprint {
+  const lexer = new SqlLexer(sql);
+  while (lexer.nextOfAnyKind()) {
+    const { kind } = lexer;
+    if (kind === 'comment' && hasHint(sql, lexer.start, internalHint)) return internal;
+    if (kind !== 'comment' && kind !== 'blank' && kind !== 'semicolon') break;
+  }
+  text.length = 0;
+  const explains = lexer.is('EXPLAIN');
+  while (lexer.is('EXPLAIN') || lexer.is('QUERY') || lexer.is('PLAN')) {
+    text.add(`${lexer.keyword()} `);
+    lexer.next();
+  }
+  const isQuery = queryWords.some((word) => lexer.is(word));
+  if (isQuery) normalizeQuery(sql, lexer, names);
+  else normalizeOther(sql, lexer);
+  if (text.equals(latest.sql)) return latest;
+  const id = text.hash();
+  const runsQuery = isQuery && !explains;
+  const canExplain = runsQuery && !text.isCut;
+  latest = { id, sql: text.toString(), canExplain, changesRows: runsQuery && !readOnly };
+  return latest;
+}
+
+function normalizeQuery(sql: Uint8Array, lexer: SqlLexer, names: readonly number[]): void {
+  const { start } = lexer;
+  const { length } = text;
+  let known: Set<number> | undefined;
+  const isName = (hash: number): boolean => {
+    known ??= new Set(names);
+    return known.has(hash) || rowidNames.includes(hash);
+  };
+  const first = new QueryNormalizer(sql, lexer, text, isName);
+  first.run();
+  if (!first.hasDoubtfulString) return;
+  // An alias can be used before it is declared, so it takes a second pass to recognize it.
+  known = new Set([...names, ...first.declared]);
+  text.length = length;
+  const again = new SqlLexer(sql, start);
+  again.next();
+  new QueryNormalizer(sql, again, text, isName).run();
+}
+
+/**
+ * Keeps only the leading keywords and the name of the object. The rest allows no placeholders, and
+ * even a bare word can be a value there, as in `DEFAULT word` or `PRAGMA key = word`.
+ */
+function normalizeOther(sql: Uint8Array, lexer: SqlLexer): void {
+  const hasName = namingWords.some((word) => lexer.is(word));
+  const { length } = text;
+  for (; leadingWords.has(lexer.keyword()) && sql[lexer.end] !== 0x2e; lexer.next()) {
+    text.add(text.length === length ? lexer.keyword() : ` ${lexer.keyword()}`);
+  }
+  const hasEnded = (): boolean => lexer.kind === 'blank' || lexer.kind === 'semicolon';
+  if (hasName && !hasEnded() && lexer.kind !== 'symbol') {
+    text.add(' ');
+    text.copy(sql, lexer.start, lexer.end);
+    if (lexer.next() && lexer.is('.') && lexer.next()) {
+      text.add('.');
+      text.copy(sql, lexer.start, lexer.end);
+      lexer.next();
+    }
+  }
+  if (!hasEnded()) text.add(' /* ... */');
+}
