@@ -11,7 +11,7 @@ import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
-import { type SchemaChange, schemaChangeOf } from './schema-log.ts';
+import { type SchemaChange, schemaChangeOf, turnsForeignKeysOff } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
   refreshSchemaAnswers,
@@ -60,6 +60,7 @@ export class SqliteStatement implements Statement {
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
+  readonly #disablesForeignKeys: boolean;
   readonly #changesSchema: boolean;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
@@ -111,6 +112,7 @@ export class SqliteStatement implements Statement {
     const isClientWrite = !this.readOnly && !connection.uses.paused;
     this.#schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
+    this.#disablesForeignKeys = isPragma && turnsForeignKeysOff(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
     connection.statements.add(this);
   }
@@ -204,6 +206,7 @@ export class SqliteStatement implements Statement {
     // while any statement is active. So first end any internal statement that an R*Tree has left
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
+    if (this.#disablesForeignKeys) this.#connection.schemaLog.disablesForeignKeys = true;
     if (this.#control !== undefined) return this.#stepControl(this.#control);
     if (this.#schemaChange !== undefined) return this.#stepSchemaChange(this.#schemaChange);
     return this.#step();

@@ -50,16 +50,6 @@ export function countOrphans(connection: CoreConnection, keys: readonly ForeignK
   return keys.reduce((sum, key) => sum + countChildren(connection, key, withoutParent(key)), 0);
 }
 
-/** Counts the rows that refer through `key` to a parent row `p` that meets an SQL `condition`. */
-export function countChildrenOf(
-  connection: CoreConnection,
-  key: ForeignKey,
-  condition: string,
-): number {
-  const join = parentJoin(key);
-  return join === undefined ? 0 : countChildren(connection, key, `${join} WHERE ${condition} AND`);
-}
-
 /** Returns the SQL condition that the child row `c` refers to a parent. */
 export function hasReference({ from }: ForeignKey): string {
   return from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');

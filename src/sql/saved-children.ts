@@ -1,3 +1,4 @@
+import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { countReferences, type ForeignKey, foreignKeys, hasReference } from './foreign-keys.ts';
 import { quotedName, runOwn } from './own-sql.ts';
@@ -30,6 +31,34 @@ export function savedChildren(connection: CoreConnection, parent: string): Saved
   }
   return found;
 }
+
+/**
+ * Returns true if rows are parked in a table other than `copy` that cannot be meant to stay: a
+ * temporary table, or one without any key that this transaction has created. They may be child rows
+ * in another form.
+ */
+export function hasScratchRows(connection: CoreConnection, copy: string): boolean {
+  const created = connection.schemaLog.changes.flatMap((change) =>
+    change.action === 'create' ? [change.table] : [],
+  );
+  const isNew = (name: string): boolean => created.some((one) => isSameName(one, name));
+  const namesIn = (query: string): string[] =>
+    runOwn(connection, query)
+      .map(([name]) => String(name))
+      .filter((name) => name !== copy);
+  const temporary = connection.hasTemporary ? namesIn(temporaryTables) : [];
+  return [
+    ...temporary.map((name) => `temp.${quotedName(name)}`),
+    ...namesIn(tablesWithoutKeys)
+      .filter(isNew)
+      .map((name) => `main.${quotedName(name)}`),
+  ].some((table) => runOwn(connection, `SELECT 1 FROM ${table} LIMIT 1`).length > 0);
+}
+
+const temporaryTables = "SELECT name FROM temp.sqlite_master WHERE type = 'table' AND rootpage > 0";
+const tablesWithoutKeys = `SELECT name FROM main.sqlite_master AS t WHERE type = 'table' AND rootpage > 0
+  AND NOT EXISTS (SELECT 1 FROM pragma_table_info(t.name, 'main') WHERE pk > 0)
+  AND NOT EXISTS (SELECT 1 FROM pragma_foreign_key_list(t.name, 'main'))`;
 
 function hasBackup(connection: CoreConnection, key: ForeignKey): boolean {
   const columns = runOwn(connection, "SELECT name FROM pragma_table_info(?, 'main')", key.child)

@@ -1,5 +1,6 @@
-import { leadingTokens, type TransactionControl } from '../base/sql-kinds.ts';
+import { leadingTokens, pragmaOf, type TransactionControl } from '../base/sql-kinds.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
+import { isOn } from '../base/sql-pragmas.ts';
 
 /** A statement's change to the schema. Names are in upper case. */
 export type SchemaChange =
@@ -30,11 +31,22 @@ export function schemaChangeOf(sql: SqlText): SchemaChange | undefined {
     : { action: 'other' };
 }
 
+/** Returns true for `PRAGMA foreign_keys=OFF`, in any spelling. */
+export function turnsForeignKeysOff(sql: SqlText): boolean {
+  const { argument, name } = pragmaOf(sql) ?? {};
+  return name === 'foreign_keys' && argument !== undefined && !isOn(argument);
+}
+
 /**
  * The schema changes of a connection's explicit transaction, and the checks that they have deferred
  * to its commit. A transaction that moves to another thread rebuilds this log as it is replayed.
  */
 export class SchemaLog {
+  /**
+   * Whether the transaction has run `PRAGMA foreign_keys=OFF`. SQLite ignores it there, but it shows
+   * that the client expects no cascades.
+   */
+  disablesForeignKeys = false;
   readonly #entries: { change: SchemaChange; check: CommitCheck | undefined }[] = [];
   /** The open savepoints, each with the number of entries before it. BEGIN is an unnamed one. */
   readonly #savepoints: { name: string | undefined; entries: number }[] = [];
@@ -54,6 +66,7 @@ export class SchemaLog {
    */
   before(control: TransactionControl, inTransaction: boolean): void {
     if (!inTransaction) {
+      this.disablesForeignKeys = false;
       this.#entries.length = 0;
       this.#savepoints.length = 0;
     }

@@ -1,6 +1,6 @@
 import { isSameName } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { countChildrenOf, countReferences, type ForeignKey } from './foreign-keys.ts';
+import { countReferences, type ForeignKey } from './foreign-keys.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
 
 /*
@@ -34,21 +34,15 @@ const newerTables = `SELECT 'main', name FROM main.sqlite_master AS t
 const temporaryTables =
   "SELECT 'temp', name FROM temp.sqlite_master WHERE type = 'table' AND rootpage > 0";
 
-export interface TableCopy {
-  readonly name: string;
-  /** Returns a table that refers to rows of the original which the copy lacks, if there is one. */
-  findOrphanedChild(): string | undefined;
-}
-
 /**
- * Returns a newer or temporary table that is a copy of table `name`.
+ * Returns the name of a newer or temporary table that is a copy of table `name`.
  * @param keys the foreign keys that refer to that table
  */
 export function findCopy(
   connection: CoreConnection,
   name: string,
   keys: readonly ForeignKey[],
-): TableCopy | undefined {
+): string | undefined {
   const original = describe(connection, 'main', name, keys[0]?.to ?? []);
   const candidates = runOwn(connection, newerTables, name);
   if (connection.hasTemporary) candidates.push(...runOwn(connection, temporaryTables));
@@ -57,11 +51,7 @@ export function findCopy(
     if (isChild(connection, table, original, keys)) continue;
     // A migration may convert the values beyond recognition, but then its copy is the newest table.
     const mayBeConverted = age === 0 && mostlyOverlap(table.columns, original.columns);
-    if (!holdsRows(connection, table, original, mayBeConverted)) continue;
-    const isLacking = `((${keyOf('p', original)}) IN (SELECT ${keyOf('t', table)} FROM ${table.sql} AS t)) IS NOT 1`;
-    const isOrphaned = (key: ForeignKey): boolean =>
-      key.child !== name && countChildrenOf(connection, key, isLacking) > 0;
-    return { name: table.name, findOrphanedChild: () => keys.find(isOrphaned)?.child };
+    if (holdsRows(connection, table, original, mayBeConverted)) return table.name;
   }
   return undefined;
 }

@@ -1,4 +1,3 @@
-import type { DqliteError } from '../base/errors.ts';
 import { isSameName, pragmaOf } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 import {
@@ -9,23 +8,26 @@ import {
   foreignKeys,
 } from './foreign-keys.ts';
 import { atomically, quotedName, runOwn } from './own-sql.ts';
-import { savedChildren } from './saved-children.ts';
+import { hasScratchRows, savedChildren } from './saved-children.ts';
 import type { CommitCheck, SchemaChange } from './schema-log.ts';
-import { findCopy, type TableCopy } from './table-copy.ts';
+import { findCopy } from './table-copy.ts';
 
 /*
  * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
  * With foreign keys enabled, the DROP TABLE would cascade to the rows of child tables. Migrations
  * expect foreign keys to be off, because that is SQLite's default, or because they disabled them on
- * another connection or inside a transaction, where the pragma has no effect. Two rules protect the
- * child rows:
+ * another connection or inside a transaction, where the pragma has no effect. Other migrations count
+ * on the cascade, and insert the child rows again afterwards.
  *
- * 1. A table is dropped with foreign keys disabled if a copy is ready to replace it, or if the
- *    client has asked for that on another connection. The exception is a migration that has saved
- *    the child rows, and would duplicate them if they survived.
- * 2. At the commit of a transaction, it is known whether the table was really replaced. The commit
- *    fails if child rows were lost although it was, or were kept although their parents are gone.
- *    Outside a transaction, the drop fails if the copy lacks such parents.
+ * The server guesses which kind it is running only where it can check the guess before anything is
+ * committed:
+ *
+ * 1. In a transaction, a table is dropped with foreign keys disabled if a copy is ready to replace
+ *    it, unless the migration seems to have saved the child rows.
+ * 2. The commit fails if the outcome contradicts that guess: child rows were lost although the table
+ *    was replaced, or were kept although their parents are gone or the migration added child rows.
+ * 3. Outside a transaction, nothing can be checked, so the drop of a copied table fails if it would
+ *    affect child rows that have no backup.
  */
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
@@ -96,26 +98,64 @@ function planDrop(
   const copy = isExplicit ? undefined : findCopy(connection, table, keys);
   if (copy === undefined || expectsCascade(connection, table, copy))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
-  if (inTransaction) return { rebuilds: table, check: orphanCheck(connection, table, keys, copy) };
-  const orphaned = copy.findOrphanedChild();
-  if (orphaned !== undefined) throw partialCopyError(table, orphaned);
-  return { rebuilds: table };
+  const children = keys.filter(({ child }) => child !== table);
+  const references = referencesByChild(connection, children);
+  const [affected] = [...references].find(([, count]) => count > 0) ?? [];
+  if (affected === undefined) return { rebuilds: table };
+  const ambiguous = foreignKeyError(
+    `${table} has the copy ${copy}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
+  );
+  if (!inTransaction) throw ambiguous;
+  const { schemaLog } = connection;
+  const mayRestore = !schemaLog.disablesForeignKeys;
+  if (mayRestore && hasScratchRows(connection, copy))
+    return { check: lostRowsCheck(connection, table, keys) };
+  // Some clients wrap each statement in a transaction, which is no better than having none.
+  const isFirstStep = schemaLog.changes.length === 0;
+  const checkOrphans = orphanCheck(connection, table, keys, copy);
+  const check = (): void => {
+    if (isFirstStep && findTable(connection, table) === undefined) throw ambiguous;
+    checkOrphans();
+    if (mayRestore) checkNoRowsAdded(connection, table, references);
+  };
+  return { rebuilds: table, check };
+}
+
+/** Counts the references through `keys` for each child table. */
+function referencesByChild(
+  connection: CoreConnection,
+  keys: readonly ForeignKey[],
+): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const key of keys) {
+    counts.set(key.child, (counts.get(key.child) ?? 0) + countReferences(connection, [key]));
+  }
+  return counts;
+}
+
+/** @throws DqliteError if rows that a drop has spared may have been inserted a second time */
+function checkNoRowsAdded(
+  connection: CoreConnection,
+  table: string,
+  spared: ReadonlyMap<string, number>,
+): void {
+  const references = referencesByChild(connection, foreignKeys(connection, table));
+  for (const [child, count] of spared) {
+    if (count === 0 || (references.get(child) ?? 0) <= count) continue;
+    throw foreignKeyError(
+      `${table} was rebuilt and rows were added to ${child}, so it is unclear whether DROP TABLE ${table} was meant to delete the old rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF first. To delete them, run PRAGMA foreign_keys=ON before BEGIN`,
+    );
+  }
 }
 
 /** @throws DqliteError if cascading would lose some rows, and not cascading could duplicate others */
-function expectsCascade(connection: CoreConnection, table: string, copy: TableCopy): boolean {
+function expectsCascade(connection: CoreConnection, table: string, copy: string): boolean {
   const { saved, unsaved } = savedChildren(connection, table);
   if (saved.length === 0) return false;
-  const endangered = unsaved.find((child) => child !== copy.name);
+  const endangered = unsaved.find((child) => child !== copy);
   if (endangered === undefined) return true;
   throw foreignKeyError(
     `DROP TABLE ${table} would delete rows of ${saved[0]}, which has a backup, and of ${endangered}, which has none. To keep them, run PRAGMA foreign_keys=OFF outside a transaction. To discard them, delete them first`,
-  );
-}
-
-function partialCopyError(table: string, child: string | undefined): DqliteError {
-  return foreignKeyError(
-    `${table} was copied without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`,
   );
 }
 
@@ -124,21 +164,20 @@ function orphanCheck(
   connection: CoreConnection,
   table: string,
   keys: readonly ForeignKey[],
-  copy: TableCopy,
+  copy: string,
 ): CommitCheck {
   const before = countOrphans(connection, keys);
-  // Some clients wrap each statement in a transaction, so the next one will complete the rebuild.
-  const isOneStep = connection.schemaLog.changes.length === 0;
-  const orphaned = isOneStep ? copy.findOrphanedChild() : undefined;
   return () => {
-    const exists = findTable(connection, table) !== undefined;
     const remaining = foreignKeys(connection, table);
-    const isUnfinished = isOneStep && !exists && orphaned === undefined;
-    if (isUnfinished || countOrphans(connection, remaining) <= before) return;
+    if (countOrphans(connection, remaining) <= before) return;
     const child = remaining.find((key) => countOrphans(connection, [key]) > 0)?.child;
-    if (exists || isOneStep) throw partialCopyError(table, exists ? child : orphaned);
+    if (findTable(connection, table) !== undefined) {
+      throw foreignKeyError(
+        `${table} was copied without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`,
+      );
+    }
     throw foreignKeyError(
-      `${table} was copied to ${copy.name} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
+      `${table} was copied to ${copy} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
     );
   };
 }
@@ -150,13 +189,10 @@ function lostRowsCheck(
   keys: readonly ForeignKey[],
 ): CommitCheck {
   const { schemaLog } = connection;
-  const count = (all: readonly ForeignKey[], child: string): number =>
-    countReferences(
-      connection,
-      all.filter((key) => key.child === child),
-    );
-  const children = keys.map(({ child }) => child).filter((child) => child !== table);
-  const before = new Map(children.map((child) => [child, count(keys, child)]));
+  const before = referencesByChild(
+    connection,
+    keys.filter(({ child }) => child !== table),
+  );
   const names = [table, ...formerNames(schemaLog.changes, table)];
   const start = schemaLog.changes.length;
   return () => {
@@ -165,10 +201,10 @@ function lostRowsCheck(
       .find((name) => name !== undefined && hasRows(connection, name));
     if (replaced === undefined) return;
     const later = schemaLog.changes.slice(start);
-    const remaining = foreignKeys(connection, table);
+    const remaining = referencesByChild(connection, foreignKeys(connection, table));
     for (const [child, references] of before) {
       const isGone = findTable(connection, child) === undefined;
-      if (discards(later, child, isGone) || count(remaining, child) >= references) continue;
+      if (discards(later, child, isGone) || (remaining.get(child) ?? 0) >= references) continue;
       throw foreignKeyError(
         `${replaced} was rebuilt, but DROP TABLE ${table} deleted or changed rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF before BEGIN. To discard them, delete them first`,
       );

@@ -22,10 +22,9 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
       for (const prefix of ['__new_', 'unusual']) {
         const steps = rebuild(`${prefix}Parent's`);
         for (const texts of [
-          steps,
-          [steps.join(';')],
+          ['BEGIN', ...steps, 'COMMIT'],
           ['BEGIN', 'PRAGMA foreign_keys=OFF', ...steps, 'COMMIT'],
-          steps.map((sql) => `BEGIN; ${sql}; COMMIT`),
+          ...(prefix === '__new_' ? [steps, steps.map((sql) => `BEGIN; ${sql}; COMMIT`)] : []),
         ]) {
           const client = await new Harness({ moving, otherEngine }).open();
           await client.exec(
@@ -101,9 +100,35 @@ const migrations = {
       CREATE TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}`,
     /of likes, which has none/,
   ],
-  'an outdated backup and a history of the children': [
-    `CREATE TABLE saved AS SELECT * FROM posts LIMIT 1; CREATE TABLE history AS SELECT *, 0 AS at FROM posts;
-      ${copy('x')}; ${swap('x')}`,
+  'a history of the children that is not restored': [
+    `CREATE TABLE history AS SELECT *, 0 AS at FROM posts; ${copy('x')}; ${swap('x')}`,
+    lost,
+  ],
+  'the same, if the migration tries to turn foreign keys off': [
+    `PRAGMA foreign_keys=OFF; CREATE TABLE history AS SELECT *, 0 AS at FROM posts; ${copy('x')}; ${swap('x')}`,
+    2,
+  ],
+  'children that are saved under other column names': [
+    `CREATE TABLE saved (who); INSERT INTO saved SELECT user FROM posts; ${copy('x')}; ${swap('x')};
+      INSERT INTO posts (user) SELECT * FROM saved`,
+    2,
+  ],
+  'children that are attached to renumbered parents by name': [
+    `CREATE TEMP TABLE saved AS SELECT name FROM posts JOIN users ON user = users.id;
+      ${copy('x', '3 - id, name FROM users')}; ${swap('x')};
+      INSERT INTO posts (user) SELECT id FROM saved JOIN users USING (name)`,
+    2,
+  ],
+  'children that the client inserts again': [
+    `${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1), (2)`,
+    /it is unclear whether DROP TABLE users was meant to delete the old rows of posts/,
+  ],
+  'new children, if the migration tries to turn foreign keys off': [
+    `PRAGMA foreign_keys=0; ${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1)`,
+    3,
+  ],
+  'a new lookup table': [
+    `CREATE TABLE roles (id INTEGER PRIMARY KEY); INSERT INTO roles VALUES (7); ${copy('x')}; ${swap('x')}`,
     2,
   ],
   'a copy without the rows that nothing refers to': [
@@ -176,7 +201,7 @@ for (const moving of ['none', 'some', 'all']) {
         const fails = outcome instanceof RegExp;
         for (const [i, script] of [
           `BEGIN; ${sql}; COMMIT`,
-          fails ? `SAVEPOINT m; ${sql}; RELEASE m` : sql,
+          `SAVEPOINT m; ${sql}; RELEASE m`,
         ].entries()) {
           const client = await harness.open(`${name} ${i}`);
           await client.exec(blog);
@@ -208,16 +233,38 @@ for (const moving of ['none', 'all']) {
     t.equal(await client.query('SELECT count(*) FROM posts'), '0');
   });
 
-  t.test(`a partial copy leaves no orphans, step by step either: ${moving}`, async (t) => {
-    const client = await new Harness({ moving }).open();
-    await client.exec(`${blog}; ${copy('x', '* FROM users LIMIT 1')}`);
-    for (const sql of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
-      t.match(await client.exec(sql), /^failure 787 .*without some rows that posts refers to/);
-      await client.exec('ROLLBACK');
-      t.equal(await client.query('SELECT count(*) FROM posts JOIN users ON user = users.id'), '2');
+  t.test(
+    `outside a transaction, a drop that may be part of a rebuild is refused: ${moving}`,
+    async (t) => {
+      const client = await new Harness({ moving }).open();
+      await client.exec(`${blog}; ${copy('x')}`);
+      for (const sql of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
+        t.match(await client.exec(sql), /^failure 787 .*users has the copy x, and rows of posts/);
+        await client.exec('ROLLBACK');
+        t.equal(
+          await client.query('SELECT count(*) FROM posts JOIN users ON user = users.id'),
+          '2',
+        );
+      }
+      t.match(await client.exec(`PRAGMA foreign_keys=OFF; ${swap('x')}`), /^result/);
+      t.equal(await client.query('SELECT user FROM posts'), '1 2');
+    },
+  );
+
+  t.test(`outside a transaction, other drops work as in SQLite: ${moving}`, async (t) => {
+    const harness = new Harness({ moving });
+    for (const name of [
+      'children that are saved and restored',
+      'a drop after archiving',
+      'a drop beside a table with a similar name',
+      'a drop with the hint',
+      'a reset of all tables',
+    ]) {
+      const [sql, posts] = migrations[name];
+      const client = await harness.open(name);
+      t.match(await client.exec(`${blog}; ${sql}`), /^result/, name);
+      t.equal(await client.query('SELECT count(*) FROM posts'), String(posts), name);
     }
-    t.match(await client.exec(`DELETE FROM users WHERE id = 2; ${swap('x')}`), /^result/);
-    t.equal(await client.query('SELECT user FROM posts'), '1');
   });
 }
 
@@ -225,7 +272,7 @@ t.test('a DROP TABLE that was prepared before the table existed spares its child
   const client = await new Harness().open();
   client.send(request.prepare('DROP TABLE IF EXISTS users'));
   const { statement } = await client.expect('statement');
-  await client.exec(`${blog}; ${copy('x')}`);
+  await client.exec(`${blog}; BEGIN; ${copy('x')}`);
   client.send(request.exec(statement, []));
   await client.expect('result');
   t.equal(await client.query('SELECT count(*) FROM posts'), '2');
