@@ -3,7 +3,14 @@
  * several times faster than hundreds of small ones. Stack traces refer to dist/js/, or to src/ with
  * `NODE_OPTIONS=--enable-source-maps`.
  */
-import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -98,6 +105,7 @@ export async function compile(root, out) {
   inputs.push(...(await buildPrograms(options, Object.fromEntries(present))));
   inputs.push(...(await buildAmazon(root, out)));
   inputs.push(copySqlite(root, out));
+  copyHooks(root, out);
   writeFileSync(join(out, 'LICENSES'), licenses(root, inputs));
 }
 
@@ -111,6 +119,12 @@ function copySqlite(root, out) {
   const path = 'node_modules/@sqlite.org/sqlite-wasm/dist/sqlite3.wasm';
   copyFileSync(join(root, path), join(out, 'sqlite3.wasm'));
   return path;
+}
+
+/** Copies the startup hooks of `dqlited run`, which other programs load as they are. */
+function copyHooks(root, out) {
+  const hooks = join(root, 'src/run/hooks');
+  if (existsSync(hooks)) cpSync(hooks, join(out, 'hooks'), { recursive: true });
 }
 
 /** Returns the license texts of the packages that contain `files`, which are relative to `root`. */

@@ -74,7 +74,8 @@ function descriptors(): number[] {
   return readdirSync('/proc/self/fd').map(Number);
 }
 
-function pathOfDescriptor(descriptor: number): string {
+/** Returns a path that leads to the file of an open descriptor. */
+export function pathOfDescriptor(descriptor: number): string {
   return `/proc/self/fd/${descriptor}`;
 }
 

@@ -30,6 +30,13 @@ const operations = {
   keepAlive: 9,
 } as const;
 
+const writeOperations: ReadonlySet<number> = new Set([
+  operations.lock,
+  operations.queue,
+  operations.commit,
+]);
+const SQLITE_READONLY = 8;
+
 /** The bits in the second argument of `commit`. */
 const partFlags = { first: 1, last: 2 } as const;
 
@@ -48,6 +55,8 @@ interface Message {
 }
 
 export interface ExtensionLinkDependencies {
+  /** True if the process may not write the mapped file. */
+  readonly isReadOnly: boolean;
   /** Returns a client for the mapped file with this index. */
   open(file: number): PageClient;
   /** Reports the cause of an error, for which SQLite's result code has no room. */
@@ -130,6 +139,8 @@ export class ExtensionLink {
     const { client } = this;
     if (client === undefined)
       return operation === operations.open ? this.#open(a, b) : this.close();
+    if (this.#deps.isReadOnly && writeOperations.has(operation))
+      return this.#reply(SQLITE_READONLY);
     switch (operation) {
       case operations.begin: {
         const { changed, invalid, pageCount, pages } = await client.begin();

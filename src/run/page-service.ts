@@ -1,9 +1,12 @@
 import { once } from 'node:events';
-import { createServer, type Socket } from 'node:net';
+import { chmodSync } from 'node:fs';
+import { createServer, type Server, type Socket } from 'node:net';
+import { dirname, join } from 'node:path';
 import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
 import { Failure } from '../base/errors.ts';
 import { ExtensionLink } from './extension-link.ts';
 import { verdictOn } from './failures.ts';
+import { type Guest, readGuest } from './guest.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import type { MappedFile } from './mapped-file.ts';
 import { PageClient } from './page-client.ts';
@@ -30,6 +33,11 @@ export class PageService {
   readonly #monitor: LeaderMonitor;
   readonly #links = new Set<ExtensionLink>();
   readonly #server = createServer((socket) => this.#accept(socket));
+  /** Accepts the connections that the supervisor makes for processes of other users. */
+  readonly #guestServer = createServer((socket) =>
+    readGuest(socket, (guest) => this.#accept(socket, guest)),
+  );
+  readonly #mentionedGuests = new Set<string>();
   readonly #recentWarnings = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -49,7 +57,8 @@ export class PageService {
     for (const file of files) {
       const client = this.#clientFor(file);
       try {
-        await client.begin();
+        const { pageCount } = await client.begin();
+        if (pageCount <= 1) this.#options.warn(emptyNotice(file));
       } catch (error) {
         throw new Failure(
           `cannot open the database "${file.database}": ${verdictOn(error).message}`,
@@ -60,33 +69,54 @@ export class PageService {
     }
   }
 
+  /** Listens on `path`, and on a second socket next to it. Only this user can connect to either. */
   async listen(path: string): Promise<void> {
-    await once(this.#server.listen(path), 'listening');
-    this.#server.on('error', ({ message }) => this.#warn(`cannot accept a connection: ${message}`));
+    await this.#listenOn(this.#server, path);
+    await this.#listenOn(this.#guestServer, join(dirname(path), 'guests'));
     this.#timer = setInterval(() => void this.#tick(), TICK_MS);
   }
 
   close(): void {
     clearInterval(this.#timer);
     this.#server.close();
+    this.#guestServer.close();
     this.#monitor.close();
     for (const link of this.#links) link.close();
   }
 
-  #accept(socket: Socket): void {
+  async #listenOn(server: Server, path: string): Promise<void> {
+    await once(server.listen(path), 'listening');
+    chmodSync(path, 0o600);
+    server.on('error', ({ message }) => this.#warn(`cannot accept a connection: ${message}`));
+  }
+
+  #accept(socket: Socket, guest?: Guest): void {
     const { files } = this.#options;
     const link = new ExtensionLink(socket, {
+      isReadOnly: guest !== undefined && guest.rights !== 'write',
       open: (index) => {
         const file = files[index];
         if (file === undefined)
           throw new Failure('the program has opened a file that is not mapped');
         file.opened();
+        if (guest !== undefined) this.#admit(guest, file);
         return this.#clientFor(file);
       },
       warn: (index, message) => this.#warn(`${files[index]?.database}: ${message}`),
     });
     this.#links.add(link);
     socket.on('close', () => this.#links.delete(link));
+  }
+
+  /** @throws Failure unless the guest has shown that it may read the placeholder */
+  #admit({ device, inode, rights, user }: Guest, file: MappedFile): void {
+    const advice = `a process has the rights that it has on ${file.shown}, so check that file's owner and mode`;
+    if (rights === 'none' || !file.isAt(device, inode))
+      throw new Failure(`user ${user} may not open the database: ${advice}`);
+    const notice = `${file.database}: user ${user} may read the database, but not write it: ${advice}`;
+    if (rights === 'write' || this.#mentionedGuests.has(notice)) return;
+    this.#mentionedGuests.add(notice);
+    this.#options.warn(notice);
   }
 
   #clientFor({ database }: MappedFile): PageClient {
@@ -117,4 +147,8 @@ export class PageService {
     setTimeout(() => this.#recentWarnings.delete(message), QUIET_MS).unref();
     this.#options.warn(message);
   }
+}
+
+function emptyNotice({ database, shown }: MappedFile): string {
+  return `the database "${database}" is new and empty. If the application does not create its tables because it takes the placeholder ${shown} for an existing database, let it create a local file without dqlited, and then run \`dqlited import ${database} FILE\``;
 }

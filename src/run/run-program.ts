@@ -1,10 +1,9 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { findSupervisor } from '../native/sqlite-extension.ts';
 import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
+import { MistakeWatch } from './mistake-watch.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
-import { PlaceholderWatch } from './placeholder-watch.ts';
+import { RunDirectory } from './run-directory.ts';
 import { ServiceNotifier } from './service-notifier.ts';
 import { SignalRelay } from './signal-relay.ts';
 import { Supervisor } from './supervisor.ts';
@@ -28,8 +27,8 @@ export async function runProgram(options: RunOptions): Promise<number> {
 class Launcher {
   readonly #options: RunOptions;
   readonly #service: PageService;
-  readonly #directory = privateDirectory();
-  readonly #relay = new SignalRelay(this.#directory);
+  readonly #directory = new RunDirectory();
+  readonly #relay = new SignalRelay(this.#directory.path);
   readonly #notifier: ServiceNotifier | undefined;
   readonly #warned = new Set<string>();
   #environment: Environment = {};
@@ -60,7 +59,7 @@ class Launcher {
   start(killAtMs?: number): Supervisor {
     const { args, environment, files, program } = this.#options;
     const warn = (message: string): void => this.#warnOnce(message);
-    const watch = new PlaceholderWatch(files, warn);
+    const watch = new MistakeWatch(files, warn);
     const supervisor = this.#relay.relayTo(
       () =>
         new Supervisor({
@@ -71,8 +70,8 @@ class Launcher {
           killAtMs,
           warn,
           onNotify: (assignments) => this.#notifier?.notify(assignments),
-          onReport: () => {},
-          onRead: () => {},
+          onReport: (lines) => watch.onReport(lines),
+          onRead: (index) => watch.onRead(index),
         }),
     );
     void supervisor.ended.then(({ hasRun, wasKilled }) => watch.stop(hasRun && !wasKilled));
@@ -86,15 +85,16 @@ class Launcher {
 
   close(): void {
     this.#service.close();
-    rmSync(this.#directory, { recursive: true, force: true });
+    this.#directory.remove();
     this.#relay.close();
   }
 
   async #prepare(): Promise<void> {
-    const directory = this.#directory;
+    const directory = this.#directory.path;
     await Promise.all([this.#service.listen(join(directory, 'socket')), this.#relay.ready]);
+    this.#directory.open();
     this.#environment = {
-      ...environmentOf(this.#options, directory),
+      ...environmentOf(this.#options, this.#directory),
       ...(this.#notifier && { NOTIFY_SOCKET: join(directory, 'notify') }),
     };
   }
@@ -122,14 +122,4 @@ function warnAboutEncoding({ args, environment, warn }: RunOptions): void {
     if (value?.includes('\ufffd'))
       warn(`${name} may not be valid UTF-8: the program gets U+FFFD in place of any invalid bytes`);
   }
-}
-
-/**
- * Creates a directory that only this user can enter. Its path is short enough for a Unix socket, and
- * has none of the characters that separate entries in LD_PRELOAD.
- */
-function privateDirectory(): string {
-  const preferred = resolve(tmpdir());
-  const isUsable = /^[\w./-]{1,80}$/.test(preferred) && existsSync(preferred);
-  return mkdtempSync(join(isUsable ? preferred : '/tmp', 'dqlited-run-'));
 }

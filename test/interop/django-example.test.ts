@@ -22,7 +22,10 @@ t.test('two instances of the Django example survive the loss of the leader', asy
     const cwd = await temporaryDirectory(t);
     for (const name of ['manage.py', 'tickets'])
       cpSync(join(root, 'examples/django', name), join(cwd, name), { recursive: true });
-    t.has(await builtDqlited([...run, 'manage.py', 'migrate'], { cwd }), { code: 0, err: '' });
+    t.match(await builtDqlited([...run, 'manage.py', 'migrate'], { cwd }), {
+      code: 0,
+      err: /^(.* is new and empty.*\n)?$/,
+    });
     const address = `127.0.0.1:${await lastingPort()}`;
     const gunicorn = [
       '-m',

@@ -12,6 +12,7 @@ import { sqlite } from '../support/native-sqlite.ts';
 const daemon = await daemonFor(t);
 const cwd = await temporaryDirectory(t);
 const servers = ['--servers', daemon.address];
+await dqlited(['sql', ...servers, 'app', 'CREATE TABLE existing (v)']);
 const mapped = ['run', ...servers, '--map', 'app.db=app'];
 const run = (...words: string[]) => builtDqlited([...mapped, ...words], { cwd, input: 'typed' });
 const python = (code: string) => ['--', 'python3', '-c', `import os, signal, sqlite3\n${code}`];

@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
+import type { Connection } from '../../packages/client/src/connection.ts';
+import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
@@ -53,6 +55,35 @@ t.test('processes that the program leaves behind may finish, but not stay', asyn
   t.match(out, /^late$/m);
   t.notOk(isAlive(Number(/\d+/.exec(out)[0])));
   t.match(err, /left behind are being stopped/);
+});
+
+t.test('leader discovery closes its connection if it is aborted in its last request', async (t) => {
+  const aborting = new AbortController();
+  const opened: Connection[] = [];
+  const servers = new (class extends ServerList {
+    override async connect(address: string, signal: AbortSignal) {
+      const connection = await super.connect(address, signal);
+      const send = connection.send.bind(connection);
+      connection.send = (request) =>
+        request.kind === 'cluster' ? aborting.abort() : send(request);
+      opened.push(connection);
+      return connection;
+    }
+  })([daemon.address]);
+  await t.rejects(connectToLeader(servers, aborting.signal));
+  t.strictSame(
+    opened.map(({ closed }) => closed),
+    [true],
+  );
+});
+
+t.test('dqlited run exits with its program, whatever else is pending', async (t) => {
+  const pending = '--import=data:text/javascript,setInterval(()=>{},1000)';
+  const launcher = spawn(process.execPath, [pending, program, ...mapped, 'sh', '-c', 'exit 5'], {
+    cwd,
+  });
+  t.teardown(() => void launcher.kill());
+  t.strictSame(await once(launcher, 'exit'), [5, null]);
 });
 
 t.test('a real-time signal shows in the exit code', async (t) => {

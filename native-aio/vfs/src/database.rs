@@ -13,7 +13,7 @@ use crate::pragmas::{self, JournalMode};
 use crate::settings::Settings;
 use crate::spool::Spool;
 use crate::sqlite::{self, Api, Result};
-use crate::{contention, process, vfs};
+use crate::{contention, idle_links, report};
 
 /// How long the server holds the lock for a connection whose busy handler is certain to try again.
 const HOLD_FOR_HANDLER: Duration = Duration::from_millis(250);
@@ -329,7 +329,7 @@ impl OpenFile for Database {
             }
             sqlite::FCNTL_PRAGMA => self.pragma(&mut *argument.cast())?,
             sqlite::FCNTL_MMAP_SIZE => *argument.cast::<i64>() = 0,
-            sqlite::FCNTL_VFSNAME => *argument.cast() = self.api.copy(vfs::NAME),
+            sqlite::FCNTL_VFSNAME => *argument.cast() = self.api.copy(sqlite::VFS_NAME),
             _ => return Err(sqlite::NOTFOUND),
         }
         Ok(())
@@ -337,7 +337,7 @@ impl OpenFile for Database {
 
     fn close(mut self) {
         self.unlock(sqlite::LOCK_NONE);
-        process::keep_idle_link(self.link);
+        idle_links::keep(self.link);
     }
 }
 
@@ -360,12 +360,12 @@ fn failed_read(number: u32, code: c_int) -> c_int {
 }
 
 fn wrong_page_size() -> c_int {
-    crate::warn("a database in the cluster must keep its page size of 4096 bytes");
+    report::warn("a database in the cluster must keep its page size of 4096 bytes");
     sqlite::NOTADB
 }
 
 fn needs_locks() -> c_int {
-    crate::warn(
+    report::warn(
         "a mapped file cannot be the target of VACUUM INTO, or be opened with nolock=1 or immutable=1",
     );
     sqlite::CANTOPEN

@@ -6,11 +6,12 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
+use crate::access::{self, Rights};
 use crate::cache::{Cache, Page, PAGE_BYTES};
 use crate::process::PrivateFile;
+use crate::report;
 use crate::settings::Settings;
 use crate::sqlite::{self, Result};
 
@@ -57,6 +58,8 @@ pub struct Link {
     pub file: usize,
     /// The size of the snapshot.
     pub page_count: u32,
+    /// The rights that the process had when it connected.
+    pub rights: Rights,
     settings: &'static Settings,
     socket: Option<PrivateFile>,
     /// The inode of the PID namespace of the process that connected, or 0 if it is unknown.
@@ -73,6 +76,7 @@ impl Link {
         let mut link = Self {
             file,
             page_count: 0,
+            rights: Rights::None,
             settings,
             socket: None,
             pid_namespace: 0,
@@ -200,8 +204,9 @@ impl Link {
 
     fn connect(&mut self) -> Result {
         self.pid_namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |file| file.ino() as u32);
-        let stream =
-            UnixStream::connect(&self.settings.socket).map_err(|error| self.lose(error, sqlite::CANTOPEN))?;
+        let (stream, rights) =
+            access::connect(self.settings, self.file).map_err(|error| self.lose(error, sqlite::CANTOPEN))?;
+        self.rights = rights;
         self.socket = Some(PrivateFile::new(OwnedFd::from(stream).into()));
         let opened = self.call(Operation::Open, self.file as u32, PROTOCOL_VERSION, &[]);
         opened.map(drop).inspect_err(|_| self.socket = None)
@@ -235,9 +240,7 @@ impl Link {
     fn lose(&mut self, error: io::Error, code: c_int) -> c_int {
         self.socket = None;
         let file = self.settings.files[self.file].display();
-        crate::warn(&format!(
-            "{file}: cannot reach dqlited run, which must keep running as the same user: {error}"
-        ));
+        report::warn(&format!("{file}: cannot reach dqlited run: {error}"));
         code
     }
 }

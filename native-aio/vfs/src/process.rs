@@ -7,11 +7,6 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
-use crate::link::Link;
-
-/// Django and PHP open a connection for every request, so this many links are kept, with their caches.
-const MAX_IDLE_LINKS: usize = 8;
-
 /// A descriptor, and the file that it was opened for. A program that has no open database may close all
 /// its descriptors, including those of idle links, and reuse their numbers.
 #[derive(Clone, Copy, PartialEq)]
@@ -33,25 +28,19 @@ impl Descriptor {
     }
 }
 
-struct Shared {
-    /// The descriptors of all `PrivateFile`s.
-    descriptors: Vec<Descriptor>,
-    /// The links of closed connections, oldest first.
-    idle_links: Vec<Link>,
-}
-
-static SHARED: Mutex<Shared> = Mutex::new(Shared { descriptors: Vec::new(), idle_links: Vec::new() });
+/// The descriptors of all `PrivateFile`s.
+static DESCRIPTORS: Mutex<Vec<Descriptor>> = Mutex::new(Vec::new());
 
 /// The number of forks between the process that loaded the extension and this one.
 static GENERATION: AtomicU32 = AtomicU32::new(0);
 
 thread_local! {
     /// Held across a fork, so that the child does not inherit a mutex that another thread has locked.
-    static FORK_GUARD: RefCell<Option<MutexGuard<'static, Shared>>> = const { RefCell::new(None) };
+    static FORK_GUARD: RefCell<Option<MutexGuard<'static, Vec<Descriptor>>>> = const { RefCell::new(None) };
 }
 
-fn shared() -> MutexGuard<'static, Shared> {
-    SHARED.lock().unwrap_or_else(PoisonError::into_inner)
+fn descriptors() -> MutexGuard<'static, Vec<Descriptor>> {
+    DESCRIPTORS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A file or socket that a forked child does not inherit. The child would otherwise interfere with its
@@ -65,7 +54,7 @@ pub struct PrivateFile {
 impl PrivateFile {
     pub fn new(file: File) -> Self {
         let descriptor = Descriptor::of(file.as_raw_fd());
-        shared().descriptors.push(descriptor);
+        descriptors().push(descriptor);
         Self { file: ManuallyDrop::new(file), descriptor, generation: GENERATION.load(Ordering::Relaxed) }
     }
 
@@ -85,8 +74,8 @@ impl Drop for PrivateFile {
         if self.get().is_none() {
             return;
         }
-        let mut shared = shared();
-        shared.descriptors.retain(|&descriptor| descriptor != self.descriptor);
+        let mut descriptors = descriptors();
+        descriptors.retain(|&descriptor| descriptor != self.descriptor);
         if self.descriptor.is_unchanged() {
             // SAFETY: the file is not used again.
             unsafe { ManuallyDrop::drop(&mut self.file) }
@@ -103,7 +92,7 @@ pub fn watch_forks() {
 }
 
 extern "C" fn before_fork() {
-    let _ = FORK_GUARD.try_with(|guard| guard.replace(Some(shared())));
+    let _ = FORK_GUARD.try_with(|guard| guard.replace(Some(descriptors())));
 }
 
 extern "C" fn in_parent() {
@@ -112,24 +101,15 @@ extern "C" fn in_parent() {
 
 extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
-    let Ok(Some(mut shared)) = FORK_GUARD.try_with(RefCell::take) else { return };
-    for descriptor in shared.descriptors.drain(..).filter(Descriptor::is_unchanged) {
+    let Ok(Some(mut descriptors)) = FORK_GUARD.try_with(RefCell::take) else { return };
+    for descriptor in descriptors.drain(..).filter(Descriptor::is_unchanged) {
         // SAFETY: the owner belongs to the previous generation, and so neither uses nor closes it.
         unsafe { libc::close(descriptor.number) };
     }
 }
 
-/// Returns the most recently used idle link to a mapped file.
-pub fn take_idle_link(file: usize) -> Option<Link> {
-    let links = &mut shared().idle_links;
-    links.iter().rposition(|link| link.file == file).map(|at| links.remove(at))
-}
-
-pub fn keep_idle_link(link: Link) {
-    let mut shared = shared();
-    shared.idle_links.push(link);
-    let evicted = (shared.idle_links.len() > MAX_IDLE_LINKS).then(|| shared.idle_links.remove(0));
-    // Closing a link takes the mutex again.
-    drop(shared);
-    drop(evicted);
+/// Keeps other threads from forking during `work`, so that a child does not inherit its locks.
+pub fn between_forks<T>(work: impl FnOnce() -> T) -> T {
+    let _guard = descriptors();
+    work()
 }

@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 
 use crate::process::PrivateFile;
+use crate::report;
 use crate::sqlite::{self, Result};
 
 /// A byte array whose first `limit` bytes are in memory. The rest is in an unnamed temporary file.
@@ -80,6 +81,6 @@ fn create_temporary_file() -> io::Result<File> {
 }
 
 fn explain(error: io::Error) -> std::ffi::c_int {
-    crate::warn(&format!("a large transaction cannot use its temporary file (see SQLITE_TMPDIR): {error}"));
+    report::warn(&format!("a large transaction cannot use its temporary file (see SQLITE_TMPDIR): {error}"));
     sqlite::FULL
 }

@@ -6,6 +6,8 @@ use std::mem::transmute_copy;
 /// The error is an SQLite result code.
 pub type Result<T = ()> = std::result::Result<T, c_int>;
 
+pub const VFS_NAME: &CStr = c"dqlited";
+
 pub const OK: c_int = 0;
 pub const ERROR: c_int = 1;
 pub const BUSY: c_int = 5;
@@ -24,6 +26,9 @@ pub const LOCK_NONE: c_int = 0;
 pub const LOCK_SHARED: c_int = 1;
 pub const LOCK_RESERVED: c_int = 2;
 
+pub const OPEN_READONLY: c_int = 0x1;
+pub const OPEN_READWRITE: c_int = 0x2;
+pub const OPEN_CREATE: c_int = 0x4;
 pub const OPEN_MAIN_DB: c_int = 0x100;
 pub const OPEN_MAIN_JOURNAL: c_int = 0x800;
 pub const OPEN_WAL: c_int = 0x80000;
@@ -96,21 +101,8 @@ pub struct Api {
 }
 
 impl Api {
-    /// Takes the functions from `sqlite3_api_routines`, a table to which SQLite only ever appends.
-    pub unsafe fn from_routines(routines: *const *mut c_void) -> Option<Self> {
-        Self::resolve(|_, index| *routines.add(index))
-    }
-
-    /// Takes the functions from the result of `dlopen`.
-    pub unsafe fn from_library(library: *mut c_void) -> Option<Self> {
-        if library.is_null() {
-            return None;
-        }
-        Self::resolve(|name, _| libc::dlsym(library, name.as_ptr()))
-    }
-
-    unsafe fn resolve(find: impl Fn(&CStr, usize) -> *mut c_void) -> Option<Self> {
-        let function = |name, index| Some(find(name, index)).filter(|address| !address.is_null());
+    /// `function` gets each function's name, and its index in `sqlite3_api_routines`.
+    pub unsafe fn resolve(function: impl Fn(&CStr, usize) -> Option<*mut c_void>) -> Option<Self> {
         Some(Self {
             malloc: transmute_copy(&function(c"sqlite3_malloc", 68)?),
             vfs_find: transmute_copy(&function(c"sqlite3_vfs_find", 141)?),

@@ -4,14 +4,13 @@ use std::ffi::{c_char, c_int, c_void, CStr, OsStr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use crate::access::{self, Rights};
 use crate::database::Database;
 use crate::journal::Journal;
 use crate::link::Link;
 use crate::settings::{self, Settings};
-use crate::sqlite::{self, Api, File, Vfs};
-use crate::{contention, file, process};
-
-pub const NAME: &CStr = c"dqlited";
+use crate::sqlite::{self, Api, File, Vfs, VFS_NAME};
+use crate::{contention, file, idle_links, process, report};
 
 /// The size of the placeholder at a mapped path. See src/run/mapped-file.ts.
 const PLACEHOLDER_BYTES: u64 = 1000;
@@ -43,10 +42,16 @@ macro_rules! forward {
 /// Registers the VFS with one copy of SQLite, unless it already has it.
 pub unsafe fn register(api: Api) -> c_int {
     let Some(settings) = settings::get() else { return sqlite::OK };
-    if !(api.vfs_find)(NAME.as_ptr()).is_null() {
-        return sqlite::OK;
+    let (base, ours) = ((api.vfs_find)(std::ptr::null()), (api.vfs_find)(VFS_NAME.as_ptr()));
+    if !ours.is_null() {
+        // After `sqlite3_shutdown`, the next initialization makes SQLite's own VFS the default again.
+        let is_from_here = std::ptr::fn_addr_eq((*ours).sleep, sleep as unsafe extern "C" fn(_, _) -> _);
+        return if is_from_here && shim(ours).base == base {
+            (api.vfs_register)(ours, 1)
+        } else {
+            sqlite::OK
+        };
     }
-    let base = (api.vfs_find)(std::ptr::null());
     if base.is_null() || (*base).version < 2 {
         return sqlite::ERROR;
     }
@@ -56,7 +61,7 @@ pub unsafe fn register(api: Api) -> c_int {
         file_bytes: (*base).file_bytes.max(size_of::<File>() as c_int),
         max_pathname: (*base).max_pathname,
         next: std::ptr::null_mut(),
-        name: NAME.as_ptr(),
+        name: VFS_NAME.as_ptr(),
         app_data: Box::into_raw(Box::new(Shim { base, api, settings })).cast(),
         open,
         delete,
@@ -102,17 +107,24 @@ impl Shim {
         let leads_here =
             |alias: &&PathBuf| destination(alias).is_some_and(|end| Some(end) == destination(path));
         let Some(alias) = self.settings.aliases.iter().find(leads_here) else { return false };
-        crate::warn(&format!("a symbolic link in {} has changed: restart dqlited run", alias.display()));
+        report::warn(&format!("a symbolic link in {} has changed: restart dqlited run", alias.display()));
         true
     }
 
-    fn open_database(&self, index: usize) -> sqlite::Result<Database> {
-        // If the placeholder has been disturbed, a new link makes `dqlited run` restore it or refuse.
-        let is_intact =
-            self.settings.files[index].metadata().is_ok_and(|file| file.len() == PLACEHOLDER_BYTES);
-        let idle = if is_intact { process::take_idle_link(index) } else { None };
-        let link = idle.filter(Link::is_connected).map_or_else(|| Link::open(self.settings, index), Ok)?;
-        Ok(Database::new(self.api, self.settings, link))
+    unsafe fn link_to(&self, index: usize) -> sqlite::Result<Link> {
+        // The sqlite3 shell, which is known by this VFS, reads a file's first bytes before it opens it.
+        if !(self.api.vfs_find)(c"apndvfs".as_ptr()).is_null() {
+            report::probed(index);
+        }
+        let open = || Link::open(self.settings, index);
+        if !self.settings.files[index].metadata().is_ok_and(|file| file.len() == PLACEHOLDER_BYTES) {
+            // A new link makes `dqlited run` restore the placeholder or refuse. Only after that can a
+            // process of another user prove its rights.
+            return open().or_else(|_| open());
+        }
+        let is_usable =
+            |link: &Link| link.is_connected() && link.rights == access::rights(self.settings, index);
+        idle_links::take(index).filter(is_usable).map_or_else(open, Ok)
     }
 }
 
@@ -138,17 +150,21 @@ unsafe extern "C" fn open(
     vfs: *mut Vfs,
     name: *const c_char,
     file: *mut File,
-    flags: c_int,
+    mut flags: c_int,
     out_flags: *mut c_int,
 ) -> c_int {
     let shim = shim(vfs);
     (*file).methods = std::ptr::null();
     let mapped = if flags & sqlite::OPEN_MAIN_DB != 0 { shim.mapped(bytes_of(name)) } else { None };
     if let Some(index) = mapped {
-        match shim.open_database(index) {
-            Ok(database) => file::attach(file, database),
+        let link = match shim.link_to(index) {
+            Ok(link) => link,
             Err(code) => return code,
+        };
+        if link.rights != Rights::Write {
+            flags = flags & !(sqlite::OPEN_READWRITE | sqlite::OPEN_CREATE) | sqlite::OPEN_READONLY;
         }
+        file::attach(file, Database::new(shim.api, shim.settings, link));
     } else if flags & sqlite::OPEN_MAIN_DB != 0 && shim.refuses(bytes_of(name)) {
         return sqlite::CANTOPEN;
     } else if flags & sqlite::OPEN_MAIN_JOURNAL != 0 && shim.is_companion(name) {
@@ -157,7 +173,11 @@ unsafe extern "C" fn open(
         // Commits that went into a WAL would never reach the cluster.
         return sqlite::CANTOPEN;
     } else {
-        return ((*shim.base).open)(shim.base, name, file, flags, out_flags);
+        let code = ((*shim.base).open)(shim.base, name, file, flags, out_flags);
+        if code == sqlite::OK && flags & sqlite::OPEN_MAIN_DB != 0 && !name.is_null() {
+            report::unmapped(bytes_of(name));
+        }
+        return code;
     }
     if !out_flags.is_null() {
         *out_flags = flags;

@@ -21,6 +21,7 @@ interface RunCommandOptions extends ServersOptions {
   readonly map?: readonly Mapping[];
   readonly printExtension?: boolean;
   readonly preload: boolean;
+  readonly hooks: boolean;
   readonly pageCache: number;
   readonly writeBuffer: number;
   readonly maxTransactionTime: number;
@@ -44,7 +45,8 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
       '--print-extension',
       'print the path of the extension, for programs with their own copy of SQLite',
     )
-    .option('--no-preload', 'do not set LD_PRELOAD; the program must load the extension itself')
+    .option('--no-preload', 'do not add the extension to LD_PRELOAD')
+    .option('--no-hooks', 'do not add startup hooks for Node.js, Bun, Python and Ruby')
     .addOption(sizeOption('--page-cache <SIZE>', "the size of each connection's page cache", 32))
     .addOption(
       sizeOption(
@@ -90,6 +92,7 @@ async function run(
     files: filesOf(options.map),
     extension: findSqliteExtension(),
     preload: options.preload,
+    hooks: options.hooks,
     cacheBytes: options.pageCache,
     bufferBytes: options.writeBuffer,
     servers: new ServerList(options.servers, options.dial),

@@ -1,0 +1,117 @@
+import { UsageError } from '../base/errors.ts';
+import type { MappedFile } from './mapped-file.ts';
+
+const INTERVAL_MS = 1000;
+/** A suspicious event is reported after this long, unless an innocent explanation has turned up. */
+const DOUBT_MS = 3000;
+/** A program may open its database late, but after this long the user should know that it has not. */
+const PATIENCE_MS = 60_000;
+
+const checkPath = 'check that --map names the path that it opens';
+const ownSqlite =
+  'If it reports "file is not a database", it has its own copy of SQLite and must load the extension that `dqlited run --print-extension` names';
+
+/** What has happened to a placeholder. */
+interface Suspicion {
+  /** When it was read. */
+  readonly reads: number[];
+  /** When the sqlite3 shell has said that it only checked the file's type. Each excuses one read. */
+  readonly probes: number[];
+  isReadReported: boolean;
+  isUnopenedReported: boolean;
+}
+
+/**
+ * Warns when a program bypasses the cluster, and restores placeholders that it deletes. `warn` must drop
+ * repeated messages.
+ */
+export class MistakeWatch {
+  readonly #files: readonly MappedFile[];
+  readonly #suspicions: readonly Suspicion[];
+  readonly #warn: (message: string) => void;
+  readonly #startedAt = performance.now();
+  readonly #timer = setInterval(() => this.#check(performance.now()), INTERVAL_MS);
+  /** The first database that the program has opened outside the cluster. */
+  #unmapped: { readonly path: string; readonly at: number } | undefined;
+
+  constructor(files: readonly MappedFile[], warn: (message: string) => void) {
+    this.#files = files;
+    this.#suspicions = files.map(() => ({
+      reads: [],
+      probes: [],
+      isReadReported: false,
+      isUnopenedReported: false,
+    }));
+    this.#warn = warn;
+  }
+
+  /** Called when any process has read the placeholder with this index. */
+  onRead(index: number): void {
+    this.#suspicions[index]?.reads.push(performance.now());
+  }
+
+  /** Receives a message from native-aio/vfs/src/report.rs. */
+  onReport([kind, ...lines]: readonly string[]): void {
+    const text = lines.join('\n');
+    if (kind === 'warning') this.#warn(text);
+    else if (kind === 'unmapped') this.#unmapped ??= { path: text, at: performance.now() };
+    else if (kind === 'probed') this.#suspicions[Number(text)]?.probes.push(performance.now());
+  }
+
+  /** Called when the program has exited, or could not be started. */
+  stop(hasRun: boolean): void {
+    clearInterval(this.#timer);
+    this.#check(hasRun ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY);
+  }
+
+  #check(now: number): void {
+    const isIdle =
+      now - this.#startedAt >= PATIENCE_MS && !this.#files.some(({ wasOpened }) => wasOpened);
+    const other = now - (this.#unmapped?.at ?? now) >= DOUBT_MS ? this.#unmapped?.path : undefined;
+    for (const [index, suspicion] of this.#suspicions.entries()) {
+      const file = this.#files[index] as MappedFile;
+      const wasRead = takeUnexcusedRead(suspicion, now);
+      if (file.isDisturbed) this.#restore(file);
+      if (wasRead && !suspicion.isReadReported) this.#warn(copyWarning(file));
+      suspicion.isReadReported ||= wasRead;
+      if (file.wasOpened || suspicion.isUnopenedReported) continue;
+      if (other !== undefined) {
+        this.#warn(
+          `the program has opened ${other}, which is not replicated, and not ${file.shown}: ${checkPath}`,
+        );
+      } else if (isIdle && !wasRead) {
+        this.#warn(
+          `the program has not opened ${file.shown} through dqlited. ${ownSqlite}. Otherwise ${checkPath}`,
+        );
+      }
+      suspicion.isUnopenedReported = other !== undefined || isIdle || wasRead;
+    }
+  }
+
+  #restore(file: MappedFile): void {
+    try {
+      file.place();
+      this.#warn(
+        `${file.shown} was deleted, but it is only a placeholder: \`dqlited database drop ${file.database}\` deletes the data`,
+      );
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      this.#warn(error.message);
+    }
+  }
+}
+
+/** Forgets the events that are no longer in doubt, and returns true if they include a real read. */
+function takeUnexcusedRead({ probes, reads }: Suspicion, now: number): boolean {
+  const excused = Math.min(reads.length, probes.length);
+  for (const times of [reads, probes]) times.splice(0, excused);
+  const expire = (times: number[]) =>
+    times.splice(0, times.filter((at) => now - at >= DOUBT_MS).length);
+  expire(probes);
+  return expire(reads).length > 0;
+}
+
+function copyWarning({ database, shown, wasOpened }: MappedFile): string {
+  const copy = `${shown} has been read as an ordinary file, but it is only a placeholder: a copy of it is not a backup, so use \`dqlited dump ${database}\``;
+  return wasOpened ? copy : `${copy}. The program has not opened it through dqlited. ${ownSqlite}`;
+}
