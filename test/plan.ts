@@ -151,6 +151,8 @@ const nightlyFiles = [
   // These bootstrap Debian machines.
   'packaging/debian-package',
   'packaging/new-user',
+  // This builds an earlier release, and restarts every server three times.
+  'multi-server/downgrade',
   // These build or download large third-party programs.
   'packaging/container',
   'packaging/kubernetes',
@@ -215,6 +217,7 @@ const frequentFiles = [
   'multi-server/away',
   'multi-server/conditions',
   'multi-server/console-data',
+  'multi-server/page-deltas',
   'multi-server/members',
   'multi-server/prometheus',
   'multi-server/recover',

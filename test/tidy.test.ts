@@ -36,7 +36,7 @@ const imports = {
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
   admin: 'protocol vfs native client',
-  archive: 'protocol raft storage vfs replica',
+  archive: 'protocol raft pages storage vfs replica',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
   'runtime/sockets': 'native runtime/process',
@@ -52,7 +52,7 @@ const imports = {
     'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
   feed: 'protocol storage vfs replica changes formats client runtime/slices operations/observe',
   'operations/offline':
-    'feed protocol raft pages storage archive runtime/process cluster/consensus',
+    'feed protocol raft pages storage vfs replica archive runtime/process cluster/consensus',
   'runtime/sql-threads': 'native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
     'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',

@@ -1,5 +1,5 @@
 import { loadHashing } from '../base/hashing.ts';
-import { timeAt } from '../protocol/commands.ts';
+import { isDeltaCommand, timeAt } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import { entryTypeNumbers } from '../protocol/peer-codec.ts';
 
@@ -10,7 +10,8 @@ import { entryTypeNumbers } from '../protocol/peer-codec.ts';
  * Each step is an XXH64 seeded with the previous result. For each entry, the steps cover its index,
  * term and type (each a u64), then the data before the command's timestamp, and then the data after
  * it. The timestamp is excluded because a leader running the C implementation of dqlite does not
- * set one, so each archive writer fills in its own.
+ * set one, so each archive writer fills in its own. A delta is hashed whole, because that is what
+ * releases that do not know the command do.
  */
 export type Chain = bigint;
 
@@ -38,6 +39,6 @@ export async function chainAfter(before: Chain, entries: readonly Entry[]): Prom
  * Returns an entry's data without its timestamp: in two parts if it has one, and otherwise whole.
  */
 export function withoutTime({ data, type }: Entry): Buffer[] {
-  const at = type === 'command' ? timeAt(data) : undefined;
+  const at = type === 'command' && !isDeltaCommand(data) ? timeAt(data) : undefined;
   return at === undefined ? [data] : [data.subarray(0, at), data.subarray(at + timeBytes)];
 }

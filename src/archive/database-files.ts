@@ -9,7 +9,9 @@ import {
   truncateSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { type Page, pageBytes } from '../protocol/commands.ts';
+import { type DeltaGroup, type Page, pageBytes } from '../protocol/commands.ts';
+import { expandDelta } from '../protocol/page-delta.ts';
+import { crc } from '../storage/disk/crc.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
 import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
@@ -18,6 +20,8 @@ import type { RestoreSpace } from './restore-space.ts';
 import { writeAll } from './whole-write.ts';
 
 const chunkBytes = 256 * pageBytes;
+/** Receives each page that a delta is based on. */
+const base = Buffer.alloc(pageBytes);
 
 /**
  * A database that is restored into a file, so that its size is not limited by memory. The file
@@ -55,6 +59,19 @@ class DatabaseFile {
       this.#pageCount = pageCount;
     }
     this.#write(pages.filter(({ number }) => number <= pageCount));
+  }
+
+  /**
+   * Applies a transaction that is compressed against the file's pages.
+   * @throws WireError if it does not match them. The file is then unchanged
+   */
+  applyDelta(groups: readonly DeltaGroup[]): void {
+    const pages = this.#whileOpen((file) => {
+      const baseOf = (number: number): Uint8Array | undefined =>
+        readSync(file, base, 0, pageBytes, at(number)) === pageBytes ? base : undefined;
+      return expandDelta(groups, baseOf, crc);
+    });
+    this.applyRemote(pages);
   }
 
   /** Stores one part of a transaction. The database is unchanged until `applyParts`. */
@@ -132,10 +149,10 @@ class DatabaseFile {
     });
   }
 
-  #whileOpen(use: (file: number) => void): void {
+  #whileOpen<T>(use: (file: number) => T): T {
     const file = openSync(this.path, 'r+');
     try {
-      use(file);
+      return use(file);
     } finally {
       closeSync(file);
     }
@@ -159,6 +176,8 @@ class SkippedDatabase implements ReplayedDatabase {
   applyParts(): void {
     this.exists = true;
   }
+
+  applyDelta(): void {}
 
   applyPart(): void {}
 

@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
+import { isDelta, weightOf } from '../pages/sql-state-format.ts';
 import { addTime, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import type { CommittedRange } from '../raft/committed-log.ts';
@@ -16,6 +17,8 @@ export interface PackedPiece extends LogName {
   readonly bytes: Buffer;
   /** The size of the entries before compression. */
   readonly contentBytes: number;
+  /** The size that the deltas among the entries would have with whole pages. */
+  readonly deltaBytes: number;
   /** The clock jumps detected among the entries in this piece. */
   readonly jumps: readonly ClockJump[];
 }
@@ -156,6 +159,7 @@ export class LogCollector {
     this.#bytes = 0;
     this.#chain = chain?.after;
     const timeMs = this.#detector.newestMs || this.snapshotTimeMs || this.#wallClockMs();
-    return { first: first.index, last: last.index, timeMs, jumps, bytes, contentBytes };
+    const deltaBytes = entries.filter(isDelta).reduce((sum, entry) => sum + weightOf(entry), 0);
+    return { first: first.index, last: last.index, timeMs, jumps, bytes, contentBytes, deltaBytes };
   }
 }

@@ -1,17 +1,20 @@
 import { unreachable } from '../base/assert.ts';
-import { Failure } from '../base/errors.ts';
+import { Failure, WireError } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
-import { type CommandOf, decodeCommand, type Page } from '../protocol/commands.ts';
+import { type CommandOf, type DeltaGroup, decodeCommand, type Page } from '../protocol/commands.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import type { Entry } from '../protocol/log.ts';
 import type { RestoredDatabase } from '../replica/snapshot-reader.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import type { Run } from './log-run.ts';
+import { textOf } from './names.ts';
 import type { DatabaseDigest } from './page-digests.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import type { RestoreSpace } from './restore-space.ts';
 
 /** A database that is being restored. The methods are documented in `DatabaseFile`. */
 export interface ReplayedDatabase extends RestoredDatabase {
+  applyDelta(groups: readonly DeltaGroup[]): void;
   applyPart(pages: readonly Page[]): void;
   applyParts(): void;
   dropParts(): void;
@@ -97,6 +100,7 @@ export class Replay {
       case 'undo':
       case 'checkpoint':
         return;
+      case 'delta':
       case 'frames':
       case 'part': {
         const { beforeMs = Number.POSITIVE_INFINITY, stretch } = this.#plan;
@@ -105,7 +109,8 @@ export class Replay {
         // are also past the target time.
         if (timeMs >= beforeMs && entry.index >= stretch.first) this.isAtMoment = true;
         else {
-          this.#applyPages(command);
+          if (command.kind === 'delta') this.#applyDelta(command, entry.index);
+          else this.#applyPages(command);
           this.#reach(entry.index, timeMs);
         }
         return;
@@ -119,6 +124,19 @@ export class Replay {
     const { beforeMs, stretch } = this.#plan;
     this.timeMs = timeMs;
     if (index >= stretch.first && timeMs + 1 === beforeMs) this.isInLastMillisecond = true;
+  }
+
+  #applyDelta({ groups, name }: CommandOf<'delta'>, index: Index): void {
+    try {
+      this.#databases.open(name).applyDelta(groups);
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      const next =
+        this.timeMs === undefined ? '' : `: restore --at ${textOf(this.timeMs + 1)} or earlier`;
+      throw new Failure(
+        `entry ${index} in the archive cannot be applied to the database "${textOfName(name)}" (${error.message})${next}`,
+      );
+    }
   }
 
   #applyPages(command: CommandOf<'frames'> | CommandOf<'part'>): void {

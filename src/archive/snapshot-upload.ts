@@ -33,6 +33,11 @@ const partOfKeep = 1 / 4;
  */
 const largestRatio = 2;
 const smallestLogBytes = 64 * 1024 ** 2;
+/**
+ * Deltas are small, but take as long to replay as the pages that they change, so they count as at
+ * least this share of those pages. A larger share would make snapshots most of the archive.
+ */
+const deltaShare = 1 / 16;
 /** How long one attempt waits for the server to take a snapshot, or for the log to reach it. */
 const attemptMs = 10_000;
 const pollMs = 250;
@@ -117,9 +122,9 @@ export class SnapshotUpload {
   }
 
   /** Records that a log piece has been uploaded. */
-  stored({ bytes, last }: PackedPiece): void {
+  stored({ bytes, deltaBytes, last }: PackedPiece): void {
     this.#logEnd = last;
-    this.#logBytes += bytes.length;
+    this.#logBytes += Math.max(bytes.length, deltaBytes * deltaShare);
   }
 
   /**

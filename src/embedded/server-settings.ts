@@ -240,10 +240,16 @@ export interface ServerSettings {
   readonly snapshotTrailing?: number;
   /**
    * Size of the log at which the server takes a snapshot.
-   * This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.
+   * A delta counts with the size of its pages. This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.
    * Default: `128MiB`
    */
   readonly maxLogSize?: number | string;
+  /**
+   * Whether commits are logged as differences from the previous pages.
+   * The leader writes deltas only while all members have this on. With `off`, a server also removes the deltas from its data directory, which a downgrade to 0.3.0 requires.
+   * Default: `off`
+   */
+  readonly pageDeltas?: 'on' | 'off';
   /**
    * Maximum amount of old log that the leader retains for a server that is catching up.
    * It lets a server that has received a snapshot continue from the log. A server that falls further behind is sent another snapshot. The leader retains nothing extra while its disk is full.

@@ -1,18 +1,31 @@
-import { partPositionOf } from '../protocol/commands.ts';
+import { expandedBytesOf, isDeltaCommand, partPositionOf } from '../protocol/commands.ts';
+import { entryFormats } from '../protocol/report.ts';
 import { headOf } from '../protocol/snapshot-content.ts';
 import type { SnapshotGate, StateFormat } from '../raft/state-format.ts';
 import type { Entry, Term } from '../raft/types.ts';
 
 /**
- * Tells Raft what it needs to know about the format of the databases' log entries and snapshots. An
- * entry that holds one part of a large transaction is flagged as an extension, because C dqlite and
- * older dqlited releases cannot decode it.
+ * Tells Raft what it needs to know about the format of the databases' log entries and snapshots.
  */
 export const sqlStateFormat: StateFormat = {
   emptySnapshot: headOf(0),
-  isExtension: isPart,
+  extensionOf: (entry) => {
+    if (isDelta(entry)) return entryFormats.deltas;
+    return isPart(entry) ? entryFormats.parts : 0;
+  },
+  weightOf,
   createGate: () => new UnfinishedTransactions(),
 };
+
+/** Returns the size that the entry would have with whole pages. */
+export function weightOf({ data, type }: Entry): number {
+  return type === 'command' ? expandedBytesOf(data) : data.length;
+}
+
+/** Returns whether the entry holds pages that are compressed against their previous contents. */
+export function isDelta({ data, type }: Entry): boolean {
+  return type === 'command' && isDeltaCommand(data);
+}
 
 /** Returns whether the entry holds one part of a multi-part transaction. */
 export function isPart({ data, type }: Entry): boolean {

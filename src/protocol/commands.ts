@@ -83,6 +83,83 @@ function* contiguousRuns(values: readonly Page[]): Generator<Uint8Array> {
   }
 }
 
+/** Pages that are compressed together in a `delta` command. See page-delta.ts. */
+export interface DeltaGroup {
+  /** `hasBase` says whether the page's previous contents are part of the dictionary. */
+  readonly pages: readonly { readonly number: number; readonly hasBase: boolean }[];
+  /** The checksum of the page numbers and the new contents. */
+  readonly checksum: number;
+  /** The new contents, as an LZ4 block. */
+  readonly block: Uint8Array;
+}
+
+/** The most pages whose LZ4 block is sure to be shorter than 64 KiB. */
+export const maxGroupPages = 15;
+const groupHeadBytes = 8;
+const hasBaseBit = 0x8000_0000;
+
+const deltaGroups: Kind<readonly DeltaGroup[]> = {
+  name: 'uint32 number of pages; uint32 n; n × group',
+  write(to, groups) {
+    const size = groupsBytes(groups);
+    let at = to.take(size);
+    const { bytes } = to;
+    bytes.fill(0, at + size - wordBytes, at + size);
+    at = bytes.writeUInt32LE(pageCountOf(groups), at);
+    at = bytes.writeUInt32LE(groups.length, at);
+    for (const { block, checksum, pages } of groups) {
+      at = bytes.writeUInt16LE(pages.length, at);
+      at = bytes.writeUInt16LE(block.length, at);
+      at = bytes.writeUInt32LE(checksum, at);
+      for (const { hasBase, number } of pages) {
+        at = bytes.writeUInt32LE(hasBase ? number + hasBaseBit : number, at);
+      }
+      bytes.set(block, at);
+      at += block.length;
+    }
+  },
+  read: readGroups,
+  sample: (random) =>
+    Array.from({ length: random.int(1, 3) }, () => ({
+      pages: [{ number: random.int(1, highestPage), hasBase: random.int(0, 1) === 1 }],
+      checksum: uint32.sample(random, 0),
+      block: Buffer.alloc(random.int(1, 50), random.int(0, 255)),
+    })),
+};
+
+function pageCountOf(groups: readonly DeltaGroup[]): number {
+  return groups.reduce((sum, { pages }) => sum + pages.length, 0);
+}
+
+function groupsBytes(groups: readonly DeltaGroup[]): number {
+  let size = wordBytes;
+  for (const { block, pages } of groups) size += groupHeadBytes + 4 * pages.length + block.length;
+  return padded(size);
+}
+
+function readGroups(from: Reader): readonly DeltaGroup[] {
+  const pageCount = uint32.read(from, 0);
+  const groups: DeltaGroup[] = [];
+  for (let left = uint32.read(from, 0); left > 0; left--) {
+    const head = from.take(groupHeadBytes);
+    const count = from.bytes.readUInt16LE(head);
+    if (count === 0 || count > maxGroupPages) throw new WireError(`a group of ${count} pages`);
+    const pages = [];
+    while (pages.length < count) {
+      const word = uint32.read(from, 0);
+      if ((word & highestPage) === 0) throw new WireError('a page number is out of range');
+      pages.push({ number: word & highestPage, hasBase: word >= hasBaseBit });
+    }
+    const block = from.takeBytes(from.bytes.readUInt16LE(head + 2));
+    groups.push({ pages, checksum: from.bytes.readUInt32LE(head + 4), block });
+  }
+  if (pageCount === 0 || pageCount !== pageCountOf(groups) || from.remaining >= wordBytes) {
+    throw new WireError(`the groups of a delta do not add up to ${pageCount} pages`);
+  }
+  from.take(from.remaining);
+  return groups;
+}
+
 /**
  * The commands that log entries of type `command` carry. The state machine applies them to the
  * databases.
@@ -117,6 +194,12 @@ export const commandTable = {
     schemas: [0],
     doc: 'Some of the pages that a large transaction changed. `number` counts the parts from 0, and `last` is 1 in the final part. None of the transaction is visible before that part. Entries of other databases may come between the parts. If an entry of another term comes before the final part, the transaction is discarded. C servers do not support this command, so a leader uses it only if all members do.',
     fields: { name: nameText, time: uint64, number: uint32, last: commitFlag, pages },
+  },
+  delta: {
+    type: 6,
+    schemas: [0],
+    doc: 'Like `frames`, but the pages are [compressed against their previous contents](archive-format.md#deltas). It never creates or deletes a database. C servers and releases before 0.4.0 do not support this command, so a leader uses it only if all members do.',
+    fields: { name: nameText, time: uint64, groups: deltaGroups },
   },
 } as const;
 
@@ -190,8 +273,26 @@ export function partPositionOf(command: Buffer): PartPosition | undefined {
   };
 }
 
+/** Returns whether an encoded command is a `delta`. */
+export function isDeltaCommand(command: Buffer): boolean {
+  return command[1] === commandTable.delta.type && command[0] === format;
+}
+
 /**
- * Sets the timestamp of an encoded `frames` or `part` command, unless it already has one. Other
+ * Returns the size that an encoded command would have with whole pages. The memory and time that it
+ * takes to apply a command follow this size, not its length.
+ */
+export function expandedBytesOf(command: Buffer): number {
+  if (!isDeltaCommand(command)) return command.length;
+  const at = (timeAt(command) ?? 0) + wordBytes;
+  if (command.length < at + wordBytes) return command.length;
+  // LZ4 cannot shrink a page to less than this, so a malformed count cannot inflate the result.
+  const count = Math.min(command.readUInt32LE(at), command.length >>> 4);
+  return at + 2 * wordBytes + count * (wordBytes + pageBytes);
+}
+
+/**
+ * Sets the timestamp of an encoded command that holds pages, unless it already has one. Other
  * commands are left unchanged.
  */
 export function addTime(command: Buffer, timeMs: number): void {
@@ -202,8 +303,7 @@ export function addTime(command: Buffer, timeMs: number): void {
 }
 
 /**
- * Returns the timestamp of an encoded `frames` or `part` command, or undefined if it has none or is
- * another command.
+ * Returns the timestamp of an encoded command, or undefined if it has none.
  */
 export function timeOf(command: Buffer): number | undefined {
   const at = timeAt(command);
@@ -211,12 +311,13 @@ export function timeOf(command: Buffer): number | undefined {
 }
 
 /**
- * Returns the offset of the timestamp in an encoded `frames` or `part` command, or undefined for
- * any other command.
+ * Returns the offset of the timestamp in an encoded command that holds pages, or undefined for any
+ * other command.
  */
 export function timeAt(command: Buffer): number | undefined {
   const type = command[1];
-  if (type !== commands.typeOf('frames') && type !== commands.typeOf('part')) return undefined;
+  const { delta, frames, part } = commandTable;
+  if (type !== frames.type && type !== part.type && type !== delta.type) return undefined;
   const nameBytes = command.indexOf(0, wordBytes) - wordBytes;
   return wordBytes + padded(nameBytes + 1);
 }
@@ -250,6 +351,7 @@ export function decodeCommand(data: Buffer): Command {
 function sizeOf(command: Command): number {
   if (command.kind === 'undo') return 2 * wordBytes;
   const nameEnd = wordBytes + padded(command.name.length + 1);
+  if (command.kind === 'delta') return nameEnd + wordBytes + groupsBytes(command.groups);
   if (command.kind !== 'frames' && command.kind !== 'part') return nameEnd;
   return nameEnd + 3 * wordBytes + command.pages.length * (wordBytes + pageBytes);
 }

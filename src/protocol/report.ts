@@ -19,13 +19,11 @@ export interface Founding {
   readonly archive?: string;
 }
 
-/**
- * The number of log entry formats that this version supports beyond those of C servers. A leader
- * uses format n only if all members support it.
- *
- * Format 1 splits transactions into parts.
- */
-export const knownFormats = 1;
+/** The log entry formats beyond those of C servers. A leader uses one only if all members can. */
+export const entryFormats = { parts: 1, deltas: 2 } as const;
+
+/** The newest of the `entryFormats`. A server that knows a format knows all earlier ones. */
+export const knownFormats = entryFormats.deltas;
 
 /**
  * The newest archive format that this version can append to. A cluster switches to it once all
@@ -114,7 +112,21 @@ export interface MemberReport {
   readonly writesArchive?: boolean | undefined;
   /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
+  /** Releases before 0.4.0 omit this. */
+  readonly deltas?: DeltaReport | undefined;
 }
+
+/** A member's use of page deltas. */
+export type DeltaReport = {
+  /** The value of --page-deltas. */
+  readonly isOn: boolean;
+  /** Whether the data directory may contain deltas, which releases before 0.4.0 cannot read. */
+  readonly areStored: boolean;
+  /** The last entry that the member's newest snapshot or checkpoint covers. */
+  readonly snapshotIndex: number;
+  /** The index of a delta that does not match the member's pages, or 0 if there is none. */
+  readonly mismatchIndex: number;
+};
 
 /**
  * A health problem that a server reports, with its cause and the next step for the operator. The
@@ -179,6 +191,7 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
+  const { deltas } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -189,7 +202,16 @@ function memberReportOf(value: unknown): MemberReport {
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),
+    ...(deltas !== undefined && { deltas: deltaReportOf(deltas) }),
   };
+}
+
+function deltaReportOf(value: unknown): DeltaReport {
+  const { areStored, isOn, mismatchIndex, snapshotIndex } = objectOf(value);
+  if (typeof snapshotIndex !== 'number' || typeof mismatchIndex !== 'number') {
+    throw malformed('deltas');
+  }
+  return { isOn: isOn === true, areStored: areStored !== false, snapshotIndex, mismatchIndex };
 }
 
 function conditionOf(value: unknown): ReportedCondition {

@@ -100,6 +100,8 @@ export function describeEvent(event: Event): string {
       return 'damaged files';
     case 'snapshotWanted':
       return 'a snapshot is wanted';
+    case 'logRemoved':
+      return `log removed up to ${event.index}`;
     case 'idle':
       return 'idle';
     case 'snapshotTaken':

@@ -197,6 +197,11 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'snapshotWanted' });
   }
 
+  /** Reports that the entries up to `index`, which a snapshot covers, are no longer on disk. */
+  logRemoved(index: Index): void {
+    this.#handle({ type: 'logRemoved', index });
+  }
+
   /** Reports that this server is mostly idle, so that the log can free its cached entries. */
   rest(): void {
     this.#handle({ type: 'idle' });

@@ -99,6 +99,8 @@ export type Event =
   | { readonly type: 'filesDamaged' }
   /** Requests a snapshot as soon as possible, because it would reclaim a lot of disk space. */
   | { readonly type: 'snapshotWanted' }
+  /** The entries up to `index` are no longer on disk, and must not be sent to anyone. */
+  | { readonly type: 'logRemoved'; readonly index: Index }
   /**
    * This server is mostly idle, so the log may shrink its in-memory cache to the few entries that a
    * slightly lagging follower would need.

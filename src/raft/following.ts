@@ -189,7 +189,7 @@ function appendNew(core: Core, entries: readonly Entry[]): boolean {
   for (const entry of entries.slice(first)) {
     log.append(entry);
     outbox.append(entry);
-    core.unappliedBytes += entry.data.length;
+    core.unappliedBytes += log.weightOf(entry);
   }
   return true;
 }

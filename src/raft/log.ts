@@ -53,7 +53,8 @@ export class Log {
   /** The writes in flight. When one completes, all entries up to its `lastIndex` are durable. */
   readonly #writes: { write: number; lastIndex: Index }[] = [];
   #bytesSinceSnapshot = 0;
-  #lastExtensionIndex = zero;
+  /** Item n is the index of the latest entry that needs an extension above n. */
+  #lastBeyond: Index[] = [];
   /** The payloads of all entries up to this index have been evicted from memory. */
   #releasedIndex = zero;
   /** The total size of the payloads in memory. */
@@ -112,17 +113,22 @@ export class Log {
     return this.#snapshot?.index ?? zero;
   }
 
-  /** The total payload size of the entries after the latest snapshot. */
+  /** The total weight (see `StateFormat.weightOf`) of the entries after the latest snapshot. */
   get bytesSinceSnapshot(): number {
     return this.#bytesSinceSnapshot;
   }
 
   /**
-   * The index of the latest entry in a format that some servers cannot decode (see `StateFormat`),
-   * or 0 if there is none.
+   * Returns the index of the latest entry that a server cannot decode if it knows only this many
+   * extensions (see `StateFormat`), or 0 if there is none.
    */
-  get lastExtensionIndex(): Index {
-    return this.#lastExtensionIndex;
+  lastIndexBeyond(extensions: number): Index {
+    return this.#lastBeyond[extensions] ?? zero;
+  }
+
+  /** See `StateFormat.weightOf`. */
+  weightOf(entry: Entry | ReleasedEntry): number {
+    return entry.data === undefined ? entry.weightBytes : this.#format.weightOf(entry);
   }
 
   /**
@@ -160,11 +166,11 @@ export class Log {
     return index === this.#snapshot?.index ? this.#snapshot.term : undefined;
   }
 
-  /** Returns the total payload size of the entries from `index` onward. */
+  /** Returns the total weight of the entries from `index` onward. */
   bytesFrom(index: Index): number {
     let bytes = 0;
     for (const entry of this.#entries.slice(Math.max(0, index - this.#firstIndex)))
-      bytes += sizeOf(entry);
+      bytes += this.weightOf(entry);
     return bytes;
   }
 
@@ -191,7 +197,7 @@ export class Log {
     const entry = this.#entries[at];
     if (entry?.data === undefined) return undefined;
     if (this.holds(index)) return entry;
-    this.#entries[at] = released(entry, this.#isExtension(entry));
+    this.#entries[at] = released(entry, this.#format);
     this.#memoryBytes -= entry.data.length;
     return entry;
   }
@@ -241,16 +247,17 @@ export class Log {
       this.#termStarts = [...this.#termStarts.slice(1 - mostTermStarts), { index, term }];
     }
     this.#memoryBytes += entry.data?.length ?? 0;
-    if (entry.index > this.snapshotIndex) this.#bytesSinceSnapshot += sizeOf(entry);
-    if (this.#isExtension(entry)) this.#lastExtensionIndex = entry.index;
+    if (entry.index > this.snapshotIndex) this.#bytesSinceSnapshot += this.weightOf(entry);
+    this.#noteExtension(entry);
     if (entry.data === undefined || entry.type !== 'change') return;
     if (entry.index <= this.configuration.index) return;
     const configuration = decodeConfiguration(entry.data);
     this.#configurations.push({ index: entry.index, configuration });
   }
 
-  #isExtension(entry: Entry | ReleasedEntry): boolean {
-    return entry.data === undefined ? entry.isExtension : this.#format.isExtension(entry);
+  #noteExtension(entry: Entry | ReleasedEntry): void {
+    const extension = entry.data === undefined ? entry.extension : this.#format.extensionOf(entry);
+    for (let known = 0; known < extension; known++) this.#lastBeyond[known] = entry.index;
   }
 
   /**
@@ -266,14 +273,14 @@ export class Log {
     // recorded at startup.
     this.#hasStartupLayout = false;
     for (const entry of this.#entries.splice(index - this.#firstIndex)) {
-      this.#bytesSinceSnapshot -= sizeOf(entry);
+      this.#bytesSinceSnapshot -= this.weightOf(entry);
       this.#memoryBytes -= entry.data?.length ?? 0;
     }
     const last = this.lastIndex;
     this.#releasedIndex = Math.min(this.#releasedIndex, last) as Index;
-    if (this.#lastExtensionIndex > last) {
-      this.#lastExtensionIndex =
-        this.#entries.findLast((entry) => this.#isExtension(entry))?.index ?? zero;
+    if (this.lastIndexBeyond(0) > last) {
+      this.#lastBeyond = [];
+      for (const entry of this.#entries) this.#noteExtension(entry);
     }
     this.#configurations = this.#configurations.filter((at) => at.index <= last);
     this.#termStarts = this.#termStarts.filter((start) => start.index <= last);
@@ -286,7 +293,7 @@ export class Log {
     this.#entries = [];
     this.#termStarts = [];
     this.#needed = undefined;
-    this.#lastExtensionIndex = zero;
+    this.#lastBeyond = [];
     this.#bytesSinceSnapshot = 0;
     this.#firstIndex = meta.index + 1;
     this.#releasedIndex = meta.index;
@@ -320,7 +327,7 @@ export class Log {
     this.#snapshot = meta;
     this.#removeFirst(covered - keep);
     this.#bytesSinceSnapshot = 0;
-    for (const entry of this.#entries.slice(keep)) this.#bytesSinceSnapshot += sizeOf(entry);
+    for (const entry of this.#entries.slice(keep)) this.#bytesSinceSnapshot += this.weightOf(entry);
     const { configurationIndex: index, configuration } = meta;
     const newer = this.#configurations.filter((at) => at.index > index);
     this.#configurations = [nothing, { index, configuration }, ...newer];
@@ -336,7 +343,7 @@ export class Log {
     while (this.#memoryBytes > keepBytes && this.#releasedIndex < last) {
       const at = this.#releasedIndex + 1 - this.#firstIndex;
       const entry = this.entry((this.#releasedIndex + 1) as Index);
-      this.#entries[at] = released(entry, this.#isExtension(entry));
+      this.#entries[at] = released(entry, this.#format);
       this.#releasedIndex = entry.index;
       this.#memoryBytes -= entry.data.length;
     }

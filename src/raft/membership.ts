@@ -121,7 +121,7 @@ export function advanceChange(core: Core, leader: Leader): void {
  */
 function isReadable({ log }: Core, change: Change): boolean {
   const isNew = change.kind === 'add' || change.kind === 'replace';
-  return !isNew || change.knowsExtensions === true || log.lastExtensionIndex <= log.snapshotIndex;
+  return !isNew || change.knowsExtensions === true || log.lastIndexBeyond(0) <= log.snapshotIndex;
 }
 
 function start(core: Core, leader: Leader, pending: PendingChange): void {

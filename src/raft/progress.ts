@@ -75,6 +75,8 @@ export class Progress {
    * message into its response. C dqlite servers do not.
    */
   echoesRounds = false;
+  /** Whether the follower has sent a `Standing`, as releases from 0.4.0 on do. */
+  reportsStanding = false;
   /**
    * Whether the follower's last response lacked the round number, although earlier ones echoed it.
    * The follower may have been restarted as a C dqlite server during this term.
@@ -310,6 +312,11 @@ export class Progress {
    */
   get needsEntryProof(): boolean {
     return this.echoesRounds ? this.#hasStoppedEchoing : (this.#probe?.ahead ?? 0) >= maxBurst;
+  }
+
+  /** How many extensions (see `StateFormat`) the follower knows, judging by its responses. */
+  get knownExtensions(): number {
+    return this.reportsStanding ? 2 : Number(this.echoesRounds);
   }
 
   /**

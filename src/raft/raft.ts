@@ -309,6 +309,9 @@ function handle(core: Core, event: Event): void {
     case 'snapshotWanted':
       core.snapshots.wanted = true;
       return;
+    case 'logRemoved':
+      core.log.forgetUpTo(Math.min(event.index, core.log.snapshotIndex) as Index);
+      return;
     case 'idle':
       core.log.release(core.appliedIndex, idleLogBytes);
       return;

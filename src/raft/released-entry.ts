@@ -1,3 +1,4 @@
+import type { StateFormat } from './state-format.ts';
 import type { Entry, EntryName } from './types.ts';
 
 /**
@@ -30,11 +31,10 @@ export interface CommandStub {
 export interface ReleasedEntry extends EntryName {
   readonly data: undefined;
   readonly sizeBytes: number;
-  /**
-   * Whether the entry uses a format that some servers cannot decode (see
-   * `StateFormat.isExtension`).
-   */
-  readonly isExtension: boolean;
+  /** See `StateFormat.weightOf`. */
+  readonly weightBytes: number;
+  /** See `StateFormat.extensionOf`. */
+  readonly extension: number;
   /**
    * The beginning of the command, if it was kept in memory. This is set only for entries loaded at
    * startup.
@@ -43,9 +43,17 @@ export interface ReleasedEntry extends EntryName {
 }
 
 /** Returns a copy of the entry without its payload. */
-export function released(entry: Entry, isExtension: boolean, stub?: CommandStub): ReleasedEntry {
+export function released(entry: Entry, format: StateFormat, stub?: CommandStub): ReleasedEntry {
   const { index, term } = entry;
-  return { index, term, data: undefined, sizeBytes: entry.data.length, isExtension, stub };
+  return {
+    index,
+    term,
+    data: undefined,
+    sizeBytes: entry.data.length,
+    weightBytes: format.weightOf(entry),
+    extension: format.extensionOf(entry),
+    stub,
+  };
 }
 
 /** Returns the payload size, whether or not the payload is in memory. */

@@ -33,7 +33,7 @@ export function appendEntry(core: Core, type: Entry['type'], data: Buffer): Inde
   const entry: Entry = { index, term: currentTerm(core), type, data };
   log.append(entry);
   outbox.append(entry);
-  core.unappliedBytes += data.length;
+  core.unappliedBytes += log.weightOf(entry);
   return index;
 }
 
@@ -133,13 +133,13 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
 }
 
 /**
- * Returns whether an empty C dqlite server must wait for a snapshot that covers the entries that it
- * cannot decode. The leader that added the server took such a snapshot, but a later leader may have
+ * Returns whether an empty server of an older kind must wait for a snapshot that covers the entries
+ * that it cannot decode. The leader that added the server took such a snapshot, but a later leader may have
  * none. A voter never waits, because the entries might not commit without it.
  */
 function needsNewerSnapshot({ log }: Core, server: Server, progress: Progress): boolean {
-  if (progress.next !== 1 || progress.echoesRounds || server.role === 'voter') return false;
-  return log.lastExtensionIndex > log.snapshotIndex;
+  if (progress.next !== 1 || server.role === 'voter') return false;
+  return log.lastIndexBeyond(progress.knownExtensions) > log.snapshotIndex;
 }
 
 /** The maximum number of entries that `sendHistoryProbes` sends probes for. */
@@ -204,9 +204,12 @@ export function sendHeartbeat(
 function hasEntries({ log }: Core, next: Index): boolean {
   // A server with an empty log (`next` is 1) may be unable to decode entries in newer formats. If
   // the log has such entries and the snapshot covers them all, send the snapshot instead, since
-  // every server can read it.
-  const { lastExtensionIndex, snapshotIndex } = log;
-  if (next === 1 && lastExtensionIndex > 0 && lastExtensionIndex <= snapshotIndex) return false;
+  // every server can read it. Any snapshot is better than replaying deltas, which the server may
+  // have discarded its log for being unable to apply.
+  if (next === 1 && log.snapshotIndex > 0) {
+    const last = log.lastIndexBeyond(0);
+    if ((last > 0 && last <= log.snapshotIndex) || log.lastIndexBeyond(1) > 0) return false;
+  }
   return next >= log.firstIndex && log.termAt((next - 1) as Index) !== undefined;
 }
 
@@ -272,6 +275,7 @@ export function onAppendEntriesResult(
   const leader = core.state;
   const progress = leader.progress.get(from.id);
   if (progress === undefined) return;
+  if (message.standing !== undefined) progress.reportsStanding = true;
   if (beginsAdmission(core, progress, message.standing?.admissionNonce ?? 0)) appendBarrier(core);
   progress.lacksSpace = message.lacksSpace;
   if (message.lacksSpace) leader.heardOfFullDisk = true;
@@ -385,6 +389,6 @@ export function applyCommitted(core: Core): void {
     if (leads) state.tickets.delete(index);
     core.snapshots.gate.applied(entry);
     core.appliedIndex = index;
-    core.unappliedBytes -= stub?.sizeBytes ?? entry.data.length;
+    core.unappliedBytes -= stub?.sizeBytes ?? log.weightOf(entry);
   }
 }

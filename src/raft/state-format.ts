@@ -5,10 +5,15 @@ export interface StateFormat {
   /** The snapshot of the initial state, before any entry. */
   readonly emptySnapshot: Uint8Array;
   /**
-   * Returns whether this entry uses a newer format that some servers cannot decode. Such servers
-   * can still read a snapshot that covers the entry.
+   * Returns the number of the extension that a server must know to decode this entry, or 0 if every
+   * server can. Any server can still read a snapshot that covers the entry.
    */
-  isExtension(entry: Entry): boolean;
+  extensionOf(entry: Entry): number;
+  /**
+   * Returns the entry's size before compression, which determines the memory and time that it takes
+   * to apply. Snapshots are scheduled by weight.
+   */
+  weightOf(entry: Entry): number;
   createGate(): SnapshotGate;
 }
 
@@ -29,6 +34,7 @@ export interface SnapshotGate {
  */
 export const plainFormat: StateFormat = {
   emptySnapshot: new Uint8Array(),
-  isExtension: () => false,
+  extensionOf: () => 0,
+  weightOf: ({ data }) => data.length,
   createGate: () => ({ isOpen: true, applied: () => {}, restored: () => {} }),
 };

@@ -1,8 +1,10 @@
 import { WireError } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
 import type { EntryName } from '../protocol/log.ts';
+import { WrongBaseError } from '../protocol/page-delta.ts';
 import { fingerprintStep } from '../protocol/report.ts';
 import type { Applied } from '../raft/events.ts';
+import { LostPageError } from '../vfs/backing/page-source.ts';
 import type { Catalog } from './catalog.ts';
 import type { CommitStream } from './commit-stream.ts';
 import { OwnEntries, type OwnEntriesDependencies } from './own-entries.ts';
@@ -22,6 +24,8 @@ export interface ApplierDependencies extends Omit<OwnEntriesDependencies, 'onCom
  */
 export class Applier {
   readonly own: OwnEntries;
+  /** The index of a delta that does not match this server's pages. */
+  mismatchIndex: Index | undefined;
   readonly #deps: ApplierDependencies;
   readonly #remote: RemoteEntries;
   /** The databases changed by the current batch. */
@@ -31,7 +35,7 @@ export class Applier {
 
   constructor(deps: ApplierDependencies) {
     this.#deps = deps;
-    const { catalog, commits, trace } = deps;
+    const { catalog, commits, deltaCodec, store, trace } = deps;
     const onCompleted: Completed = (replica, index, time) => {
       const { database } = replica;
       replica.changedIndex = index;
@@ -40,7 +44,7 @@ export class Applier {
       commits.committed({ database, index, time, version: database.committed });
     };
     this.own = new OwnEntries({ ...deps, onCompleted });
-    this.#remote = new RemoteEntries({ catalog, commits, onCompleted, trace });
+    this.#remote = new RemoteEntries({ catalog, commits, deltaCodec, onCompleted, store, trace });
   }
 
   /** The index of the last applied entry. */
@@ -65,14 +69,16 @@ export class Applier {
   apply(entries: readonly Applied[]): ReadonlySet<Replica> {
     const touched = new Set<Replica>();
     this.#touched = touched;
+    this.#remote.readAhead(entries);
     // Apply all entries before resuming any client that is waiting for a commit, because a resumed
     // client may immediately run more SQL and propose a new transaction.
     for (const applied of entries) {
       try {
         this.#applyOne(applied);
       } catch (error) {
-        if (!(error instanceof WireError)) throw error;
+        if (!(error instanceof WireError || error instanceof LostPageError)) throw error;
         const { index } = applied.entry;
+        if (error instanceof WrongBaseError) this.mismatchIndex = index;
         this.#deps.onBadEntry(`log entry ${index} cannot be applied: ${error.message}`);
         break;
       }

@@ -1,8 +1,10 @@
 import { assert } from '../base/assert.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts';
+import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { largestEntryPages } from '../vfs/page-store.ts';
+import { deltaCommand } from './delta-command.ts';
 import type { Replica } from './replica.ts';
 
 /**
@@ -134,13 +136,20 @@ export class Outgoing {
   /**
    * Encodes the small transactions that were merged into this object as the command of a single log
    * entry.
+   * @param codec undefined if the pages must be logged whole
    */
-  command(allocate: Allocate): Buffer {
+  command(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
+    const { database } = this.replica;
+    const [{ before, deletes }] = this.#transactions;
+    if (codec !== undefined && !deletes && this.#changedPages <= database.store.limits.entryPages) {
+      const delta = deltaCommand(database, before, this.#pagesNow(), codec, allocate);
+      if (delta !== undefined) return delta;
+    }
     const encoded = this.#encoded;
     if (encoded !== undefined) {
       return Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
     }
-    return encodeFrames(this.replica.database.name, this.#pagesNow(), allocate);
+    return encodeFrames(database.name, this.#pagesNow(), allocate);
   }
 
   /** Returns the next part of a large transaction. */

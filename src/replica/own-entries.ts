@@ -18,7 +18,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 export interface OwnEntriesDependencies
   extends Pick<
     StateMachineDependencies,
-    'clock' | 'freeDiskBytes' | 'limits' | 'store' | 'trace' | 'wallClockMs'
+    'clock' | 'deltaCodec' | 'freeDiskBytes' | 'limits' | 'store' | 'trace' | 'wallClockMs'
   > {
   readonly catalog: Catalog;
   readonly leadership: Pick<Leadership, 'latest' | 'leadingTerm'>;
@@ -33,6 +33,8 @@ export interface OwnEntriesDependencies
 export class OwnEntries {
   readonly proposals: Proposals;
   readonly fullDisks: FullDisks;
+  /** The number of pending membership changes during which pages must be logged whole. */
+  deltaHolds = 0;
   readonly #deps: OwnEntriesDependencies;
   /**
    * The timestamps of the uncommitted proposals, oldest first. They are kept here because Raft
@@ -53,6 +55,8 @@ export class OwnEntries {
         return leadingTerm !== undefined && !latest?.transferring;
       },
       takePart: (partsLeft) => this.fullDisks.takePart(partsLeft),
+      deltaCodec: () =>
+        this.deltaHolds === 0 && deps.store.takesDeltas() ? deps.deltaCodec : undefined,
       propose: (command) => this.#propose(command),
       batches: () => this.#proposer?.batches,
       onProposed: (ticket, by) => deps.trace?.(`${by}: sent as proposal ${ticket}`),

@@ -2,6 +2,7 @@ import { assert } from '../base/assert.ts';
 import { SharedArena } from '../base/shared-arena.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Allocate } from '../protocol/commands.ts';
+import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { Ticket } from '../raft/events.ts';
 import { GroupCommit, type GroupCommitDependencies, type NextEntry } from './group-commit.ts';
 import type { Outgoing } from './outgoing.ts';
@@ -18,6 +19,8 @@ export interface ProposalsDependencies extends Omit<GroupCommitDependencies, 'pr
    * send the next one. This can only be false while disks are full. See `FullDisks`.
    */
   readonly takePart: (partsLeft: number) => boolean;
+  /** Returns undefined while pages must be logged whole. */
+  readonly deltaCodec: () => DeltaCodec | undefined;
   readonly propose: (command: Buffer | UnencodedPart) => Ticket;
   /**
    * Called when a small transaction, one that fits into a single log entry, has been proposed. If
@@ -223,7 +226,7 @@ export class Proposals {
   }
 
   #propose({ of, part }: NextEntry): Ticket {
-    const ticket = this.#deps.propose(part ?? of.command(this.#allocate));
+    const ticket = this.#deps.propose(part ?? of.command(this.#allocate, this.#deps.deltaCodec()));
     this.#proposed.push({ ticket, of });
     if (part === undefined) for (const by of of.sessions) this.#deps.onProposed(ticket, by);
     return ticket;

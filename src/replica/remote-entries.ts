@@ -2,12 +2,15 @@ import { WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
 import { decodePartHead, type PagesInLog } from '../pages/part-in-log.ts';
-import { type CommandOf, decodeCommand } from '../protocol/commands.ts';
+import { isDelta } from '../pages/sql-state-format.ts';
+import { type CommandOf, decodeCommand, expandedBytesOf } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import { type DeltaCodec, expandDelta } from '../protocol/page-delta.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
+import type { PageStore } from '../vfs/page-store.ts';
 import type { MergedChanges } from '../vfs/versions/merged-changes.ts';
 import type { Catalog } from './catalog.ts';
 import type { CommitStream } from './commit-stream.ts';
@@ -20,9 +23,11 @@ import type { Replica } from './replica.ts';
 export type Completed = (replica: Replica, index: Index, timeMs: number) => void;
 
 export interface RemoteEntriesDependencies {
-  readonly catalog: Pick<Catalog, 'obtain'>;
+  readonly catalog: Pick<Catalog, 'obtain' | 'replicas'>;
+  readonly deltaCodec: DeltaCodec | undefined;
   readonly commits: Pick<CommitStream, 'needsEachEntry'>;
   readonly onCompleted: Completed;
+  readonly store: Pick<PageStore, 'memory'>;
   readonly trace: TraceLine | undefined;
 }
 
@@ -62,7 +67,8 @@ export class RemoteEntries {
       this.#takePartInLog(entry, inLog);
       return;
     }
-    const command = decodeCommand(entry.data);
+    const decoded = decodeCommand(entry.data);
+    const command = decoded.kind === 'delta' ? this.#expand(decoded) : decoded;
     if (command.kind === 'frames') this.#takeWhole(command, entry);
     else if (command.kind === 'part') this.#takePart(command, entry);
     // Ignore the other command types (open, undo and checkpoint). C dqlite servers write them to
@@ -74,12 +80,50 @@ export class RemoteEntries {
     );
   }
 
+  /** Turns a delta into the whole pages that the leader wrote. It changes nothing. */
+  #expand({ groups, name, time }: CommandOf<'delta'>): CommandOf<'frames'> {
+    const { catalog, deltaCodec } = this.#deps;
+    if (deltaCodec === undefined) throw new WireError('deltas are not supported here');
+    const replica = catalog.replicas.get(name);
+    const merged = this.#gathered?.replica === replica ? this.#gathered?.changes : undefined;
+    const baseOf = (number: number): Uint8Array | undefined => {
+      const page = merged?.page(number);
+      if (page !== undefined || replica === undefined) return page;
+      const { database } = replica;
+      const slot = database.slotOf(number, database.committed);
+      // The page is about to be replaced, so it is not worth caching.
+      return slot === 0 ? undefined : database.store.memory.readUncached(slot);
+    };
+    const pages = expandDelta(groups, baseOf, deltaCodec.checksum);
+    return { kind: 'frames', name, time, truncate: 0, commit: true, pages };
+  }
+
+  /**
+   * On a slow disk, starts reading the bases of these entries in the background. `take` still waits
+   * for each base in turn, but the reads overlap.
+   */
+  readAhead(entries: readonly Applied[]): void {
+    const { catalog, store } = this.#deps;
+    const { memory } = store;
+    if (memory.checkpoint?.isQuick !== false || memory.residentPages >= memory.livePages) return;
+    const slots = new Set<number>();
+    for (const { entry, ticket } of entries) {
+      const command = ticket === undefined ? deltaIn(entry) : undefined;
+      const database = command && catalog.replicas.get(command.name)?.database;
+      if (command === undefined || database === undefined) continue;
+      for (const { hasBase, number } of command.groups.flatMap(({ pages }) => pages)) {
+        if (hasBase) slots.add(database.slotOf(number, database.committed));
+      }
+    }
+    for (const slot of slots) if (slot !== 0) void memory.fetch(slot, 1);
+  }
+
   #takeWhole({ commit, name, pages, time }: CommandOf<'frames'>, { data, index }: Entry): void {
     if (!commit) throw new WireError('part of a transaction');
     const { catalog, commits, onCompleted } = this.#deps;
     const replica = catalog.obtain(name, true);
     const timeMs = Number(time);
-    replica.database.store.repeatedLog.add(data.length);
+    replica.database.store.repeatedLog.add(expandedBytesOf(data));
     const gathered = this.#gathered;
     if (gathered?.replica === replica && gathered.changes.add(pages)) {
       gathered.index = index;
@@ -137,5 +181,15 @@ export class RemoteEntries {
     const { changes, index, replica, timeMs } = gathered;
     replica.applyRemote(changes.pages, changes.pageCount);
     this.#deps.onCompleted(replica, index, timeMs);
+  }
+}
+
+/** Decodes a delta. Returns undefined for other entries, and for a malformed one, which `take` reports. */
+function deltaIn(entry: Entry): CommandOf<'delta'> | undefined {
+  try {
+    const command = isDelta(entry) ? decodeCommand(entry.data) : undefined;
+    return command?.kind === 'delta' ? command : undefined;
+  } catch {
+    return undefined;
   }
 }

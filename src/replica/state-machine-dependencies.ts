@@ -1,4 +1,5 @@
 import type { TraceLine } from '../base/trace.ts';
+import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { CheckpointingDependencies } from './checkpointing.ts';
 import type { CommitDelayLimits } from './group-commit.ts';
 import type { SpeculationLimits } from './replica.ts';
@@ -10,6 +11,8 @@ export interface StateMachineDependencies extends CheckpointingDependencies {
    * entries and the server stops executing SQL, so the operator must be notified.
    */
   readonly onStopped: (reason: string) => void;
+  /** If undefined, deltas are neither written nor applied. */
+  readonly deltaCodec?: DeltaCodec | undefined;
   /**
    * Called when most of the data has been deleted, so that a snapshot would free a lot of disk
    * space.

@@ -168,10 +168,20 @@ export class SqlStateMachine implements CheckpointedMachine {
 
   /**
    * Stops splitting large transactions into several log entries until `PageStore.takesParts` is set
-   * again. Call this before adding a member, which may be unable to decode such entries.
+   * again, and stops writing deltas until `change` settles. Call this when adding a member, which
+   * may be unable to decode such entries.
    */
-  holdParts(): void {
+  holdFormats(change: Promise<unknown>): void {
+    const { own } = this.#applier;
+    const release = (): void => void own.deltaHolds--;
     this.#deps.store.takesParts = false;
+    own.deltaHolds++;
+    change.then(release, release);
+  }
+
+  /** If the state machine has stopped at a delta that does not match its pages, its index. */
+  get mismatchIndex(): Index | undefined {
+    return this.#applier.mismatchIndex;
   }
 
   /** This server's databases, by name. */

@@ -18,6 +18,7 @@ const NAME_TIMEOUT_MS = 2000;
 interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raft: RaftThread;
   readonly place: PlaceInCluster;
+  readonly machine: Replication['machine'];
 }
 
 /** Creates or joins this server's cluster, and reports its membership to other servers. */
@@ -41,7 +42,7 @@ export class ClusterEntry {
   static async prepare(
     { config, logger, onWaiting, version }: DaemonDependencies,
     { dial, directory, disk: { disk }, identity }: Resources,
-    { place, raft }: Replication,
+    { machine, place, raft }: Replication,
   ): Promise<ClusterEntry> {
     const deps = {
       config,
@@ -52,6 +53,7 @@ export class ClusterEntry {
       dial,
       raft,
       place,
+      machine,
       logger,
       onWaiting,
     };
@@ -100,6 +102,12 @@ export class ClusterEntry {
       unreachable: members.map((one) => one.address),
       hasSetAside,
       awaitsAdmission,
+      deltas: {
+        isOn: config.pageDeltas === 'on',
+        areStored: node?.hasDeltas !== false,
+        snapshotIndex: node?.raft?.snapshotIndex ?? 0,
+        mismatchIndex: this.#deps.machine.mismatchIndex ?? 0,
+      },
     };
     const cluster = founding?.cluster;
     const isWitness = config.witness;

@@ -25,6 +25,7 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { sessionLimits } from './daemon-options.ts';
 import { FrontEnds } from './front-ends.ts';
 import { guardMemory } from './guard-memory.ts';
+import { PageDeltas } from './page-deltas.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
 import { warmUpRequests } from './request-warm-up.ts';
 import { closePorts, openResources, type Resources } from './resources.ts';
@@ -48,6 +49,7 @@ export class Daemon {
   readonly #entry: ClusterEntry;
   readonly #sql: StartedSql;
   readonly #duties: LeaderDuties;
+  readonly #deltas: PageDeltas;
   readonly #subscriptions: Subscriptions;
   readonly #operations: ServerOperations;
   readonly #frontEnds: FrontEnds;
@@ -121,7 +123,9 @@ export class Daemon {
       archiveHeartbeat: async (text) => this.#archive?.hear(text) ?? config.backupTo === undefined,
       feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal) =>
-        this.#operations.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
+        this.#operations.addTo(
+          this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
+        ),
     });
     const gateway = createGateway(deps, {
       resources,
@@ -147,6 +151,9 @@ export class Daemon {
       store,
       fatal: deps.fatal,
     });
+    this.#deltas = new PageDeltas(deps, resources, replication, (request) =>
+      this.#operations.backupSnapshot(request),
+    );
     const subscriptions = new Subscriptions({
       limit: config.maxSubscriptions,
       following: new PromptFollowing({
@@ -224,6 +231,7 @@ export class Daemon {
     const { place, raft, scrub } = this.#replication;
     this.#stopping.abort();
     this.#duties.stop();
+    this.#deltas.stop();
     scrub.stop();
     this.#frontEnds.stopKeepAlive();
     this.#subscriptions.stop();
@@ -249,6 +257,7 @@ export class Daemon {
     const { signal } = this.#stopping;
     await this.#frontEnds.serve();
     this.#duties.start();
+    this.#deltas.start();
     scrub.start();
     await this.#entry.enter(signal);
     await place.untilSettled();

@@ -8,6 +8,7 @@ import { findPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';
 import { Scrub } from '../cluster/scrub/scrub.ts';
 import { Feeds } from '../feed/feeds.ts';
+import { loadNativeAddon } from '../native/addon.ts';
 import { openTrace } from '../operations/observe/trace-writer.ts';
 import type { Transition } from '../raft/events.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
@@ -15,7 +16,9 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Engine } from '../sql/engine.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
+import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
+import { deltaCodec } from '../storage/log/delta-codec.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { createPageStore } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -72,6 +75,7 @@ export async function createReplication(
       rescue,
     }),
     limits: machineLimits(config),
+    deltaCodec: deltaCodec(fastestCrc(loadNativeAddon().addon)),
     // Only log the error. The server keeps running, because the cluster may still need its vote and
     // its log.
     onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),

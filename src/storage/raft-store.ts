@@ -12,6 +12,7 @@ import { clearUnadmitted } from './directory/unadmitted.ts';
 import { Space } from './disk/space.ts';
 import { StallWatch } from './disk/stall-watch.ts';
 import { DiskFullError } from './errors.ts';
+import { DeltaMarker, type DeltaRemoval } from './log/delta-marker.ts';
 import { EntryReader } from './log/entry-reader.ts';
 import { type OpenedSegment, Segments } from './log/segments.ts';
 import { WriteQueue } from './log/write-queue.ts';
@@ -42,6 +43,9 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly #queue = new WriteQueue((write, entries) => this.#write(write, entries));
   readonly #entries: EntryReader;
   readonly #note: AppendNote | undefined;
+  readonly #deltas: DeltaMarker;
+  /** The last delta as of the previous call to `removeDeltas`. */
+  #seenDelta: Index | undefined;
   #closed = false;
   #metadata: Metadata = noMetadata;
   #segments: Segments | undefined;
@@ -56,6 +60,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     );
     this.#entries = new EntryReader(options.disk.crc);
     if (options.keepsAppendNote) this.#note = new AppendNote(options.disk, options.directory);
+    this.#deltas = new DeltaMarker(options.disk, options.directory);
     this.#checkpoint = new CheckpointKeeper(options);
     this.#snapshots = new SnapshotKeeper({
       ...options,
@@ -87,6 +92,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       this.#pace.startsWith(this.#checkpoint.sizeBytes, behind);
       this.#options.logger.info({ index }, 'the databases come from the checkpoint');
     }
+    this.#deltas.found(found.names, (found.log.next - 1) as Index);
     this.#metadata = found.metadata ?? noMetadata;
     this.#segments = new Segments({
       ...defaults,
@@ -131,6 +137,44 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   /** Reports that the archive needs no entry before `index` (see `maxUnarchivedBytes`). */
   retainForArchive(index: Index): void {
     this.#snapshots.retainForArchive(index);
+  }
+
+  /** Whether the log may contain deltas. */
+  get hasDeltas(): boolean {
+    return this.#segments === undefined || this.#deltas.lastIndex !== undefined;
+  }
+
+  /**
+   * Takes the next step toward a log without deltas. Call this periodically, and request a snapshot
+   * whenever it returns `needsSnapshot`.
+   * @param archived the archive needs no entry up to this one
+   * @param onRemoved called with the last entry that has been removed
+   */
+  async removeDeltas(
+    applied: Index,
+    archived: Index,
+    onRemoved: (index: Index) => void,
+  ): Promise<DeltaRemoval> {
+    const last = this.#deltas.lastIndex;
+    if (last === undefined) return 'removed';
+    const isQuiet = last === this.#seenDelta;
+    this.#seenDelta = last;
+    if (!isQuiet || applied < last || this.#snapshots.isWriting || this.space.lacking) {
+      return 'waiting';
+    }
+    let end = last;
+    await this.#queue.between(async () => {
+      end = await this.#log().endOfSegmentWith(last);
+    });
+    if (applied < end) return 'waiting';
+    if (!this.#snapshots.requireCover(end)) return 'needsSnapshot';
+    if (archived < Math.max(last, end)) return 'unarchived';
+    await this.#snapshots.removeLogUpTo(end);
+    onRemoved(Math.max(last, end) as Index);
+    await this.#queue.between(async () => {
+      if (this.#deltas.lastIndex === last) await this.#deltas.remove();
+    });
+    return this.hasDeltas ? 'waiting' : 'removed';
   }
 
   openSnapshot(meta: SnapshotMeta): Promise<SnapshotData> {
@@ -197,6 +241,12 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     if (this.#note && (snapshot || truncateFrom !== undefined)) await this.#note.clear();
     if (snapshot) await this.#snapshots.install(snapshot);
     if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
+    if (truncateFrom !== undefined) this.#deltas.recordTruncation(truncateFrom);
+    if (snapshot) this.#deltas.recordTruncation((snapshot.meta.index + 1) as Index);
+    if (this.#deltas.isNeededFor(entries)) {
+      await this.space.retryWhileFull(() => this.#deltas.create());
+    }
+    this.#deltas.recordAppend(entries);
     this.#snapshots.recordAppend(entries);
     if (entries.length > 0) await this.#log().append(entries);
     const last = entries.at(-1);

@@ -129,6 +129,8 @@ export class PageStore {
   logHasRoomFor: (pages: number) => boolean = () => true;
   /** True if all cluster members support transactions that span several log entries. */
   takesParts = false;
+  /** Returns whether all cluster members accept pages as deltas. */
+  takesDeltas: () => boolean = () => false;
   /** The address of a member that is known not to support commits of raw pages, if there is one. */
   memberWithoutPageAccess: string | undefined;
   /** Whether each member that has responded enforces the leases of `dqlited run --exclusive`. */

@@ -247,7 +247,8 @@ t.test('a copy that was recovered with --new-archive is backed up separately', a
 });
 
 t.test('an outage leaves no gap, even across a restart, up to --backup-max-log', async (t) => {
-  const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
+  // Whole pages fill the limit after a few writes.
+  const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8', '--page-deltas', 'off'];
   const { cluster, node, rows, snapshot, to, write } = await site(t, 1, flags);
   const outage = async (more) => {
     await node.process.stop();

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { convertToC } from '../../src/operations/offline/conversion.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, type ServerCommand, startServer } from '../support/server-process.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
@@ -41,6 +42,7 @@ for (const [first, second] of [
           t.same(await contents(port), [rows, rows], `${kind} finds ${rows} rows`);
           rows = await write(port, rows);
           await server[end]();
+          if (kind === 'dqlited') await convertToC(directory);
         }
       },
     );

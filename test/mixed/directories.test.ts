@@ -61,7 +61,10 @@ t.test(
   'servers change their program one after the other, and back',
   { skip: cNodeMissing() ?? ciOnly.skip, timeout: 60_000 },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: 21966 });
+    const cluster = await MixedCluster.create(t, {
+      firstPort: 21966,
+      flags: ['--page-deltas', 'off'],
+    });
     const data = new Data(cluster);
     for (let servers = 0; servers < 3; servers++) await cluster.add('C');
     await data.create();

@@ -5,6 +5,7 @@ import type { Test } from 'tap';
 import { Database } from '../../packages/client/src/database.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
+import { convertToC } from '../../src/operations/offline/conversion.ts';
 import type { Role } from '../../src/protocol/log.ts';
 import { cNodeCommand } from '../interop/c-node.ts';
 import { daemonCommand } from '../support/daemon.ts';
@@ -111,6 +112,7 @@ export class MixedCluster {
    * one.
    */
   async restart(member: Member, kind = member.kind): Promise<void> {
+    if (kind === 'C' && member.kind !== 'C') await convertToC(member.directory);
     member.kind = kind;
     member.process = await startServer(this.#commandOf(member));
   }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
+import { convertToC } from '../../src/operations/offline/conversion.ts';
 import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -106,6 +107,7 @@ t.test(
     const [first] = nodes;
     t.equal((await recover(first, '--member', `1=${first.address}`)).code, 0);
     const { directory, process } = first;
+    await convertToC(directory);
     const server = await startCNode({ directory, port: process.port, options: ['latency=20'] });
     t.teardown(() => server.kill());
     t.equal(await countRows([first.address]), 11);

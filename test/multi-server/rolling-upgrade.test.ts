@@ -28,10 +28,10 @@ for (const { commit, version } of earlier) {
     await cluster.untilRoles({ voter: 3 });
     const load = await Load.start(cluster.addresses);
     t.teardown(() => load.close());
-    const restart = async (node, command) => {
+    const restart = async (node, command, flags = []) => {
       t.equal(await node.process.stop(), 0);
       cluster.command = command;
-      await cluster.start(node);
+      await cluster.start(node, flags);
       await load.more(WRITES);
     };
     await load.more(WRITES);
@@ -45,7 +45,8 @@ for (const { commit, version } of earlier) {
       t.ok(waiting.delete(node), `${next.address} is still old`);
       const leads = members.some(({ address, leader }) => leader && address === next.address);
       t.ok(!leads || waiting.size === 0, 'the leader comes last');
-      await restart(node, undefined);
+      // One server goes back below. downgrade.test.ts covers a cluster that has written deltas.
+      await restart(node, undefined, ['--page-deltas', 'off']);
     }
     const [first] = cluster.nodes;
     t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);

@@ -4,6 +4,7 @@ import { encodeConfiguration } from '../../src/protocol/configuration.ts';
 import type { EntriesWanted, Event } from '../../src/raft/events.ts';
 import { Raft, raftOptions } from '../../src/raft/raft.ts';
 import { released } from '../../src/raft/released-entry.ts';
+import { plainFormat } from '../../src/raft/state-format.ts';
 import type { Entry, Index, Instant, ServerId, Term } from '../../src/raft/types.ts';
 
 t.test('a server that starts with a long log takes no snapshot before it has applied it', (t) => {
@@ -64,8 +65,8 @@ t.test('entries that are only on the disk are applied when they are read', (t) =
   const command = { type: 'command' as const, data: Buffer.alloc(64) };
   const older = [
     whole(1, change),
-    released(whole(2, command), false),
-    released(whole(3, command), false),
+    released(whole(2, command), plainFormat),
+    released(whole(3, command), plainFormat),
   ];
   const now = 0 as Instant;
   const vote = { term, votedFor: undefined };

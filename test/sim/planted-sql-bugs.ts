@@ -92,6 +92,25 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
       'linearizability',
     ],
   },
+  'a delta is based on the committed version instead of the preceding one': {
+    file: 'src/replica/outgoing.ts',
+    patches: [
+      {
+        find: 'deltaCommand(database, before,',
+        replace: 'deltaCommand(database, database.committed ?? before,',
+      },
+    ],
+    why: 'the other servers have another base when they reach the entry',
+    world: 'many clients write SQL at once',
+    violates: ['committed entries can be applied'],
+  },
+  'a follower expands a delta without the entries that it is merging': {
+    file: 'src/replica/remote-entries.ts',
+    patches: [{ find: 'merged?.page(number)', replace: 'merged?.page(-number)' }],
+    why: 'the base lacks the preceding transactions of the same batch',
+    world: 'many clients write SQL at once',
+    violates: ['committed entries can be applied'],
+  },
   'a change counter of a database is used twice': {
     file: 'src/vfs/versions/change-counter.ts',
     patches: [{ find: '(this.#last + 1) >>> 0', replace: '(this.#last + 1) & 3' }],

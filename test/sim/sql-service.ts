@@ -14,6 +14,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
+import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { inlineSqlThreads } from '../support/inline-sql-threads.ts';
 import { plainReport } from '../support/plain-report.ts';
@@ -72,6 +73,8 @@ export class SqlService implements Service {
     const hasParts = traits.hasParts ?? maxSpeculativeTransactions % 2 === 0;
     this.#store = new PageStore(hasParts ? { entryPages: 1 } : {});
     this.#store.takesParts = true;
+    // Some servers write whole pages, so that logs mix both kinds of entry.
+    this.#store.takesDeltas = () => maxSpeculativeTransactions % 5 !== 0;
     this.#machine = new SqlStateMachine({
       clock,
       store: this.#store,
@@ -81,6 +84,7 @@ export class SqlService implements Service {
         maxSpeculativePages: 1000,
         commitDelay: { ms: maxSpeculativeTransactions % 4 === 1 ? 5 : 0, writers: 1 },
       },
+      deltaCodec: deltaCodec(),
       onStopped: stopped,
     });
   }

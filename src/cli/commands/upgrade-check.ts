@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { Failure } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
@@ -11,6 +11,7 @@ import { withJson } from '../shared-options.ts';
 
 interface UpgradeCheckOptions extends RunningServerOptions {
   readonly json?: boolean;
+  readonly to?: string;
 }
 
 /** The server queries all other members, which can take a few seconds if some don't respond. */
@@ -26,6 +27,11 @@ export function addUpgradeCheckCommand(cluster: Command, terminal: Terminal): vo
     .description(
       'show which server to restart next in a rolling upgrade, and whether that is safe now',
     )
+    .option(
+      '--to <VERSION>',
+      'the version to install, which may be older than the current one',
+      readVersion,
+    )
     .addHelpText(
       'after',
       `
@@ -33,12 +39,13 @@ The command queries one server, which queries all others. The exit code is 0 if 
 
 Examples:
   dqlited cluster upgrade-check
-  until dqlited cluster upgrade-check; do sleep 1; done`,
+  until dqlited cluster upgrade-check; do sleep 1; done
+  dqlited cluster upgrade-check --to 0.3.0`,
     );
   withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
     const { cluster: overview } = await serverOverview(options, terminal.environment);
     const { leader } = overview;
-    const { next, reason, safe } = nextRestart(overview);
+    const { next, reason, safe } = nextRestart(overview, options.to);
     const members = overview.members.map(({ id, address, role, version }) => {
       return { id, address, role, leader: id === leader?.id, version: version || undefined };
     });
@@ -54,4 +61,10 @@ Examples:
     await print(terminal, text);
     if (!safe) throw new Failure(`not safe now: ${reason}`);
   });
+}
+
+function readVersion(text: string): string {
+  const version = /^v?(\d+\.\d+\.\d+(-[\w.-]+)?)$/.exec(text)?.[1];
+  if (version === undefined) throw new InvalidArgumentError('It must be a version, such as 0.3.0.');
+  return version;
 }

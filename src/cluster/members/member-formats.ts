@@ -1,7 +1,7 @@
 import { isUnknownRequest } from '../../admin/cluster.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { knownFormats, type Report } from '../../protocol/report.ts';
+import { entryFormats, type Report } from '../../protocol/report.ts';
 import type { Configuration } from '../../raft/types.ts';
 
 /** The retry interval for members that did not respond or run an older version. */
@@ -85,7 +85,7 @@ export class MemberFormats {
     const [wasAble, hadPageAccess] = [this.#able.has(id), this.#pageAccess.get(id)];
     try {
       const { formats = 0, id: found, leases, pageAccess } = await this.#deps.report(address);
-      if (found === id && formats >= knownFormats) this.#able.add(id);
+      if (found === id && formats >= entryFormats.parts) this.#able.add(id);
       if (found === id) this.#pageAccess.set(id, pageAccess === true);
       if (found === id) this.#deps.leaseSupport?.set(id, leases === true);
     } catch (error) {

@@ -45,7 +45,7 @@ export class MachineEnd implements MachineService {
   }
 
   apply(entries: PackedEntries): void {
-    const bytes = entries.data?.byteLength ?? 0;
+    const bytes = entries.weightBytes;
     this.#machine.apply(unpackEntries(entries));
     if (this.#restoring > 0) this.#heldBytes += bytes;
     else this.#reportWithCapacity(bytes);

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Index, Term } from '../../base/ids.ts';
+import { weightOf } from '../../pages/sql-state-format.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Applied } from '../../raft/events.ts';
 import type { RestInLog } from '../../raft/released-entry.ts';
@@ -18,6 +19,8 @@ export interface PackedEntries {
   readonly fields: readonly number[];
   /** The concatenated payloads, or undefined if no entry has one. */
   readonly data: ArrayBuffer | undefined;
+  /** The size that `data` would have with whole pages, by which the backlog is measured. */
+  readonly weightBytes: number;
   /**
    * An entry may carry only the beginning of its payload. For each such entry, this locates the
    * remainder in the on-disk log (see `Applied.rest`). Undefined if all payloads are complete.
@@ -38,17 +41,19 @@ export function packEntries(entries: readonly Applied[]): Parcel<PackedEntries> 
   const fields: number[] = [];
   const buffers: Buffer[] = [];
   let sizeBytes = 0;
+  let weightBytes = 0;
   for (const [at, { entry, ticket }] of entries.entries()) {
     assert(entry.index === firstIndex + at, 'applied entries are consecutive');
     const size = ticket === undefined ? entry.data.length : 0;
     fields.push(entry.term, entryTypeNumbers[entry.type], ticket ?? 0, size);
     if (size > 0) buffers.push(entry.data);
     sizeBytes += size;
+    if (size > 0) weightBytes += weightOf(entry);
   }
   const data = sizeBytes === 0 ? undefined : joined(buffers, sizeBytes);
   const isWhole = entries.every(({ rest }) => rest === undefined);
   const rests = isWhole ? undefined : entries.map((one) => one.rest);
-  return new Parcel({ firstIndex, fields, data, rests }, sizeBytes, data && [data]);
+  return new Parcel({ firstIndex, fields, data, weightBytes, rests }, sizeBytes, data && [data]);
 }
 
 /** Unpacks entries. Their payloads are views into the packed buffer. */

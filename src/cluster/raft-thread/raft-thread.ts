@@ -1,11 +1,13 @@
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
+import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { CheckpointedMachine } from '../../pages/checkpoint-port.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
 import { Channel } from '../../threads/channel.ts';
 import { unpackError } from '../../threads/packed-error.ts';
@@ -179,6 +181,11 @@ export class RaftThread {
   /** Sets the minimum level of the log messages that the thread forwards. */
   setLogLevel(level: string): void {
     this.#thread.tell('setLogLevel', level);
+  }
+
+  /** See `DiskRaftStore.removeDeltas`. */
+  removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval> {
+    return this.#thread.call('removeDeltas', applied, archived);
   }
 
   /** Requests another attempt at a checkpoint that could not be written. */

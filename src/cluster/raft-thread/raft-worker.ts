@@ -1,7 +1,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
-import type { ServerId } from '../../base/ids.ts';
+import type { Index, ServerId } from '../../base/ids.ts';
 import { loadNativeAddon } from '../../native/addon.ts';
 import { connectTo } from '../../native/endpoints.ts';
 import { system } from '../../native/system.ts';
@@ -17,6 +17,7 @@ import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { killProcess, standardError } from '../../runtime/process/standard-streams.ts';
 import { watchTurns } from '../../runtime/process/turn-watch.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
+import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 import { Channel } from '../../threads/channel.ts';
@@ -162,7 +163,8 @@ class RaftWorker implements RaftThreadService {
   }
 
   status(): RaftThreadStatus {
-    return { ...this.#node.status(), longestTurn: this.#turns.longest };
+    const { hasDeltas } = this.#store;
+    return { ...this.#node.status(), hasDeltas, longestTurn: this.#turns.longest };
   }
 
   async rescue(checksum: number, answer: SharedArrayBuffer): Promise<void> {
@@ -200,6 +202,16 @@ class RaftWorker implements RaftThreadService {
 
   setLogLevel(level: string): void {
     this.#logger.setLevel(level);
+  }
+
+  async removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval> {
+    const { driver } = this.#node;
+    const state = await this.#store.removeDeltas(applied, archived, (last) =>
+      driver.logRemoved(last),
+    );
+    // Like a damaged file, the segment must be replaced even if the log has not grown.
+    if (state === 'needsSnapshot') driver.filesDamaged();
+    return state;
   }
 
   retryCheckpoint(): void {

@@ -1,5 +1,6 @@
 import type { Index } from '../../base/ids.ts';
 import type { CheckpointStore } from '../../pages/checkpoint-port.ts';
+import { weightOf } from '../../pages/sql-state-format.ts';
 import type { Applied, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../raft/types.ts';
@@ -49,10 +50,10 @@ export class RemoteMachine implements StateMachine {
   apply(entries: readonly Applied[]): void {
     let isAwaited = false;
     for (const applied of entries) {
-      const { data, index } = applied.entry;
+      const { index } = applied.entry;
       isAwaited ||= applied.ticket !== undefined || index <= this.#awaitedIndex;
       this.#waiting.push(applied);
-      this.#waitingBytes += data.length;
+      this.#waitingBytes += weightOf(applied.entry);
       if (this.#waitingBytes >= mostBytesTogether) this.#sendWaiting();
     }
     if (this.#waiting.length === 0) return;
@@ -78,7 +79,7 @@ export class RemoteMachine implements StateMachine {
     const entries = packEntries(this.#waiting);
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#handedOut(entries.sizeBytes);
+    this.#handedOut(entries.value.weightBytes);
     return entries;
   };
 

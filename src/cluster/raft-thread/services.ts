@@ -1,11 +1,12 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Term } from '../../base/ids.ts';
+import type { Index, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../operations/observe/trace-writer.ts';
 import type { HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { LongTurn } from '../../runtime/process/turn-watch.ts';
+import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
 import type { LentData } from '../../threads/lent-data.ts';
 import type { PackedError } from '../../threads/packed-error.ts';
@@ -100,6 +101,7 @@ export interface RaftThreadService {
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
+  removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval>;
   retryCheckpoint(): void;
   keepCompiledCode(): void;
   stop(): Promise<void>;
@@ -120,6 +122,8 @@ export interface MainThreadService {
 /** The status of Raft and of the Raft thread itself. */
 export interface RaftThreadStatus extends RaftNodeStatus {
   readonly longestTurn: LongTurn;
+  /** Whether the log on disk may contain deltas. */
+  readonly hasDeltas: boolean;
 }
 
 /**

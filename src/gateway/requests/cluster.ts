@@ -183,10 +183,10 @@ export function* change(session: Session, wanted: Change): Steps {
     if (added !== undefined) yield* resultOf(session.task, checkNewMember(machine, cluster, added));
   }
   // Before adding a server, stop splitting large transactions into several log entries. The new
-  // server may not support split transactions, and one could otherwise start just as it joins the
-  // cluster.
-  if (wanted.kind === 'add' || wanted.kind === 'replace') machine.holdParts();
-  yield* session.task.pause((task) => waitForPromise(consensus.change(wanted), task), undefined);
+  // server may support neither those nor deltas, and one could otherwise be logged just as it joins.
+  const changed = consensus.change(wanted);
+  if (wanted.kind === 'add' || wanted.kind === 'replace') machine.holdFormats(changed);
+  yield* session.task.pause((task) => waitForPromise(changed, task), undefined);
   session.login.audit('cluster changed', { ...wanted });
   session.reply({ kind: 'empty', unused: 0n });
 }

@@ -1,3 +1,4 @@
+import type { DeltaReport } from '../../protocol/report.ts';
 import type { Condition } from './condition-table.ts';
 
 /** The state of one member, combined from the reports of all servers. */
@@ -22,6 +23,8 @@ export type MemberOverview = {
   /** Set if a server of another cluster responds at the member's address. */
   readonly isForeign?: true;
   readonly version: string | undefined;
+  /** Absent if the member doesn't respond, or runs a release without page deltas. */
+  readonly deltas?: Pick<DeltaReport, 'areStored' | 'isOn'>;
   /**
    * The number of log entries that the member is missing, according to the leader or, failing that,
    * to the member itself.

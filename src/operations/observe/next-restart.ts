@@ -18,10 +18,45 @@ export type NextRestart = {
  */
 const MAX_LAG = 1000;
 
-/** Picks the next server in a rolling restart, and decides whether it is safe to restart it now. */
-export function nextRestart(overview: ClusterOverview): NextRestart {
+/** The first release that can read page deltas. */
+const deltasSince = '0.4.0-0';
+
+/**
+ * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.
+ * @param to the version that all servers are to run, which may be older than theirs
+ */
+export function nextRestart(overview: ClusterOverview, to?: string): NextRestart {
+  if (to === undefined) return restartOf(overview, nextOf(overview));
+  const { leader, members } = overview;
+  const leaderLast = (some: readonly MemberOverview[]): MemberOverview | undefined =>
+    some.find(({ id }) => id !== leader?.id) ?? some[0];
+  const next = leaderLast(members.filter(({ answers, version }) => answers && version !== to));
+  if (next === undefined) {
+    const obstacle = obstacleOf(overview, undefined);
+    return { safe: obstacle === undefined, next, reason: obstacle ?? `all servers run ${to}` };
+  }
+  if (compareVersions(to, deltasSince) < 0) {
+    const on = leaderLast(members.filter(({ deltas }) => deltas?.isOn));
+    if (on !== undefined) {
+      const { next, reason, safe } = restartOf(overview, on);
+      const first = `${to} cannot read page deltas: first restart ${on.address} on its current version with --page-deltas off`;
+      return { safe: false, next, reason: safe ? first : `${first}; note that ${reason}` };
+    }
+    const storing = members.find(({ deltas }) => deltas?.areStored);
+    if (storing !== undefined) {
+      const reason = `${storing.address} still stores page deltas, and removes them once its data directory and the archive, if any, have new snapshots: check again in a moment`;
+      return { safe: false, next: { id: next.id, address: next.address }, reason };
+    }
+  }
+  return restartOf(overview, next, to);
+}
+
+function restartOf(
+  overview: ClusterOverview,
+  next: MemberOverview | undefined,
+  to?: string,
+): NextRestart {
   const { leader } = overview;
-  const next = nextOf(overview);
   const named = next && { id: next.id, address: next.address };
   const obstacle = obstacleOf(overview, next);
   if (next === undefined || obstacle !== undefined) {
@@ -30,7 +65,8 @@ export function nextRestart(overview: ClusterOverview): NextRestart {
   const remarks = remarksOn(overview, next);
   const role =
     next.id === leader?.id ? 'the leader, which transfers leadership when it stops' : next.role;
-  return { safe: true, next: named, reason: `restart ${next.address} next (${role})${remarks}` };
+  const how = to === undefined ? 'next' : `next, with ${to}`;
+  return { safe: true, next: named, reason: `restart ${next.address} ${how} (${role})${remarks}` };
 }
 
 /**

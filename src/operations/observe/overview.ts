@@ -169,6 +169,9 @@ function memberOf(
     ...(foreign?.has(id) && { isForeign: true }),
     state: report?.member?.state,
     version: report?.version,
+    ...(report?.member?.deltas && {
+      deltas: { isOn: report.member.deltas.isOn, areStored: report.member.deltas.areStored },
+    }),
     lag: log?.lag ?? (logs.length === 0 && role !== 'spare' ? report?.member?.lag : undefined),
     behindMs: isBehind ? log.followedMs : report === undefined ? log?.answeredMs : undefined,
     problem: isBehind ? log.problem : undefined,

@@ -116,7 +116,14 @@ export const settings = {
     fallback: 128 * 1024 ** 2,
     group: 'storage',
     doc: 'Size of the log at which the server takes a snapshot',
-    note: 'This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.',
+    note: 'A delta counts with the size of its pages. This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.',
+  }),
+  pageDeltas: setting({
+    kind: choice(['on', 'off']),
+    fallback: 'off',
+    group: 'storage',
+    doc: 'Whether commits are logged as differences from the previous pages',
+    note: 'The leader writes deltas only while all members have this on. With `off`, a server also removes the deltas from its data directory, which a downgrade to 0.3.0 requires.',
   }),
   maxCatchUpLog: setting({
     kind: size(0, 1024 * gibibyte),

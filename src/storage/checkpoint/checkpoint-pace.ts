@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
+import { weightOf } from '../../pages/sql-state-format.ts';
 import type { Entry } from '../../raft/types.ts';
 
 /**
@@ -36,7 +37,7 @@ export class CheckpointPace {
   readonly #onDue: () => void;
   readonly #clock: Clock;
   readonly #from: EarlyCheckpoints;
-  /** The size of the entries appended since the last checkpoint began. */
+  /** The weight of the entries appended since the last checkpoint began. */
   #logBytes = 0;
   /**
    * Whether an early checkpoint may be requested now. That requires that a checkpoint exists, that
@@ -65,7 +66,7 @@ export class CheckpointPace {
 
   /** Accounts for entries that the store is appending to the log. */
   recordAppend(entries: readonly Entry[]): void {
-    for (const { data } of entries) this.#logBytes += data.length;
+    for (const entry of entries) this.#logBytes += weightOf(entry);
     if (!this.#mayAsk || this.#logBytes < this.#from.logBytes) return;
     this.#mayAsk = false;
     this.#onDue();

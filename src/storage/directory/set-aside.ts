@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { createFolder } from '../disk/create-folder.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
+import { deltaMarkerName } from '../log/delta-marker.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';
 import { appendNoteName } from './append-note.ts';
 import { commitNoteName } from './commit-note.ts';
@@ -52,7 +53,12 @@ const markName = 'aside.json';
 const recordName = 'why.json';
 const folderPrefix = 'aside-';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
-const movedNames: readonly string[] = [appendNoteName, commitNoteName, changesFolderName];
+const movedNames: readonly string[] = [
+  appendNoteName,
+  commitNoteName,
+  changesFolderName,
+  deltaMarkerName,
+];
 
 /**
  * Writes a marker so that the next call to `finishAside` moves the log and snapshots into an

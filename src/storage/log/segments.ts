@@ -170,6 +170,16 @@ export class Segments {
     }
   }
 
+  /**
+   * Returns the last entry of the segment that contains entry `index`, which is finished if it is
+   * still open. Returns 0 if the segment has been removed.
+   */
+  async endOfSegmentWith(index: Index): Promise<Index> {
+    if (index >= this.#currentFirst) this.finishCurrent();
+    await this.settled();
+    return this.#closedWith(index)?.last ?? (0 as Index);
+  }
+
   #closedWith(index: Index): ClosedSegment | undefined {
     return this.#closed.findLast(({ first, last }) => first <= index && index <= last);
   }

@@ -1,4 +1,4 @@
-import { isPart } from '../../pages/sql-state-format.ts';
+import { isPart, sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type EntryPlace, partAt } from '../log/entry-place.ts';
@@ -42,7 +42,7 @@ export class KeptEntries {
   add(entry: Entry, place: EntryPlace): void {
     const part = this.#pagesStay ? partAt(entry, place) : undefined;
     if (part !== undefined) {
-      this.addWithoutData(released(entry, true, part));
+      this.addWithoutData(released(entry, sqlStateFormat, part));
       return;
     }
     this.entries.push(entry);
@@ -85,7 +85,7 @@ export class KeptEntries {
     // Copy a payload that is kept, so that it does not keep the larger read buffer alive.
     const isWhole = keeps || entry.type === 'change';
     this.older.push(
-      isWhole ? { ...entry, data: Buffer.from(entry.data) } : released(entry, isPart(entry)),
+      isWhole ? { ...entry, data: Buffer.from(entry.data) } : released(entry, sqlStateFormat),
     );
   }
 }

@@ -1,6 +1,7 @@
 import { decodePartHead } from '../../pages/part-in-log.ts';
-import { isPart } from '../../pages/sql-state-format.ts';
+import { sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import { knownFormats } from '../../protocol/report.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry, Index } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
@@ -132,7 +133,7 @@ function headerBytesOf(bytes: Buffer, leftBytes: number): number | undefined {
 function withoutData(entry: Entry, place: EntryPlace): Entry | ReleasedEntry {
   // Copy the payload, so that it does not keep the larger read buffer alive.
   if (entry.type === 'change') return { ...entry, data: Buffer.from(entry.data) };
-  return released(entry, isPart(entry), partAt(entry, place));
+  return released(entry, sqlStateFormat, partAt(entry, place));
 }
 
 function startOf(
@@ -164,10 +165,17 @@ function coveredIn(
   if (entries.some(({ type }) => type === 'change')) return undefined;
   return entries.map(({ index, term }, at): ReadEntry => {
     const sizeBytes = dataBytesAt(header, at);
-    // The payload was not read, so the entry's format is unknown. To be safe, set `isExtension`,
-    // which marks it as an entry that some servers may be unable to decode.
+    // The payload was not read, so the entry's format is unknown. To be safe, assume the newest.
+    // Its weight does not matter, because it is never applied.
     return {
-      entry: { index, term, data: undefined, sizeBytes, isExtension: true },
+      entry: {
+        index,
+        term,
+        data: undefined,
+        sizeBytes,
+        weightBytes: sizeBytes,
+        extension: knownFormats,
+      },
       place: undefined,
     };
   });
@@ -194,7 +202,8 @@ function partIn({
   if (part === undefined) return undefined;
   const dataBytes = dataBytesAt(header, 0);
   if (dataBytes !== part.head.length + decodePartHead(part.head).numbers.length * pageBytes) return;
-  return [{ entry: { ...released(entry, true, part), sizeBytes: dataBytes }, place: undefined }];
+  const sizes = { sizeBytes: dataBytes, weightBytes: dataBytes };
+  return [{ entry: { ...released(entry, sqlStateFormat, part), ...sizes }, place: undefined }];
 }
 
 /** Verifies a batch's data and returns all of its entries. */

@@ -1,6 +1,7 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { isDelta, weightOf } from '../../pages/sql-state-format.ts';
 import type { ArrivingContent, OwnSnapshot } from '../../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
@@ -22,6 +23,12 @@ import { leavingSpace } from './snapshot-space.ts';
  * disk.
  */
 const logShareOfSnapshot = 1 / 2;
+
+/**
+ * Deltas make the log small, but not quick to replay if the checkpoint is lost. A full snapshot is
+ * therefore also due once they have changed this many times its size in pages.
+ */
+const deltaShareOfSnapshot = 4;
 
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
@@ -63,6 +70,10 @@ export class SnapshotKeeper {
   #unarchivedFrom = 0 as Index;
   /** Whether segments are being retained only for the archive. */
   #holdsUnarchived = false;
+  /** The weight of the deltas appended since startup or the last full snapshot. */
+  #deltaBytes = 0;
+  /** The number of `write` calls in progress. */
+  #writes = 0;
   #started = false;
   #stopped = false;
 
@@ -96,6 +107,7 @@ export class SnapshotKeeper {
 
   /** Accounts for entries that are being appended to the log. */
   recordAppend(entries: readonly Entry[]): void {
+    for (const entry of entries) if (isDelta(entry)) this.#deltaBytes += weightOf(entry);
     this.#pace.recordAppend(entries);
     this.#deps.checkpointPace.recordAppend(entries);
   }
@@ -104,7 +116,12 @@ export class SnapshotKeeper {
    * Saves the state as an incremental checkpoint, a full snapshot or both. Resolves to the number
    * of bytes written (see `RaftStore.writeSnapshot`).
    */
-  async write(snapshot: OwnSnapshot): Promise<number> {
+  write(snapshot: OwnSnapshot): Promise<number> {
+    this.#writes++;
+    return this.#write(snapshot).finally(() => this.#writes--);
+  }
+
+  async #write(snapshot: OwnSnapshot): Promise<number> {
     const { checkpoint, checkpointPace, queue } = this.#deps;
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
@@ -222,6 +239,26 @@ export class SnapshotKeeper {
     return 'replacing';
   }
 
+  get isWriting(): boolean {
+    return this.#writes > 0 || this.#whole !== undefined;
+  }
+
+  /**
+   * Returns whether recovery and lagging followers can do without the entries up to `index`. If
+   * not, the next snapshot will be a full one.
+   */
+  requireCover(index: Index): boolean {
+    const isCovered = Math.min(this.#files.oldest?.index ?? 0, this.#neededFrom ?? index) >= index;
+    this.#replacesDamage ||= !isCovered;
+    return isCovered;
+  }
+
+  /** Removes the segments up to entry `index`, for which `requireCover` has returned true. */
+  removeLogUpTo(index: Index): Promise<void> {
+    const { log, queue } = this.#deps;
+    return queue.watch(this.#publishing.run(() => log().removeCovered(index, index, 0)));
+  }
+
   /** Makes snapshots in progress fail at their next chunk. */
   stop(): void {
     this.#stopped = true;
@@ -248,6 +285,7 @@ export class SnapshotKeeper {
     if (newest === undefined || this.#replacesDamage) return true;
     if (newest.index >= meta.index) return false;
     if (await this.#files.isMuchLargerThan(data.sizeBytes)) return true;
+    if (this.#deltaBytes >= data.sizeBytes * deltaShareOfSnapshot) return true;
     const logBytes = await this.#deps.log().bytesAfter(newest.index);
     return logBytes >= data.sizeBytes * logShareOfSnapshot;
   }
@@ -270,6 +308,7 @@ export class SnapshotKeeper {
   }
 
   async #writeWhole({ meta, data }: Snapshot): Promise<void> {
+    this.#deltaBytes = 0;
     await this.#put(meta, data);
     if (!(await this.#files.isReserveLarge())) return;
     // The older snapshot, which is kept as a fallback, is much larger than the new one. Reclaim its

@@ -1,7 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
+import { weightOf } from '../../pages/sql-state-format.ts';
 import type { Entry } from '../../raft/types.ts';
-import { entryBytes } from '../log/segment.ts';
+import { entryHeaderBytes } from '../log/segment.ts';
 
 /**
  * The number of snapshot bytes compressed per event loop turn, which takes a few tenths of a
@@ -52,7 +53,7 @@ export class SnapshotPace {
   /** Accounts for entries that the store is appending to the log. */
   recordAppend(entries: readonly Entry[]): void {
     if (this.#snapshots === 0 || entries.length === 0) return;
-    for (const entry of entries) this.#logBytes += entryBytes(entry);
+    for (const entry of entries) this.#logBytes += entryHeaderBytes + weightOf(entry);
     this.#busyUntil = this.#clock.now() + busyForMs;
   }
 

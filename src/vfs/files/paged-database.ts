@@ -102,6 +102,8 @@ export interface SpeculativeTransaction {
    * The version that this transaction produces. A database's version numbers only ever increase.
    */
   readonly version: number;
+  /** The version that it changes, whose pages stay readable until the transaction commits. */
+  readonly before: Version;
   /** The size of the database after this transaction, in pages. */
   readonly pageCount: number;
   /** True if the transaction made the database smaller. */

@@ -6,11 +6,13 @@ import type {
 } from '../files/paged-database.ts';
 import { claimedPageCount } from '../page-one.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
+import type { Version } from './version.ts';
 
 /** A transaction that refers to its pages in the page store's memory, without copying them. */
 export class CapturedTransaction implements SpeculativeTransaction {
   readonly database: PagedDatabase;
   readonly version: number;
+  readonly before: Version;
   readonly pageCount: number;
   readonly shrinks: boolean;
   /** The numbers of the changed pages. */
@@ -21,12 +23,13 @@ export class CapturedTransaction implements SpeculativeTransaction {
 
   constructor(
     database: PagedDatabase,
-    before: { readonly pageCount: number },
+    before: Version,
     version: { readonly number: number; readonly pageCount: number },
     { numbers, slots }: Pick<CapturedTransaction, 'numbers' | 'slots'>,
   ) {
     this.database = database;
     this.version = version.number;
+    this.before = before;
     this.pageCount = version.pageCount;
     this.shrinks = version.pageCount < before.pageCount;
     this.numbers = numbers;

@@ -19,6 +19,11 @@ export class MergedChanges {
     return [...this.#pages.values()];
   }
 
+  /** Returns the latest contents of a page, or undefined if no transaction has changed it. */
+  page(number: number): Uint8Array | undefined {
+    return this.#pages.get(number)?.content;
+  }
+
   /** The size of the database after all transactions. */
   get pageCount(): number {
     return this.#pageCount;

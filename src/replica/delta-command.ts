@@ -1,0 +1,43 @@
+import { type Allocate, encodeCommand, type Page, pageBytes } from '../protocol/commands.ts';
+import { type ChangedPage, type DeltaCodec, encodeDelta } from '../protocol/page-delta.ts';
+import type { Database } from '../vfs/versions/database.ts';
+import type { Version } from '../vfs/versions/version.ts';
+
+/** An entry with more new pages than this is a bulk load, which compression would slow down. */
+const maxNewPages = 32;
+/** A delta must be this much smaller than its pages to justify reading the bases on every server. */
+const maxShareOfPages = 3 / 4;
+
+/**
+ * Encodes changed pages as a `delta` command. Returns undefined if they should be logged whole.
+ * @param before the version that the preceding log entries produce
+ */
+export function deltaCommand(
+  database: Database,
+  before: Version,
+  pages: readonly Page[],
+  codec: DeltaCodec,
+  allocate: Allocate,
+): Buffer | undefined {
+  // Servers differ in how they represent a database that is new or deleted, so it is no base.
+  if (before.pageCount === 1) return undefined;
+  const changed = pages.map(
+    (page): ChangedPage => ({ ...page, base: residentPage(database, page.number, before) }),
+  );
+  if (changed.filter(({ base }) => base === undefined).length > maxNewPages) return undefined;
+  const groups = encodeDelta(changed, codec);
+  const blockBytes = groups.reduce((sum, { block }) => sum + block.length, 0);
+  if (blockBytes >= pages.length * pageBytes * maxShareOfPages) return undefined;
+  return encodeCommand({ kind: 'delta', name: database.name, time: 0n, groups }, allocate);
+}
+
+/** Returns a page if it is in memory, so that proposing neither waits for the disk nor evicts. */
+function residentPage(
+  database: Database,
+  number: number,
+  version: Version,
+): Uint8Array | undefined {
+  const { memory } = database.store;
+  const slot = database.slotOf(number, version);
+  return slot === 0 || memory.slots.frameOf(slot) === 0 ? undefined : memory.page(slot);
+}
