@@ -86,6 +86,7 @@ function stateOf(root) {
   const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));
   const others = [
     'src/base/row-patch.ts',
+    'src/explain/explanation.ts',
     'src/operations/observe/load-rates.ts',
     'package-lock.json',
     'scripts/console.mjs',

@@ -218,6 +218,7 @@ const frequentFiles = [
   'multi-server/conditions',
   'multi-server/console-data',
   'multi-server/page-deltas',
+  'multi-server/console-statements',
   'multi-server/members',
   'multi-server/prometheus',
   'multi-server/recover',

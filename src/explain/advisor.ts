@@ -16,11 +16,18 @@ interface Trial {
   readonly waste: number;
 }
 
+export interface Advice {
+  /** Empty if no index would replace a scan or a sort. */
+  readonly indexes: readonly Index[];
+  readonly before: PlanCost;
+  readonly after: PlanCost;
+}
+
 /** The weight of a scan, relative to a sort. */
 const SCAN_WEIGHT = 2;
 
-/** Returns the indexes to create, or none if no index would replace a scan or a sort. */
-export function advise(copy: SchemaCopy, sql: string, tables: readonly Candidates[]): Index[] {
+/** Finds the indexes to create, and leaves the copy as it was. */
+export function advise(copy: SchemaCopy, sql: string, tables: readonly Candidates[]): Advice {
   const search = new Search(copy, sql, tables);
   try {
     return search.run();
@@ -48,9 +55,9 @@ class Search {
     this.#start = { indexes: [], cost, waste: SCAN_WEIGHT * cost.scans + cost.sorts };
   }
 
-  run(): Index[] {
+  run(): Advice {
     const start = this.#start;
-    if (start.waste === 0) return [];
+    if (start.waste === 0) return { indexes: [], before: start.cost, after: start.cost };
     // Offer everything at once, because a join may gain nothing until two tables have an index.
     const everything = [...this.#tables].flatMap(([table, { lists, terms }]) =>
       [...terms.map((term) => [term]), ...lists].toReversed().map((terms) => ({ table, terms })),
@@ -61,7 +68,8 @@ class Search {
       const trial = this.#prune(this.#climb(this.#prune(this.#climb(from))));
       if (trial.waste < start.waste && isBetter(trial, best)) best = trial;
     }
-    return [...this.#simplify(best).indexes];
+    const { cost, indexes } = this.#simplify(best);
+    return { indexes, before: start.cost, after: cost };
   }
 
   /** Makes `indexes` the only trial indexes in the copy, without those that SQLite rejects. */

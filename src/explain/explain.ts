@@ -2,10 +2,9 @@ import { DqliteError, Failure, UsageError } from '../base/errors.ts';
 import { mainKeyword, skipExplain } from '../base/sql-kinds.ts';
 import { isSingle } from '../base/sql-statements.ts';
 import type { Engine } from '../sql/engine.ts';
-import { advise } from './advisor.ts';
+import { type Advice, advise } from './advisor.ts';
 import { candidatesOf } from './candidates.ts';
 import type { Explanation, PlanStep, Suggestion } from './explanation.ts';
-import { costOf, type PlanCost } from './plan-cost.ts';
 import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
 import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
 import { folded, type Token, tokensOf } from './tokens.ts';
@@ -42,17 +41,15 @@ export function explain(engine: Engine, schema: Schema, text: string): Explanati
   if (plan.length === 0) return { ...nothing, summary: 'The statement searches no table.' };
   const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
   const allTokens = [...tokens, ...bodies.flatMap((object) => tokensOf(object.sql))];
-  const tables = copy.tablesOf(sql);
-  const candidates = tables.map((table) =>
-    candidatesOf(table, allTokens, (name) => copy.spelled(name)),
-  );
-  const indexes = create(copy, advise(copy, sql, candidates), schema);
-  const existing = tables.flatMap((table) => table.indexes);
-  const cost = costOf(plan, existing);
+  const candidates = copy
+    .tablesOf(sql)
+    .map((table) => candidatesOf(table, allTokens, (name) => copy.spelled(name)));
+  const advice = advise(copy, sql, candidates);
+  const indexes = create(copy, advice.indexes, schema);
   const planWithIndexes = indexes.length === 0 ? null : copy.plan(sql);
-  const isFine = cost.scans + cost.sorts === 0;
+  const isFine = advice.before.scans + advice.before.sorts === 0;
   const notes = isFine ? [] : notesOn(tokens, objects);
-  return { plan, indexes, planWithIndexes, summary: summaryOf(cost, indexes.length), notes };
+  return { plan, indexes, planWithIndexes, summary: summaryOf(advice, indexes.length), notes };
 }
 
 /** Returns the only statement in `text`, without any EXPLAIN before it. */
@@ -94,11 +91,19 @@ function create(copy: SchemaCopy, indexes: readonly Index[], { objects }: Schema
   });
 }
 
-function summaryOf({ scans, sorts }: PlanCost, count: number): string {
-  if (count > 1) return 'Together, these indexes would replace a scan or a sort.';
-  if (count === 1) return 'This index would replace a scan or a sort.';
-  if (scans + sorts === 0) return 'No index is needed: the plan has no full scan and no sort.';
-  return 'No index was found that would improve this plan.';
+function summaryOf({ after, before }: Advice, indexCount: number): string {
+  if (before.scans + before.sorts === 0) {
+    return 'No index is needed: the plan has no full scan and no sort.';
+  }
+  if (indexCount === 0) return 'No index was found that would improve this plan.';
+  const counted = (count: number, what: string): string[] =>
+    count <= 0 ? [] : [count > 1 ? `${Math.ceil(count)} ${what}s` : `a ${what}`];
+  const gains = [
+    ...counted(before.scans - after.scans, 'full scan'),
+    ...counted(before.sorts - after.sorts, 'sort'),
+  ];
+  const subject = indexCount === 1 ? 'This index' : 'Together, these indexes';
+  return `${subject} would replace ${gains.join(' and ')}.`;
 }
 
 /** Lists the ways in which the values of parameters could change the plan. */

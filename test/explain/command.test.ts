@@ -2,11 +2,17 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { dialWithLogin } from '../../packages/client/src/socket.ts';
+import { SqlRunner } from '../../src/cli/sql-runner.ts';
+import { explain } from '../../src/explain/explain.ts';
+import { readSchema } from '../../src/explain/schema.ts';
+import { connectTo } from '../../src/native/endpoints.ts';
+import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, errorLines, program, temporaryDirectory } from '../support/daemon.ts';
 import { TokenSigner } from '../support/tokens.ts';
 import { ask } from '../support/web-client.ts';
-import { shopRows, shopSchema } from './shop.ts';
+import { needyStatements, shopRows, shopSchema } from './shop.ts';
 
 t.setTimeout(600_000);
 
@@ -34,7 +40,7 @@ t.test('the built program prints the plan, and an index that removes the scan', 
   const search = 'SEARCH orders USING INDEX idx_orders_customer_id_created_at (customer_id=?)';
   t.equal(
     (await promisify(execFile)(program, args)).stdout,
-    `Query plan\n├─ SCAN orders\n└─ USE TEMP B-TREE FOR ORDER BY\n\nThis index would replace a scan or a sort.\n\n${index}\n\nQuery plan afterward\n└─ ${search}\n`,
+    `Query plan\n├─ SCAN orders\n└─ USE TEMP B-TREE FOR ORDER BY\n\nThis index would replace a full scan and a sort.\n\n${index}\n\nQuery plan afterward\n└─ ${search}\n`,
   );
   const json = JSON.parse((await command(['explain', 'shop', sql, '--json'])).out);
   t.match(json, { indexes: [{ table: 'orders', sql: index }] });
@@ -46,6 +52,29 @@ t.test('the built program prints the plan, and an index that removes the scan', 
     [search],
   );
   t.match((await command(['explain', 'shop', sql])).out, /No index is needed/);
+});
+
+t.test('every text that `dqlited statements` prints can be explained', async (t) => {
+  // A foreign key forbids the one statement that is left out.
+  await api(
+    '/db/shop',
+    `BEGIN; ${needyStatements.filter((sql) => !sql.startsWith('DELETE FROM customers')).join(';')}; ROLLBACK`,
+  );
+  const { statements } = JSON.parse(
+    (await command(['statements', 'shop', '--json', '--limit', '500'])).out,
+  );
+  const engine = loadEngine('sqlite-wasm')();
+  const runner = new SqlRunner(
+    [server.address],
+    'shop',
+    dialWithLogin(connectTo, { user: '', password: reader }),
+  );
+  t.teardown(() => runner.close());
+  const schema = await readSchema((sql, onRow) => runner.query(sql, onRow, undefined));
+  const advised = statements.filter(
+    ({ sql }: { sql: string }) => explain(engine, schema, sql).indexes.length > 0,
+  );
+  t.ok(advised.length >= 40, `${advised.length} of ${statements.length} get a suggestion`);
 });
 
 t.test('nothing is executed, even for a user who may write', async (t) => {

@@ -19,7 +19,8 @@ export type Load = Answer<'load'>;
 export type Moment = Answer<'history'>[number];
 export type Database = Answer<'databases'>[number] & { readonly mayWrite: boolean };
 export type Session = Answer<'sessions'>[number];
-export type SlowText = Answer<'slowStatements'>[number];
+export type StatementReport = Answer<'statements'>;
+export type StatementRow = StatementReport['statements'][number];
 export type LogEntry = Answer<'log'>[number];
 export type Setting = Answer<'settings'>[number];
 

@@ -36,6 +36,17 @@ export function clock(at: number): string {
   return `${day}${date.toLocaleTimeString([], { hour12: false })}`;
 }
 
+/** Formats a large count in few characters, such as `9,999` or `1.2M`. */
+export function compact(value: number): string {
+  if (value < 100_000) return number(value);
+  return value.toLocaleString('en-US', { notation: 'compact', maximumSignificantDigits: 3 });
+}
+
+/** Capitalizes the first letter of a sentence. */
+export function capital(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1);
+}
+
 /** Formats a count with a singular or plural noun, such as `1 server` or `2 servers`. */
 export function counted(count: number, thing: string): string {
   return `${number(count)} ${thing}${count === 1 ? '' : 's'}`;

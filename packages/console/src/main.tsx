@@ -5,6 +5,7 @@ import './styles/layout.css';
 import './styles/parts.css';
 import './styles/cluster.css';
 import './styles/sql.css';
+import './styles/statements.css';
 import './styles/table.css';
 
 render(<App />, document.body);

@@ -1,4 +1,4 @@
-interface Server {
+export interface Server {
   readonly id: number | string;
   readonly address: string;
 }

@@ -1,3 +1,4 @@
+import { internalHint } from '../../../src/base/sql-hints.ts';
 import { RequestFailed, sendCommand } from './api.ts';
 
 /**
@@ -87,6 +88,18 @@ export async function runSql(
   if (failed >= 0) throw new ScriptStopped(errors[failed]?.message ?? '', failed, wasOpen);
   if (wasOpen) throw new ScriptStopped('COMMIT is missing', undefined, wasOpen);
   return results.filter((result) => result !== null);
+}
+
+/** Like `runSql`, for the console's own queries, which stay out of the statement statistics. */
+export function runInternalSql(
+  database: string,
+  statements: readonly (string | Statement)[],
+  signal?: AbortSignal,
+): Promise<readonly Result[]> {
+  const marked = statements.map((one) =>
+    typeof one === 'string' ? internalHint + one : { ...one, sql: internalHint + one.sql },
+  );
+  return runSql(database, marked, signal);
 }
 
 /** Formats a cell for display. */

@@ -3,7 +3,7 @@ import {
   conditionTable,
 } from '../../../src/operations/observe/condition-table.ts';
 import type { Member } from './api.ts';
-import { counted } from './format.ts';
+import { capital, counted } from './format.ts';
 import type { Live } from './live.ts';
 import { nameOf } from './server-names.ts';
 
@@ -115,9 +115,4 @@ function stateOfMembers({ problem, status }: Live): State {
     short: 'Healthy',
     long: `All servers are up. The cluster can tolerate ${failures}.`,
   };
-}
-
-/** Capitalizes the first letter of a sentence. */
-export function capital(text: string): string {
-  return text.slice(0, 1).toUpperCase() + text.slice(1);
 }

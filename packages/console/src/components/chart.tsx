@@ -1,6 +1,8 @@
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
+import { clock } from '../format.ts';
+import { scaleOf } from '../outliers.ts';
 
 /** One data series in a chart. */
 export interface Line {
@@ -18,6 +20,8 @@ interface ChartProps {
   readonly lines: readonly Line[];
   /** Formats a value for the axis and the legend. */
   readonly print: (value: number) => string;
+  /** Whether a rare spike runs off the top of the chart, instead of flattening the rest. */
+  readonly clipsOutliers?: boolean;
 }
 
 const HEIGHT_PX = 190;
@@ -28,7 +32,13 @@ const HEIGHT_PX = 190;
 const SHOWN_SECONDS = 60;
 
 /** A time-series chart of the last few minutes. */
-export function Chart({ lines, print, times, title }: ChartProps) {
+export function Chart({ clipsOutliers = false, lines, print, times, title }: ChartProps) {
+  const { peak, top } = scaleOf(
+    lines.map(({ values }) => values),
+    clipsOutliers,
+  );
+  const axisTop = useRef(top);
+  axisTop.current = top;
   const place = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | undefined>(undefined);
   const scheme = matchMedia('(prefers-color-scheme: dark)').matches;
@@ -36,7 +46,11 @@ export function Chart({ lines, print, times, title }: ChartProps) {
   useEffect(() => {
     const element = place.current;
     if (element === null) return;
-    const made = new uPlot(optionsOf(lines, print, element), [[]], element);
+    const made = new uPlot(
+      optionsOf(lines, print, () => axisTop.current, element),
+      [[]],
+      element,
+    );
     chart.current = made;
     const resize = new ResizeObserver(() =>
       made.setSize({ width: element.clientWidth, height: HEIGHT_PX }),
@@ -54,7 +68,14 @@ export function Chart({ lines, print, times, title }: ChartProps) {
   return (
     <figure class="chart">
       <figcaption>
-        <h2>{title}</h2>
+        <h2>
+          {title}
+          {peak && (
+            <small>
+              off the scale: {print(peak.value)} at {clock((times[peak.at] ?? 0) * 1000)}
+            </small>
+          )}
+        </h2>
         <ul class="legend">
           {lines.map(({ colour, dashed, label, values }) => {
             const last = values.at(-1);
@@ -75,6 +96,7 @@ export function Chart({ lines, print, times, title }: ChartProps) {
 function optionsOf(
   lines: readonly Line[],
   print: (value: number) => string,
+  top: () => number,
   element: HTMLElement,
 ): uPlot.Options {
   const style = getComputedStyle(element);
@@ -93,7 +115,7 @@ function optionsOf(
     cursor: { y: false, points: { size: 6 }, drag: { x: false, y: false } },
     scales: {
       x: { range: (_, min, max) => [Math.min(min, max - SHOWN_SECONDS), max] },
-      y: { range: (_, __, max) => [0, Math.max(max * 1.1, 1)] },
+      y: { range: () => [0, top()] },
     },
     axes: [
       {

@@ -1,5 +1,6 @@
+import { capital } from '../format.ts';
 import type { Live } from '../live.ts';
-import { capital, titleOf, toneOf } from '../state.ts';
+import { titleOf, toneOf } from '../state.ts';
 
 /** Lists the conditions that need an operator's attention, most urgent first. */
 export function Conditions({ conditions }: Pick<Live, 'conditions'>) {

@@ -1,5 +1,5 @@
-import { useRef, useState } from 'preact/hooks';
 import type { Status } from '../api.ts';
+import { Copyable } from './copyable.tsx';
 import { Dialog } from './dialog.tsx';
 
 interface ConnectProps {
@@ -14,7 +14,12 @@ export function Connect({ database, status, close }: ConnectProps) {
     <Dialog title={`Connect to ${database}`} isWide action={undefined} close={close}>
       <dl class="connect">
         {waysTo(database, status).map(([client, text]) => (
-          <Way key={client} client={client} text={text} />
+          <div key={client}>
+            <dt>{client}</dt>
+            <dd>
+              <Copyable name={client} text={text} />
+            </dd>
+          </div>
         ))}
       </dl>
       {status.tls && (
@@ -48,32 +53,4 @@ function waysTo(database: string, { servers, address, leader, tls }: Status): [s
 
 function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
-function Way({ client, text }: { client: string; text: string }) {
-  const code = useRef<HTMLElement>(null);
-  const [label, setLabel] = useState('Copy');
-  const copy = async (): Promise<void> => {
-    try {
-      await navigator.clipboard.writeText(text);
-      setLabel('Copied');
-    } catch {
-      // The Clipboard API failed or is missing: over plain HTTP, browsers provide it only on
-      // localhost. Fall back to selecting the text and running the legacy copy command.
-      if (code.current) getSelection()?.selectAllChildren(code.current);
-      setLabel(document.execCommand('copy') ? 'Copied' : 'Selected');
-    }
-    setTimeout(() => setLabel('Copy'), 2000);
-  };
-  return (
-    <div>
-      <dt>{client}</dt>
-      <dd>
-        <code ref={code}>{text}</code>
-        <button type="button" class="copy" aria-label={`${label}: ${client}`} onClick={copy}>
-          {label}
-        </button>
-      </dd>
-    </div>
-  );
 }

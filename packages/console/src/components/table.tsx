@@ -9,6 +9,8 @@ export interface Column<Row> {
   readonly minor?: boolean;
   /** Whether the column holds buttons, which phones show below the other cells. */
   readonly isAction?: boolean;
+  /** Set if a click on the title sorts the rows by this column, largest first. */
+  readonly sorting?: { readonly isActive: boolean; readonly activate: () => void };
   readonly cell: (row: Row) => ComponentChildren;
 }
 
@@ -33,8 +35,20 @@ export function Table<Row>({ columns, empty, keyOf, label, rows }: TableProps<Ro
         <thead>
           <tr>
             {columns.map((column) => (
-              <th key={column.title} scope="col" class={classOf(column)}>
-                {column.title}
+              <th
+                key={column.title}
+                scope="col"
+                class={classOf(column)}
+                aria-sort={column.sorting?.isActive ? 'descending' : undefined}
+              >
+                {column.sorting ? (
+                  <button type="button" class="plain" onClick={column.sorting.activate}>
+                    {column.title}
+                    {column.sorting.isActive && <span aria-hidden="true"> ↓</span>}
+                  </button>
+                ) : (
+                  column.title
+                )}
               </th>
             ))}
           </tr>

@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
-import { RequestFailed, type Session, type SlowText, sendCommand } from '../api.ts';
+import { RequestFailed, type Session, sendCommand } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
-import { clock, counted, number, time } from '../format.ts';
+import { counted, time } from '../format.ts';
 import { usePolled } from '../live.ts';
-import { runSql, textOf } from '../sql.ts';
+import { Statements } from '../statements/statements.tsx';
 import type { PageProps } from './page-props.ts';
 
 /** The confirmation prompts for killing a client's work. */
@@ -27,12 +27,12 @@ const questions = {
   },
 } as const;
 
-/** Shows what clients are currently doing, and which statements were slow. */
-export function Activity({ viewer }: PageProps) {
+/** Shows what clients are currently doing, and which statements have cost the most. */
+export function Activity({ live, viewer }: PageProps) {
   return (
     <>
       <Sessions mayEnd={viewer.mayChange} />
-      <SlowStatements />
+      <Statements status={live.status} />
     </>
   );
 }
@@ -118,62 +118,4 @@ function stateOf({ doing, holdsWriteLock, waitsFor }: Session): string {
   const runs = awaited === undefined || awaited === 'an SQL thread';
   const state = runs ? 'running' : `waiting for ${awaited}`;
   return holdsWriteLock ? `${state}; holds the write lock` : state;
-}
-
-function SlowStatements() {
-  const { problem, value = [] } = usePolled<SlowText[]>('/api/slow-statements', 3000);
-  return (
-    <section class="panel">
-      <h1>Slow statements</h1>
-      {problem && <Notice tone="bad">{problem}</Notice>}
-      <Table
-        label="Slow statements"
-        rows={value}
-        keyOf={({ database, sql }) => `${database} ${sql}`}
-        empty="No statement has exceeded the slow-statement threshold."
-        columns={[
-          { title: 'Total time', isNumber: true, cell: ({ totalMs }) => time(totalMs) },
-          { title: 'Count', isNumber: true, minor: true, cell: ({ count }) => number(count) },
-          {
-            title: 'Longest',
-            isNumber: true,
-            minor: true,
-            cell: ({ longestMs }) => time(longestMs),
-          },
-          {
-            title: 'Database',
-            minor: true,
-            cell: ({ database }) => <span class="long-name">{database}</span>,
-          },
-          { title: 'Statement', cell: (text) => <Explained text={text} /> },
-          { title: 'Last seen', minor: true, cell: ({ lastAt }) => clock(lastAt) },
-        ]}
-      />
-    </section>
-  );
-}
-
-/** An expandable statement that reveals its query plan. */
-function Explained({ text: { database, last, sql } }: { text: SlowText }) {
-  const [plan, setPlan] = useState<string>();
-  const explain = (): void => {
-    if (plan !== undefined) return;
-    runSql(database, [`EXPLAIN QUERY PLAN ${sql}`]).then(
-      ([result]) =>
-        setPlan(
-          result?.rows.map(([, , , detail]) => detail && textOf(detail)).join('\n') || 'no plan',
-        ),
-      (error: Error) => setPlan(error.message),
-    );
-  };
-  const waits = `Last run: ${time(last.waitingMs)} waiting, ${time(last.committingMs)} replicating.`;
-  return (
-    <details onToggle={explain}>
-      <summary>
-        <code class="text">{sql}</code>
-      </summary>
-      <p>{waits}</p>
-      <pre>{plan ?? '…'}</pre>
-    </details>
-  );
 }

@@ -6,7 +6,7 @@ import { ImportDatabase, managedPath } from '../components/database-dialogs.tsx'
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, counted, number } from '../format.ts';
-import { quoted, runSql, ScriptStopped, textOf } from '../sql.ts';
+import { quoted, runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface DatabasePageProps {
   readonly database: string;
@@ -142,7 +142,7 @@ async function readTables(
   const list = `SELECT s.name, l.type, s.sql
     FROM pragma_table_list AS l JOIN sqlite_schema AS s ON s.name = l.name AND s.type IN ('table', 'view')
     WHERE l.schema = 'main' AND s.name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY s.name`;
-  const [result] = await runSql(database, [list], signal);
+  const [result] = await runInternalSql(database, [list], signal);
   const rows = (result?.rows ?? []).map((row) => row.map(textOf));
   const virtualTables = rows.flatMap(([name = '', kind]) => (kind === 'virtual' ? [name] : []));
   let tables = rows.map(([name = '', kind = '', sql = '']): TableInfo => {
@@ -164,7 +164,11 @@ async function readTables(
 
 async function countOf(database: string, table: string, signal: AbortSignal): Promise<string> {
   try {
-    const [result] = await runSql(database, [`SELECT count(*) FROM ${quoted(table)}`], signal);
+    const [result] = await runInternalSql(
+      database,
+      [`SELECT count(*) FROM ${quoted(table)}`],
+      signal,
+    );
     return number(Number(result?.rows[0]?.map(textOf)));
   } catch (error) {
     // Counting the rows of a view fails if its tables have been dropped. Show a dash here; the

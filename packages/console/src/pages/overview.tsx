@@ -1,9 +1,10 @@
-import type { LogEntry } from '../api.ts';
+import type { LogEntry, Status } from '../api.ts';
 import { Chart } from '../components/chart.tsx';
 import { ClusterPicture } from '../components/cluster-picture.tsx';
 import { Conditions } from '../components/conditions.tsx';
 import { Figure } from '../components/figure.tsx';
-import { bytes, clock, details, number, time } from '../format.ts';
+import { sentenceOf } from '../events.ts';
+import { bytes, clock, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { stateOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
@@ -55,6 +56,7 @@ export function Overview({ live }: PageProps) {
           title="Request latency"
           times={times}
           print={time}
+          clipsOutliers
           lines={[
             {
               label: 'reads, p99',
@@ -89,7 +91,7 @@ export function Overview({ live }: PageProps) {
       </section>
       <section class="panel">
         <h2>Recent events</h2>
-        <Events />
+        <Events servers={status.servers} />
       </section>
     </div>
   );
@@ -127,7 +129,7 @@ const SHOWN = 7;
 /** Log messages to omit, because the cluster diagram or another page presents them better. */
 const elsewhere: ReadonlySet<string> = new Set(['slow statement', 'members changed']);
 
-function Events() {
+function Events({ servers }: Pick<Status, 'servers'>) {
   const { problem, value = [] } = usePolled<LogEntry[]>('/api/log', 3000);
   if (problem) return <p class="quiet">{problem}</p>;
   const events = value.filter(({ message }) => !elsewhere.has(message)).slice(0, SHOWN);
@@ -136,9 +138,9 @@ function Events() {
     <>
       <ol class="events">
         {events.map(({ at, fields, level, message }) => (
-          <li key={`${at}${message}${fields}`} class={level} title={details(fields)}>
-            <time dateTime={new Date(at).toISOString()}>{clock(at)}</time> {message}{' '}
-            <span class="quiet">{details(fields)}</span>
+          <li key={`${at}${message}${fields}`} class={level}>
+            <time dateTime={new Date(at).toISOString()}>{clock(at)}</time>
+            <span>{sentenceOf({ fields, message }, servers)}</span>
           </li>
         ))}
       </ol>

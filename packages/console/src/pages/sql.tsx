@@ -7,7 +7,7 @@ import { Editor } from '../components/editor.tsx';
 import { Notice } from '../components/notice.tsx';
 import { ResultTable } from '../components/result-table.tsx';
 import { time } from '../format.ts';
-import { quoted, type Result, runSql, ScriptStopped, textOf } from '../sql.ts';
+import { quoted, type Result, runInternalSql, runSql, ScriptStopped, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
 interface Statement {
@@ -191,7 +191,7 @@ function useSchema(database: string): [SQLNamespace, () => void] {
   const read = (): void => {
     const columns =
       "SELECT s.name, c.name FROM sqlite_schema s JOIN pragma_table_info(s.name) c WHERE s.type IN ('table', 'view')";
-    runSql(database, [columns]).then(
+    runInternalSql(database, [columns]).then(
       ([result]) => {
         const tables: Record<string, string[]> = {};
         for (const [table, column] of result?.rows ?? []) {

@@ -1,5 +1,5 @@
 import { RequestFailed } from '../api.ts';
-import { quoted, type Result, runSql, textOf } from '../sql.ts';
+import { quoted, type Result, runInternalSql, textOf } from '../sql.ts';
 import { type Affinity, affinityOf } from './conversion.ts';
 
 export interface Column {
@@ -67,7 +67,7 @@ export async function describe(
     'SELECT type, name, sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL',
   ];
   const args = [{ type: 'text', value: table }] as const;
-  const results = await runSql(
+  const results = await runInternalSql(
     database,
     queries.map((sql) => ({ sql, args })),
     signal,

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Status } from '../api.ts';
-import { runSql, ScriptStopped, textOf } from '../sql.ts';
+import { runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 import type { Shown } from './live-rows.ts';
 import { countLimit, countQueryOf } from './view.ts';
 
@@ -39,7 +39,7 @@ export function useRowCount(
       const startedAt = performance.now();
       const wanted = version.current;
       if (wanted !== countedVersion && !document.hidden) {
-        const count = await runSql(database, [query], left.signal).then(
+        const count = await runInternalSql(database, [query], left.signal).then(
           ([result]) => {
             countedVersion = wanted;
             return Number(result?.rows[0]?.map(textOf));
