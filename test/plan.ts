@@ -164,6 +164,7 @@ const nightlyFiles = [
   'interop/jdbc',
   'interop/reserved-ids',
   'interop/own-sqlite',
+  'interop/compiled-drivers',
   'interop/django-example',
   'mixed/migration',
   'mixed/tls',
@@ -296,8 +297,8 @@ const filesThatDependOnNode = [
   'run/',
 ];
 
-/** Files in those directories that test other tests, for which one release of Node.js is enough. */
-const filesThatTestTests = ['run/planted-bugs'];
+/** Files in those directories that test other tests or other runtimes, so one release is enough. */
+const filesForOneNode = ['run/planted-bugs', 'run/hooks', 'run/mistakes', 'run/preload'];
 
 /** Files that run in real time instead of on the test clock. */
 const filesOnRealClock = ['serializability/real-clock'];
@@ -355,7 +356,7 @@ export const plannedPaths = [
   ...filesExtendedNightly,
   ...Object.keys(longestNightlyFiles),
   ...filesThatDependOnNode,
-  ...filesThatTestTests,
+  ...filesForOneNode,
   ...filesOnRealClock,
   ...sharedFolders,
   ...filesWithOwnProcess,
@@ -439,7 +440,7 @@ export function nightlyShare(files: readonly string[], commit: string): string[]
 
 /** Whether CI runs the file on both the oldest supported Node.js and the one that we ship. */
 export function dependsOnNode(file: string): boolean {
-  return isIn(filesThatDependOnNode, file) && !isIn(filesThatTestTests, file);
+  return isIn(filesThatDependOnNode, file) && !isIn(filesForOneNode, file);
 }
 
 /** Whether the file runs in real time instead of on the test clock. */

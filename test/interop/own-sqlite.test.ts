@@ -4,7 +4,6 @@ import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { blocksOf } from '../docs/page.ts';
 import { required } from '../run/application.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
@@ -17,6 +16,7 @@ t.setTimeout(3600_000);
 const folder = join(import.meta.dirname, 'own-sqlite');
 const python = required(pythonProgram('own-sqlite'));
 const packages = required(nodePackages(join(import.meta.dirname, 'better-sqlite3')));
+const drivers = required(nodePackages(join(import.meta.dirname, 'node-drivers')));
 const servers = ['--servers', (await TestCluster.of(t, 3)).addresses.join()];
 
 const execute = (cwd: string, [command, ...args]: string[]) =>
@@ -41,27 +41,41 @@ const notesInNode = `
   db.prepare('INSERT INTO notes VALUES (?)').run('kept');
   db.exec('BEGIN; DELETE FROM notes; ROLLBACK');
   process.stdout.write(db.prepare('SELECT text FROM notes').get().text);`;
-const [better, builtIn] = blocksOf('docs/run.md', 'Node.js', 'js').map((opening) => [
-  '--input-type=module',
-  `--eval=${opening}${notesInNode}`,
-]);
-const [railsBoot] = blocksOf('docs/run.md', 'Rails', 'ruby');
+const script = (opening: string) =>
+  `--eval=${opening}; const db = new Database('app.db');${notesInNode}`;
+const inNode = (opening: string) => ['--input-type=module', script(opening)];
+// The first connection must already find the mapped file.
+const notesInSqlite3 = `
+  const db = new (require('./drivers/node_modules/sqlite3').Database)('app.db');
+  db.exec("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')", () =>
+    db.get('SELECT text FROM notes', (_, { text }) => process.stdout.write(text)));`;
+const notesInPysqlite3 = `
+import pysqlite3
+db = pysqlite3.connect('app.db')
+db.executescript("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')")
+print(*db.execute('SELECT text FROM notes').fetchone(), end='')`;
+const withoutPreload = ['env', '-u', 'LD_PRELOAD'];
 
 const applications = {
   'active-record': ['ruby', join(folder, 'notes.rb')],
-  'active-record-without-preload': [
-    ...['env', '-u', 'LD_PRELOAD', 'ruby', '-e', railsBoot, '-e', 'load ARGV[0]'],
-    join(folder, 'notes.rb'),
-  ],
+  'active-record-without-preload': [...withoutPreload, 'ruby', join(folder, 'notes.rb')],
   pdo: ['php', join(folder, 'notes.php')],
-  'better-sqlite3': [process.execPath, ...better],
-  'node-sqlite': [required(shippedNode()), ...builtIn],
+  'better-sqlite3': [process.execPath, ...inNode("import Database from 'better-sqlite3'")],
+  'node-sqlite': [
+    required(shippedNode()),
+    ...inNode("import { DatabaseSync as Database } from 'node:sqlite'"),
+  ],
+  sqlite3: [process.execPath, '--eval', notesInSqlite3],
+  'sqlite3-without-preload': [...withoutPreload, process.execPath, '--eval', notesInSqlite3],
+  bun: ['drivers/node_modules/.bin/bun', script("import { Database } from 'bun:sqlite'")],
+  pysqlite3: [python, '-c', notesInPysqlite3],
 };
 
 for (const [name, command] of Object.entries(applications)) {
   t.test(`${name} migrates, writes and reads`, async (t) => {
     const cwd = await temporaryDirectory(t);
     symlinkSync(join(packages, 'node_modules'), join(cwd, 'node_modules'));
+    symlinkSync(drivers, join(cwd, 'drivers'));
     t.equal((await execute(cwd, [...mapping([`app.db=${name}`]), ...command])).stdout, 'kept');
     t.strictSame(await query(name, 'SELECT text FROM notes'), ['kept']);
   });

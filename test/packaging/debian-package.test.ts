@@ -45,6 +45,15 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     t.equal(await run(`dqlited sql app "${query}" --format csv`), 'n\n1000000');
   });
 
+  await t.test('runs a program through its startup hook', async (t) => {
+    const open = "new (require('node:sqlite').DatabaseSync)('/tmp/app.db')";
+    const script = `${open}.prepare('SELECT text FROM notes').get().text`;
+    t.equal(
+      await run(`dqlited run --map /tmp/app.db=app -- /usr/lib/dqlited/node -p "${script}"`),
+      'kept',
+    );
+  });
+
   await t.test('has a manual page and completions', async (t) => {
     t.match(await run('zcat /usr/share/man/man1/dqlited.1.gz'), '.SS cluster list [options]');
     t.match(await run('bash -n /usr/share/bash-completion/completions/dqlited; echo $?'), '0');

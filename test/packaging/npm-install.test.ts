@@ -74,6 +74,15 @@ t.test('the tarball, globally', slow, async (t) => {
   const prefix = folder('tarball-global');
   await install(t, base, ['--global', '--prefix', prefix, tarball('dqlited')], withoutCargo);
   t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
+  const { address } = await daemonFor(t);
+  const launcher = [join(prefix, 'bin/dqlited'), 'run', '-s', address, '--map=app.db=app', '--'];
+  const script = "new sqlite.DatabaseSync('app.db').prepare('PRAGMA page_size').get().page_size";
+  const program = [shippedNode().command, '-p', `const sqlite = require('node:sqlite'); ${script}`];
+  t.equal(
+    (await run(prefix, [...launcher, ...program])).stdout,
+    '4096\n',
+    'the hooks are included',
+  );
 });
 
 t.test('the tarball as a dependency of the guest book', slow, async (t) => {
