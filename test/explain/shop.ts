@@ -118,6 +118,8 @@ SELECT * FROM orders WHERE id > 1990 ORDER BY id LIMIT 20
 SELECT * FROM orders ORDER BY id DESC LIMIT 20
 SELECT * FROM reviews ORDER BY created_at DESC LIMIT 20
 SELECT * FROM reviews WHERE product_id = 7
+SELECT * FROM reviews WHERE product_id IN (1, 2, 3) AND body IS NULL ORDER BY rating
+SELECT * FROM reviews WHERE created_at > 1990 AND body IS NULL ORDER BY rating
 SELECT * FROM reviews WHERE product_id = 7 ORDER BY id DESC
 SELECT * FROM order_items WHERE order_id = 7 ORDER BY product_id
 SELECT product_id, count(*) FROM reviews GROUP BY product_id
