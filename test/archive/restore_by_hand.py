@@ -30,18 +30,78 @@ def text(data, at):
     return data[at:end].decode(), at + (end - at + 8) // 8 * 8
 
 
+def unpack_block(block, dictionary):
+    out, at = bytearray(dictionary), 0
+
+    def length(value):
+        nonlocal at
+        more = 255 if value == 15 else 0
+        while more == 255:
+            more, at = block[at], at + 1
+            value += more
+        return value
+
+    while True:
+        token, at = block[at], at + 1
+        literals = length(token >> 4)
+        out += block[at : at + literals]
+        at += literals
+        if at == len(block):
+            return bytes(out[len(dictionary) :])
+        (distance,), at = struct.unpack_from("<H", block, at), at + 2
+        for _ in range(length(token & 15) + 4):
+            out.append(out[-distance])
+
+
+def crc_of_byte(value):
+    value <<= 24
+    for _ in range(8):
+        value = (value << 1 ^ (0x04C11DB7 if value >> 31 else 0)) & 0xFFFFFFFF
+    return value
+
+
+CRC_TABLE = [crc_of_byte(byte) for byte in range(256)]
+
+
+def crc(data):
+    value = 0
+    for byte in data:
+        value = (value << 8 & 0xFFFFFFFF) ^ CRC_TABLE[value >> 24 ^ byte]
+    return value
+
+
+def expand(pages, command, at):
+    """Returns the pages of a delta."""
+    (_, groups), at = struct.unpack_from("<II", command, at), at + 8
+    result = {}
+    for _ in range(groups):
+        count, size, checksum = struct.unpack_from("<HHI", command, at)
+        words = struct.unpack_from(f"<{count}I", command, at + 8)
+        numbers = [word & 0x7FFFFFFF for word in words]
+        at += 8 + 4 * count
+        bases = (pages.get(word & 0x7FFFFFFF, bytes(PAGE)) for word in words if word >> 31)
+        content = unpack_block(command[at : at + size], b"".join(bases))
+        assert crc(struct.pack(f"<{count}I", *numbers) + content) == checksum
+        result.update({number: content[i * PAGE : (i + 1) * PAGE] for i, number in enumerate(numbers)})
+        at += size
+    return result
+
+
 parts = {}
 
 
 def apply(pages, command):
     """Applies the data of a log entry. Returns False when it is too late."""
-    if command[1] not in (2, 5):
+    if command[1] not in (2, 5, 6):
         return True
     name, at = text(command, 8)
     (time,) = struct.unpack_from("<Q", command, at)
     if time >= moment:
         return False
     if name != database:
+        return True
+    if command[1] == 6:
+        pages.update(expand(pages, command, at + 8))
         return True
     (count,) = struct.unpack_from("<I", command, at + 16)
     numbers = struct.unpack_from(f"<{count}Q", command, at + 24)
