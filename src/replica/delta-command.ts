@@ -31,7 +31,7 @@ export function deltaCommand(
   return encodeCommand({ kind: 'delta', name: database.name, time: 0n, groups }, allocate);
 }
 
-/** Returns a page if it is in memory, so that proposing neither waits for the disk nor evicts. */
+/** Returns a page if it is intact and in memory. Proposing must not wait for the disk, or evict. */
 function residentPage(
   database: Database,
   number: number,
@@ -39,5 +39,7 @@ function residentPage(
 ): Uint8Array | undefined {
   const { memory } = database.store;
   const slot = database.slotOf(number, version);
-  return slot === 0 || memory.slots.frameOf(slot) === 0 ? undefined : memory.page(slot);
+  if (slot === 0 || memory.slots.frameOf(slot) === 0) return undefined;
+  const page = memory.page(slot);
+  return memory.checksums?.isIntact(slot, page) === false ? undefined : page;
 }

@@ -76,6 +76,7 @@ export function createPageStore(
       ...logChecks(checksum),
       failed: (cause) => void logIsDamaged(directory, cause).then(fatal),
     },
+    pageChecksum: config.pageDeltas === 'on' ? checksum : undefined,
     onGivenBack: garbage && ((slab) => garbage.add(slab)),
   });
 }

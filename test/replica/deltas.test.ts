@@ -1,6 +1,7 @@
 import t from 'tap';
 import { decodeCommand, pageBytes } from '../../src/protocol/commands.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
+import { crc } from '../../src/storage/disk/crc.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
@@ -8,7 +9,7 @@ import { FakeConsensus } from '../support/fake-consensus.ts';
 
 class Server {
   readonly consensus = new FakeConsensus();
-  readonly store = new PageStore();
+  readonly store = new PageStore({}, { pageChecksum: crc });
   readonly machine: SqlStateMachine;
 
   constructor(leads: boolean) {
@@ -102,6 +103,19 @@ t.test('a delta that is replayed twice stops the server, and changes nothing', (
   t.match(follower.machine.stopped, 'log entry 3 cannot be applied: the delta does not match');
   t.equal(follower.machine.mismatchIndex, 3);
   t.equal(follower.machine.appliedIndex, 2);
+  t.ok(follower.image.equals(leader.image));
+  t.end();
+});
+
+t.test('a page that is corrupted in the memory of the leader is no base', (t) => {
+  const [leader, follower] = [new Server(true), new Server(false)];
+  leader.write([2], 2);
+  leader.database.page(2, leader.database.head)[1000] ^= 1;
+  leader.write([2], 2);
+  leader.consensus.commit();
+  follower.apply(leader.consensus.proposed);
+  t.equal(leader.kinds, 'frames delta');
+  t.equal(follower.machine.stopped, undefined);
   t.ok(follower.image.equals(leader.image));
   t.end();
 });

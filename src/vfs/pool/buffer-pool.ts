@@ -7,6 +7,7 @@ import { noSource } from '../backing/slot-table.ts';
 import { type Spill, type SpillFile, TransactionSource } from '../backing/transaction-source.ts';
 import { Eviction } from './eviction.ts';
 import { Frames, frameAt, framesPerSlab, type OnGivenBack, placeOf, slabOf } from './frames.ts';
+import { PageChecksums } from './page-checksums.ts';
 import { PageMemory } from './page-memory.ts';
 import type { WrittenPlaces } from './transaction-buffer.ts';
 
@@ -25,6 +26,8 @@ export interface BufferPoolDependencies {
    */
   readonly logAccess?: LogAccess;
   readonly onGivenBack?: OnGivenBack | undefined;
+  /** The checkpoint's checksum. If given, the pool keeps `PageChecksums`. */
+  readonly pageChecksum?: ((page: Uint8Array) => number) | undefined;
 }
 
 /** The transfer of an SQL thread's slabs (blocks of page memory) to the buffer pool. */
@@ -56,11 +59,13 @@ export class BufferPool extends PageMemory {
   readonly deps: BufferPoolDependencies;
   readonly sources = new PageSources(this.slots);
   readonly eviction = new Eviction(this.frames, this.slots);
+  readonly checksums: PageChecksums | undefined;
   #checkpoint: CheckpointSource | undefined;
 
   constructor(deps: BufferPoolDependencies = {}) {
     super(new Frames(deps.onGivenBack));
     this.deps = deps;
+    this.checksums = deps.pageChecksum && new PageChecksums(this.slots, deps.pageChecksum);
   }
 
   /** The number of slots in use. */

@@ -47,7 +47,10 @@ export class VersionDraft {
 
   /** Sets the contents of a page, taking ownership of the slot. Each page may be set only once. */
   put(page: number, slot: number): void {
-    this.#store.memory.slots.setBirth(slot, this.number);
+    const { memory } = this.#store;
+    memory.slots.setBirth(slot, this.number);
+    if (memory.slots.frameOf(slot) === 0) memory.checksums?.forget(slot, 1);
+    else memory.checksums?.record(slot, memory.page(slot));
     this.tree.growTo(page);
     this.tree.put(page, slot);
     this.numbers.push(page);
@@ -59,6 +62,7 @@ export class VersionDraft {
   putEach(page: number, slot: number, count: number): void {
     const last = page + count - 1;
     this.#store.memory.slots.setBirths(slot, count, this.number);
+    this.#store.memory.checksums?.forget(slot, count);
     this.tree.growTo(last);
     this.tree.putEach(page, slot, count);
     for (let at = 0; at < count; at++) {
@@ -74,6 +78,7 @@ export class VersionDraft {
   putRow(page: number, slot: number, count: number): void {
     const { memory } = this.#store;
     memory.slots.setBirths(slot, count, this.number);
+    memory.checksums?.forget(slot, count);
     this.#highest = Math.max(this.#highest, page + count - 1);
     this.tree.growTo(this.#highest);
     this.tree.putRow(page, slot, count);
