@@ -43,7 +43,8 @@ async function write(servers: readonly string[], sql: string, times = 1): Promis
 async function rowsOn(t: Test, address: string): Promise<string | undefined> {
   const file = join(await temporaryDirectory(t), 'app.db');
   const { code } = await dqlited(['dump', '--from', address, 'app', file]);
-  return code === 0 ? rowsIn(file) : undefined;
+  // A follower may not have both tables yet.
+  return code === 0 ? rowsIn(file).catch(() => undefined) : undefined;
 }
 
 async function rowsIn(file: string): Promise<string> {
