@@ -85,6 +85,11 @@ t.test('under load and with an archive, a cluster goes to page deltas and back',
     () => `a server of ${old.version} joins, and follows`,
   );
 
+  await cluster.members.remove(BigInt(joiner.id));
+  await joiner.process.stop();
+  cluster.nodes.pop();
+  await cluster.untilRoles({ voter: 3 });
+
   t.match(await check(old.version), { safe: false, reason: /--page-deltas off/ });
   await moveTo(old.version, older, []);
   t.strictSame(withDeltas(), []);

@@ -44,7 +44,11 @@ export function nextRestart(overview: ClusterOverview, to?: string): NextRestart
     }
     const storing = members.find(({ deltas }) => deltas?.areStored);
     if (storing !== undefined) {
-      const reason = `${storing.address} still stores page deltas, and removes them once its data directory and the archive, if any, have new snapshots: check again in a moment`;
+      const old = members.find(({ answers, deltas }) => answers && deltas === undefined);
+      const hint =
+        old &&
+        `. If ${old.address} writes the archive, stop it until then, because its release cannot add a snapshot on request`;
+      const reason = `${storing.address} still stores page deltas, and removes them once its data directory and the archive, if any, have new snapshots: check again in a moment${hint ?? ''}`;
       return { safe: false, next: { id: next.id, address: next.address }, reason };
     }
   }
