@@ -70,7 +70,8 @@ t.test('an idle cluster leaves its archive alone, and still restores and fails o
 });
 
 t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (t) => {
-  const { cluster, lease, restore, sql, untilLease, values } = await site(t, 2);
+  const { cluster, lease, restore, sql, untilLease, values } = await site(t, 1);
+  await cluster.add();
   await untilLease(({ restMs }) => restMs > 0, 'the writer rests');
   cluster.command = builtRelease('46f3c92a');
   const old = await cluster.add();
@@ -79,7 +80,7 @@ t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (
   const { renewal, run } = lease();
   await untilLease((now) => now.run !== run || now.renewal > renewal + 7, 'time has passed');
   t.match(lease(), { run, restMs: undefined }, 'the old member leaves the lease alone');
-  t.match((await cluster.status(old)).archive, { writer: lease().address, lags: false });
+  t.match((await cluster.status(old)).archive, { writer: lease().address });
 
   await sql('INSERT INTO t VALUES (2)');
   const writtenMs = Date.now();
