@@ -1,4 +1,8 @@
 import t from 'tap';
+import { explain } from '../../src/explain/explain.ts';
+import { readSchema } from '../../src/explain/schema.ts';
+import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { needyStatements, servedStatements, shopSchema } from '../explain/shop.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 
@@ -129,6 +133,34 @@ t.test('native SQLite compiles every normalized query', (t) => {
   for (const [, sql] of queries) t.match(sqlite(':memory:', schema, `EXPLAIN ${sql}`), /Halt/, sql);
   t.end();
 });
+
+t.test(
+  "explain gives the same advice for an application's statements once they are normalized",
+  async (t) => {
+    const harness = new Harness({ moving: 'none' });
+    const client = await harness.open();
+    const { shared } = harness.gateway;
+    t.match(await client.exec(shopSchema), /^result/);
+    const copy = await readSchema(async (sql, onRow) => {
+      for (const row of JSON.parse(sqlite(':memory:', shopSchema, '.mode json', sql))) {
+        onRow(Object.values(row).map((value) => ({ type: 'text', value: String(value) })));
+      }
+    });
+    const engine = loadEngine('sqlite-wasm')();
+    // A plan can depend on a JSON path, a LIKE pattern, a partial index's condition or a row count.
+    const dependsOnValue = /->>|LIKE|done = |VALUES/;
+    for (const sent of [...needyStatements, ...servedStatements]) {
+      shared.resetStatements(undefined);
+      await client.query(sent);
+      const [{ sql = '' } = {}] = shared.statementsOf(undefined);
+      const [original, normalized] = [sent, sql].map((text) => {
+        const { indexes, plan } = explain(engine, copy, text);
+        return { indexes, plan };
+      });
+      if (!dependsOnValue.test(sql)) t.strictSame(normalized, original, sql);
+    }
+  },
+);
 
 t.test('case and spacing do not make a new statement, but names do', async (t) => {
   const harness = new Harness({ moving: 'none' });
