@@ -27,8 +27,8 @@ interface Table {
  */
 const newerTables = `SELECT 'main', name FROM main.sqlite_master AS t
   WHERE type = 'table' AND rootpage > 0 AND name <> 'sqlite_sequence'
-    AND rowid > (SELECT rowid FROM main.sqlite_master WHERE type = 'table' AND name = ?)
-    AND (EXISTS (SELECT 1 FROM pragma_table_info(t.name, 'main') WHERE pk > 0)
+    AND rowid > (SELECT rowid FROM main.sqlite_master WHERE type = 'table' AND name = ?1)
+    AND (?2 = 'any' OR EXISTS (SELECT 1 FROM pragma_table_info(t.name, 'main') WHERE pk > 0)
       OR EXISTS (SELECT 1 FROM pragma_index_list(t.name, 'main') WHERE "unique"))
   ORDER BY rowid DESC`;
 const temporaryTables =
@@ -37,14 +37,16 @@ const temporaryTables =
 /**
  * Returns the name of a newer or temporary table that is a copy of table `name`.
  * @param keys the foreign keys that refer to that table
+ * @param kind whether a table of the main database needs a key to count as a copy
  */
 export function findCopy(
   connection: CoreConnection,
   name: string,
   keys: readonly ForeignKey[],
+  kind: 'keyed' | 'any' = 'keyed',
 ): string | undefined {
   const original = describe(connection, 'main', name, keys[0]?.to ?? []);
-  const candidates = runOwn(connection, newerTables, name);
+  const candidates = runOwn(connection, newerTables, name, kind);
   if (connection.hasTemporary) candidates.push(...runOwn(connection, temporaryTables));
   for (const [age, [schema, candidate]] of candidates.entries()) {
     const table = describe(connection, String(schema), String(candidate), original.key);

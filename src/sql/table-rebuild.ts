@@ -90,17 +90,17 @@ function planDrop(
   if (table === undefined) return {};
   const keys = foreignKeys(connection, table);
   if (keys.length === 0) return {};
-  if (keepsChildRows || scratchPrefixes.some((prefix) => findTable(connection, prefix + table)))
+  if (scratchPrefixes.some((prefix) => findTable(connection, prefix + table)))
     return { rebuilds: table };
+  if (keepsChildRows) return planRememberedDrop(connection, table, keys, inTransaction);
   if (keys.every(({ child }) => child === table)) return {};
   // A program that has turned foreign keys on itself does not assume that they are off.
   const isExplicit = connection.settings.some((one) => pragmaOf(one)?.name === 'foreign_keys');
   const copy = isExplicit ? undefined : findCopy(connection, table, keys);
   if (copy === undefined || expectsCascade(connection, table, copy))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
-  const children = keys.filter(({ child }) => child !== table);
-  const references = referencesByChild(connection, children);
-  const [affected] = [...references].find(([, count]) => count > 0) ?? [];
+  const references = referencesByChild(connection, withoutOwn(keys));
+  const affected = firstReferrer(references);
   if (affected === undefined) return { rebuilds: table };
   const ambiguous = foreignKeyError(
     `${table} has the copy ${copy}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
@@ -119,6 +119,45 @@ function planDrop(
     if (mayRestore) checkNoRowsAdded(connection, table, references);
   };
   return { rebuilds: table, check };
+}
+
+/**
+ * Plans a drop for a client that has turned foreign keys off on another connection. That request is
+ * forgotten if the client reaches another server or someone else turns them on. A rebuild must
+ * therefore not succeed because of it if it would otherwise lose child rows without an error.
+ */
+function planRememberedDrop(
+  connection: CoreConnection,
+  table: string,
+  keys: readonly ForeignKey[],
+  inTransaction: boolean,
+): DropPlan {
+  const affected = firstReferrer(referencesByChild(connection, withoutOwn(keys)));
+  if (affected === undefined) return { rebuilds: table };
+  const copy = findCopy(connection, table, keys);
+  if (inTransaction && connection.schemaLog.changes.length > 0) {
+    const check = copy === undefined ? undefined : orphanCheck(connection, table, keys, copy);
+    return { rebuilds: table, check };
+  }
+  const backup = copy === undefined ? findCopy(connection, table, keys, 'any') : undefined;
+  if (backup === undefined) return { rebuilds: table };
+  const unreliable = foreignKeyError(
+    `${table} was copied to ${backup}, and rows of ${affected} refer to it, but PRAGMA foreign_keys=OFF ran on another connection. Send the pragma and the migration together, as migrate() and executeMultiple() do`,
+  );
+  if (!inTransaction) throw unreliable;
+  const check = (): void => {
+    if (findTable(connection, table) === undefined) throw unreliable;
+  };
+  return { rebuilds: table, check };
+}
+
+/** Omits the keys by which a table refers to itself. */
+function withoutOwn(keys: readonly ForeignKey[]): ForeignKey[] {
+  return keys.filter(({ child, parent }) => !isSameName(child, parent));
+}
+
+function firstReferrer(references: ReadonlyMap<string, number>): string | undefined {
+  return [...references].find(([, count]) => count > 0)?.[0];
 }
 
 /** Counts the references through `keys` for each child table. */
@@ -189,10 +228,7 @@ function lostRowsCheck(
   keys: readonly ForeignKey[],
 ): CommitCheck {
   const { schemaLog } = connection;
-  const before = referencesByChild(
-    connection,
-    keys.filter(({ child }) => child !== table),
-  );
+  const before = referencesByChild(connection, withoutOwn(keys));
   const names = [table, ...formerNames(schemaLog.changes, table)];
   const start = schemaLog.changes.length;
   return () => {

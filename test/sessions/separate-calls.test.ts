@@ -105,6 +105,25 @@ t.test('a rebuild in separate script requests keeps the child rows', async (t) =
   t.strictSame(await plain('script', 'DROP TABLE p q'), misspelled, 'errors keep their position');
 });
 
+t.test(
+  'a rebuild that would lose rows without the remembered pragma does not rely on it',
+  async (t) => {
+    const run = (sql) => plain('backup', sql);
+    for (const sql of [schema, 'PRAGMA foreign_keys=OFF', 'CREATE TABLE old AS SELECT * FROM p'])
+      t.notOk((await run(sql)).code, sql);
+    t.match(await run('DROP TABLE p'), { message: /ran on another connection/ });
+    const refill = `DROP TABLE p; ${parent}; INSERT INTO p SELECT * FROM old`;
+    t.notOk((await run(refill)).code, 'one transaction is safe either way');
+    t.equal(await count('backup'), 3);
+  },
+);
+
+t.test('a remembered pragma does not let children refer to a dropped table', async (t) => {
+  for (const sql of [schema, 'PRAGMA foreign_keys=OFF']) await plain('renamed', sql);
+  const rebuild = `ALTER TABLE p RENAME TO old; ${parent}; INSERT INTO p SELECT * FROM old; DROP TABLE old`;
+  t.match(await plain('renamed', rebuild), { message: /c still refers to it/ });
+});
+
 t.test('a lone BEGIN warns that nothing stays open', async (t) => {
   t.match(await plain('script', 'BEGIN'), { warning: /no transaction stays open/ });
 });
