@@ -57,8 +57,9 @@ function hookBetterSqlite(addon) {
       addon.Database = Database;
       quietly(() => {
         const [isInMemory, isReadOnly, mustExist, timeoutMs] = [true, false, false, 0];
-        const options = [isInMemory, isReadOnly, mustExist, timeoutMs, null, null];
-        const loader = new Database(':memory:', ':memory:', ...options);
+        const known = [':memory:', ':memory:', isInMemory, isReadOnly, mustExist, timeoutMs];
+        // The remaining arguments are optional features, whose number grows between releases.
+        const loader = new Database(...known, ...args.slice(known.length).map(() => null));
         loader.loadExtension(extension);
         loader.close();
       });
