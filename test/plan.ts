@@ -151,6 +151,7 @@ const nightlyFiles = [
   // These bootstrap Debian machines.
   'packaging/debian-package',
   'packaging/new-user',
+  'packaging/real-applications',
   // This builds an earlier release, and restarts every server three times.
   'multi-server/downgrade',
   // These build or download large third-party programs.
@@ -266,6 +267,7 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/container': 1,
   'packaging/debian-package': 1,
   'packaging/new-user': 1,
+  'packaging/real-applications': 1,
   'packaging/npm-install': 1,
   'sim/planted-bugs': 2,
   'multi-server/rolling-upgrade': 1,

@@ -18,7 +18,14 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
   await build('1.0.0');
   await build('1.0.1');
   // The copy takes no space if the file system supports reflinks.
-  await command('cp', '--archive', '--reflink=auto', `${debian.path}/.`, folder);
+  await command(
+    'cp',
+    '--archive',
+    '--one-file-system',
+    '--reflink=auto',
+    `${debian.path}/.`,
+    folder,
+  );
   const machine = await Machine.start(t, folder);
   const run = async (line: string): Promise<string> => (await machine.run(line)).output.trim();
   const install = (version: string) =>

@@ -14,6 +14,8 @@ export interface Ended {
   readonly output: string;
 }
 
+type Mounts = Readonly<Record<string, string>>;
+
 /** Runs a program on the host and returns its output. Rejects if it fails. */
 export async function command(program: string, ...args: string[]): Promise<string> {
   return (await execute(...outside(program, args), options)).stdout;
@@ -39,10 +41,16 @@ export class Machine {
 
   /**
    * Boots the system whose root file system is the directory `tree`. If `network` is given, the
-   * system uses that network namespace instead of the host's.
+   * system uses that network namespace instead of the host's. `mounts` maps paths in the system to
+   * the files or directories of the host that appear there.
    */
-  static async start(t: Test, tree: string, network?: string): Promise<Machine> {
-    const machine = new Machine(tree, network);
+  static async start(
+    t: Test,
+    tree: string,
+    network?: string,
+    mounts: Mounts = {},
+  ): Promise<Machine> {
+    const machine = new Machine(tree, network, mounts);
     t.teardown(() => machine.stop());
     await until(
       async () => {
@@ -57,9 +65,17 @@ export class Machine {
     return machine;
   }
 
-  private constructor(tree: string, network: string | undefined) {
+  private constructor(tree: string, network: string | undefined, mounts: Mounts) {
     const place = network === undefined ? [] : [`--network-namespace-path=/run/netns/${network}`];
-    const args = ['--keep-unit', '--register=no', '--volatile=overlay', ...place, '--boot'];
+    const binds = Object.entries(mounts).map(([inside, source]) => `--bind=${source}:${inside}`);
+    const args = [
+      '--keep-unit',
+      '--register=no',
+      '--volatile=overlay',
+      ...place,
+      ...binds,
+      '--boot',
+    ];
     const boot = ['systemd-nspawn', `--directory=${tree}`, ...args];
     this.#container = spawn('sh', ['-c', inOwnGroup, ...boot], { stdio: 'ignore' });
   }
@@ -73,6 +89,13 @@ export class Machine {
       ({ stdout }) => ({ code: 0, output: stdout }),
       ({ code, stdout }) => ({ code, output: stdout }),
     );
+  }
+
+  /** Runs a script that must succeed, and returns its output. */
+  async must(script: string): Promise<string> {
+    const { code, output } = await this.run(`set -e\n${script}`);
+    if (code !== 0) throw new Error(`exit code ${code} from\n${script}\n${output}`);
+    return output;
   }
 
   /** Stops the machine as a power cut would. */

@@ -71,7 +71,7 @@ t.test(
 /** Returns a copy of the Debian tree with the package installed. */
 async function installedTree(t: Test, debian: string): Promise<string> {
   const tree = await temporaryDirectory(t);
-  await command('cp', '--archive', '--reflink=auto', `${debian}/.`, tree);
+  await command('cp', '--archive', '--one-file-system', '--reflink=auto', `${debian}/.`, tree);
   await buildPackage(join(tree, 'srv'));
   const install = 'apt-get update && apt-get install --yes /srv/dqlited_*.deb';
   await command(
