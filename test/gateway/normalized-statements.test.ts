@@ -50,6 +50,18 @@ const queries: readonly (readonly [sent: string, normalized: string])[] = [
     'INSERT INTO t(a) VALUES (1) ON CONFLICT (a) WHERE b = 424242 DO NOTHING',
     'INSERT INTO t(a) VALUES (?) ON CONFLICT DO NOTHING',
   ],
+  // Each of these pairs looks alike without its literals.
+  ['SELECT a, b FROM t ORDER BY 1', 'SELECT a, b FROM t ORDER BY 1'],
+  ['SELECT a, b FROM t ORDER BY 2', 'SELECT a, b FROM t ORDER BY 2'],
+  ["SELECT a FROM 't'", "SELECT a FROM 't'"],
+  ["SELECT a FROM 'u'", "SELECT a FROM 'u'"],
+  ['SELECT 1e+5', 'SELECT ?'],
+  ['SELECT 1+5', 'SELECT ?+?'],
+  ['SELECT 1 AS "a 1", 2 AS a1', 'SELECT ? AS "a 1", ? AS a1'],
+  ['SELECT 1 AS "a 2", 2 AS a1', 'SELECT ? AS "a 2", ? AS a1'],
+  ['SELECT 1 AS "a 2", 2 AS a2', 'SELECT ? AS "a 2", ? AS a2'],
+  ["SELECT 'it''s', 1.5", 'SELECT ?, ?'],
+  ["SELECT 'secret', 424242", 'SELECT ?, ?'],
   ['INSERT INTO t DEFAULT VALUES', 'INSERT INTO t DEFAULT VALUES'],
   [
     `UPDATE OR IGNORE "t" SET a = NULL, 'b' = 'secret' WHERE b IS NOT NULL OR a IS DISTINCT FROM 'secret'`,
@@ -177,6 +189,17 @@ t.test('case and spacing do not make a new statement, but names do', async (t) =
       [1, 'SELECT ab FROM t WHERE a = ?'],
     ],
   );
+});
+
+t.test('a name in one database is not mistaken for one in another', async (t) => {
+  const harness = new Harness({ moving: 'none' });
+  for (const column of ['secret', 'other']) {
+    const client = await harness.open(column);
+    await client.exec(`CREATE TABLE t(${column})`);
+    await client.query('SELECT "secret" FROM t');
+  }
+  const [, query] = harness.gateway.shared.statementsOf('other');
+  t.equal(query?.sql, 'SELECT ? FROM t');
 });
 
 t.test('long lists collapse, and other long statements are cut', async (t) => {

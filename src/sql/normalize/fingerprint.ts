@@ -2,6 +2,7 @@ import { hasHint, internalHint } from '../../base/sql-hints.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
 import { NormalizedText, nameHash } from './normalized-text.ts';
 import { QueryNormalizer } from './query-normalizer.ts';
+import { ShapeCache } from './shape-cache.ts';
 
 /** What the statistics know a statement by. It contains none of the statement's values. */
 export interface Fingerprint {
@@ -44,8 +45,7 @@ const namingWords = ['ALTER', 'ANALYZE', 'CREATE', 'DROP', 'PRAGMA', 'REINDEX'];
 const rowidNames = ['rowid', 'oid', '_rowid_'].map((name) => nameHash(Buffer.from(name), 0));
 
 const text = new NormalizedText();
-/** Reusing the previous result saves hashing and decoding when only the literals have changed. */
-let latest = rejected;
+const shapes = new ShapeCache<Fingerprint>();
 
 /**
  * Normalizes a statement that has compiled.
@@ -57,6 +57,10 @@ export function fingerprintOf(
   readOnly: boolean,
   names: readonly number[] = [],
 ): Fingerprint {
+  return shapes.find(sql) ?? normalize(sql, readOnly, names);
+}
+
+function normalize(sql: Uint8Array, readOnly: boolean, names: readonly number[]): Fingerprint {
   const lexer = new SqlLexer(sql);
   while (lexer.nextOfAnyKind()) {
     const { kind } = lexer;
@@ -70,17 +74,22 @@ export function fingerprintOf(
     lexer.next();
   }
   const isQuery = queryWords.some((word) => lexer.is(word));
-  if (isQuery) normalizeQuery(sql, lexer, names);
+  let isGeneral = false;
+  if (isQuery) isGeneral = normalizeQuery(sql, lexer, names);
   else normalizeOther(sql, lexer);
-  if (text.equals(latest.sql)) return latest;
-  const id = text.hash();
   const runsQuery = isQuery && !explains;
-  const canExplain = runsQuery && !text.isCut;
-  latest = { id, sql: text.toString(), canExplain, changesRows: runsQuery && !readOnly };
-  return latest;
+  const fingerprint = {
+    id: text.hash(),
+    sql: text.toString(),
+    canExplain: runsQuery && !text.isCut,
+    changesRows: runsQuery && !readOnly,
+  };
+  if (isGeneral) shapes.add(fingerprint);
+  return fingerprint;
 }
 
-function normalizeQuery(sql: Uint8Array, lexer: SqlLexer, names: readonly number[]): void {
+/** Returns true if the result depends on neither the schema nor the content of any literal. */
+function normalizeQuery(sql: Uint8Array, lexer: SqlLexer, names: readonly number[]): boolean {
   const { start } = lexer;
   const { length } = text;
   let known: Set<number> | undefined;
@@ -90,13 +99,14 @@ function normalizeQuery(sql: Uint8Array, lexer: SqlLexer, names: readonly number
   };
   const first = new QueryNormalizer(sql, lexer, text, isName);
   first.run();
-  if (!first.hasDoubtfulString) return;
+  if (!first.hasDoubtfulString) return known === undefined && !first.hasKeptLiteral;
   // An alias can be used before it is declared, so it takes a second pass to recognize it.
   known = new Set([...names, ...first.declared]);
   text.length = length;
   const again = new SqlLexer(sql, start);
   again.next();
   new QueryNormalizer(sql, again, text, isName).run();
+  return false;
 }
 
 /**

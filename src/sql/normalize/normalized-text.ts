@@ -81,17 +81,6 @@ export class NormalizedText {
     return (high >>> 11) * 2 ** 32 + (low >>> 0);
   }
 
-  /** Returns true if the text equals `other` and is all ASCII. */
-  equals(other: string): boolean {
-    if (other.length !== this.length) return false;
-    const bytes = this.#bytes;
-    for (let at = 0; at < other.length; at++) {
-      const code = other.charCodeAt(at);
-      if (code !== bytes[at] || code >= 0x80) return false;
-    }
-    return true;
-  }
-
   toString(): string {
     const text = decoder.decode(this.#bytes.subarray(0, this.length)).trimEnd();
     return this.isCut ? `${text} /* ... */` : text;

@@ -35,6 +35,8 @@ export class QueryNormalizer {
   readonly declared: number[] = [];
   /** True if a double-quoted token was taken for a string. */
   hasDoubtfulString = false;
+  /** True if a number or a single-quoted token was kept, because it names something. */
+  hasKeptLiteral = false;
   readonly #sql: Uint8Array;
   readonly #lexer: SqlLexer;
   readonly #text: NormalizedText;
@@ -161,7 +163,7 @@ export class QueryNormalizer {
       if (this.#sql[end] === 0x2e) this.#keep('operator');
       // Without AS, a string that serves as an alias may be a value with a missing comma.
       else this.#replace(expected === 'operator' ? "'?'" : '?');
-    } else if (quote !== 0x22 || this.#isName(hash()) || this.#isQualifierOrCall()) {
+    } else if (quote !== 0x22 || this.#isQualifierOrCall() || this.#isName(hash())) {
       this.#keep('operator');
     } else {
       this.hasDoubtfulString = true;
@@ -249,6 +251,8 @@ export class QueryNormalizer {
   }
 
   #keep(expected: Expected, token = ''): void {
+    const { kind } = this.#lexer;
+    if (kind === 'number' || kind === 'string') this.hasKeptLiteral = true;
     this.#space();
     this.#text.copy(this.#sql, this.#lexer.start, this.#lexer.end);
     this.#expected = expected;
