@@ -120,7 +120,7 @@ export const settings = {
   }),
   pageDeltas: setting({
     kind: choice(['on', 'off']),
-    fallback: 'off',
+    fallback: 'on',
     group: 'storage',
     doc: 'Whether commits are logged as differences from the previous pages',
     note: 'The leader writes deltas only while all members have this on. With `off`, a server also removes the deltas from its data directory, which a downgrade to 0.3.0 requires.',
