@@ -238,6 +238,7 @@ const frequentFiles = [
   'judge/race',
   'live/cluster',
   'operations/settings/setting-spellings',
+  'run/preload',
   'runtime/fallbacks',
   'security/access/tokens',
   'security/credential-lifetime',
@@ -299,8 +300,15 @@ const filesThatDependOnNode = [
   'run/',
 ];
 
-/** Files in those directories that test other tests or other runtimes, so one release is enough. */
-const filesForOneNode = ['run/planted-bugs', 'run/hooks', 'run/mistakes', 'run/preload'];
+/** Files in those directories that test other tests, runtimes or native code, so one release is enough. */
+const filesForOneNode = [
+  'run/planted-bugs',
+  'run/hooks',
+  'run/mistakes',
+  'run/preload',
+  'run/privileges',
+  'run/supervision',
+];
 
 /** Files that run in real time instead of on the test clock. */
 const filesOnRealClock = ['serializability/real-clock'];
