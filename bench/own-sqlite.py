@@ -30,6 +30,11 @@ def read(db: sqlite3.Connection) -> None:
     db.execute("COMMIT")
 
 
+def point(db: sqlite3.Connection) -> None:
+    for key in KEYS:
+        db.execute("SELECT text FROM items WHERE id = ?", key).fetchall()
+
+
 def insert(db: sqlite3.Connection) -> None:
     db.execute("INSERT INTO log (text) VALUES (?)", ("x" * 100,))
 
@@ -37,7 +42,7 @@ def insert(db: sqlite3.Connection) -> None:
 databases = {name: create(f"{name}.db") for name in ("local", "mapped")}
 for line in sys.stdin:
     workload, name, seconds = line.split()
-    operation = {"read": read, "insert": insert}[workload]
+    operation = {"read": read, "point": point, "insert": insert}[workload]
     count, start = 0, time.perf_counter()
     while (elapsed := time.perf_counter() - start) < float(seconds):
         operation(databases[name])

@@ -1,16 +1,20 @@
 /**
  * Compares Python's sqlite3 under `dqlited run` with a local file for reads, and with the TypeScript
- * client for inserts. Each baseline runs twice per round, and its second run is the control.
+ * client for inserts. Each baseline runs twice per round, and its second run is the control. With
+ * --exclusive, it measures reads under a lease instead.
  *
- * Usage: node --import=tsx bench/own-sqlite.ts [--rounds N]
+ * Usage: node --import=tsx bench/own-sqlite.ts [--rounds N] [--exclusive]
  */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
+import { FaultyProxy } from '../test/support/faulty-proxy.ts';
 import { ourKind } from './kinds.ts';
 import { spreadOf } from './report.ts';
 import { surroundingsFor } from './surroundings.ts';
@@ -22,7 +26,9 @@ const ROUND_SECONDS = 1;
 /** Runs for some seconds, and returns the operations per second. */
 type Workload = (seconds: number) => Promise<number>;
 
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '5' } } });
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '5' }, exclusive: { type: 'boolean' } },
+});
 
 function summary(samples: readonly number[], digits: number): string {
   const { max, median, min } = spreadOf(samples);
@@ -44,13 +50,22 @@ async function compare(title: string, mapped: Workload, baseline: Workload): Pro
   );
 }
 
-async function measure(servers: string[]): Promise<void> {
+/** Starts own-sqlite.py under `dqlited run`. */
+function startApplication(
+  servers: readonly string[],
+  database: string,
+  flags: readonly string[] = [],
+) {
   const command = ['python3', join(import.meta.dirname, 'own-sqlite.py')];
-  const args = ['run', '--servers', servers.join(), '--map', 'mapped.db=app', '--', ...command];
-  const child = spawn(program, args, {
-    cwd: directoryUntilExit(),
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
+  const map = ['--map', `mapped.db=${database}`];
+  const child = spawn(
+    program,
+    ['run', '--servers', servers.join(), ...map, ...flags, '--', ...command],
+    {
+      cwd: directoryUntilExit(),
+      stdio: ['pipe', 'pipe', 'inherit'],
+    },
+  );
   const replies = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const inPython =
     (words: string): Workload =>
@@ -60,6 +75,38 @@ async function measure(servers: string[]): Promise<void> {
       if (done === true) throw new Error('the application has exited');
       return Number(value);
     };
+  const exited = once(child, 'exit');
+  const stop = (): Promise<unknown> => {
+    child.stdin.end();
+    return exited;
+  };
+  return { inPython, stop };
+}
+
+/** Measures reads that are each a transaction, with `roundTripMs` between the application and the cluster. */
+async function measureExclusive(servers: readonly string[], roundTripMs: number): Promise<void> {
+  const cleanups: (() => unknown)[] = [];
+  const proxy = await FaultyProxy.before(
+    { teardown: (cleanup) => void cleanups.push(cleanup) },
+    servers,
+  );
+  proxy.delay = () => pause(roundTripMs / 2);
+  const addresses = roundTripMs === 0 ? servers : proxy.addresses;
+  const { inPython, stop } = startApplication(addresses, `leased-${roundTripMs}`, ['--exclusive']);
+  try {
+    await compare(
+      `100 separate reads with --exclusive and ${roundTripMs} ms of latency, beside a local file`,
+      inPython('point mapped'),
+      inPython('point local'),
+    );
+  } finally {
+    await stop();
+    for (const cleanup of cleanups) cleanup();
+  }
+}
+
+async function measure(servers: string[]): Promise<void> {
+  const { inPython, stop } = startApplication(servers, 'app');
   const database = await connect({ servers, database: 'app' });
   const overWire: Workload = async (seconds) => {
     const start = performance.now();
@@ -76,7 +123,7 @@ async function measure(servers: string[]): Promise<void> {
     );
     await compare('inserts, beside the wire protocol', inPython('insert mapped'), overWire);
   } finally {
-    child.stdin.end();
+    await stop();
     await database.close();
   }
 }
@@ -84,7 +131,8 @@ async function measure(servers: string[]): Promise<void> {
 const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
 const cluster = await ThreeServers.start(ourKind({}), surroundings);
 try {
-  await measure(cluster.addresses);
+  if (!values.exclusive) await measure(cluster.addresses);
+  else for (const roundTripMs of [0, 5]) await measureExclusive(cluster.addresses, roundTripMs);
 } finally {
   await cluster.stop();
   await surroundings.close();

@@ -15,10 +15,10 @@ export type LeaseRequest = Extract<
 >;
 
 /** Thrown if the leader is a C server, or a release that predates leases. */
-class LeasesUnknown extends Failure {}
+export class LeasesUnknown extends Failure {}
 
 /** @throws LeasesUnknown, ClientError */
-async function askAboutLease(
+export async function askAboutLease(
   connection: Connection,
   request: LeaseRequest,
   limit: Limit,

@@ -28,6 +28,7 @@ const operations = {
   commit: 7,
   end: 8,
   keepAlive: 9,
+  trust: 10,
 } as const;
 
 const writeOperations: ReadonlySet<number> = new Set([
@@ -39,6 +40,9 @@ const SQLITE_READONLY = 8;
 
 /** The bits in the second argument of `commit`. */
 const partFlags = { first: 1, last: 2 } as const;
+
+/** Set in the second argument of the reply to `begin` or `commit` if `trust` would succeed. */
+const OFFERS_TRUST = 1 << 8;
 
 const warnings = {
   overdue:
@@ -83,7 +87,9 @@ export class ExtensionLink {
   /** Lets the client do its deferred work, unless it is serving a request. */
   tidyUp(): void {
     const { client } = this;
-    if (this.#pendingJobs > 0 || client?.needsTidying !== true) return;
+    if (this.#pendingJobs > 0 || client === undefined) return;
+    client.observeTrust();
+    if (!client.needsTidying) return;
     void this.#run(async () => {
       if ((await client.tidyUp()) === 'overdue') this.#deps.warn(this.#file, warnings.overdue);
     });
@@ -144,7 +150,13 @@ export class ExtensionLink {
     switch (operation) {
       case operations.begin: {
         const { changed, invalid, pageCount, pages } = await client.begin();
-        return this.#reply(0, pageCount, invalid, [changed.length, ...changed], pages);
+        return this.#reply(
+          0,
+          pageCount,
+          invalid | offerOf(client),
+          [changed.length, ...changed],
+          pages,
+        );
       }
       case operations.read:
         return this.#reply(0, 0, 0, [], await client.read(a, b));
@@ -165,12 +177,18 @@ export class ExtensionLink {
           isFirst: (b & partFlags.first) !== 0,
           isLast: (b & partFlags.last) !== 0,
         });
-        return this.#reply(0, result === 'resend' ? 1 : 0);
+        return this.#reply(0, result === 'resend' ? 1 : 0, offerOf(client));
       }
       case operations.end:
         return client.end();
       case operations.keepAlive:
         return client.keepAlive();
+      case operations.trust: {
+        const trust = client.lease.grantTrust();
+        if (trust === undefined) return this.close();
+        const stamp = [trust.stamp & 0xffff_ffffn, trust.stamp >> 32n].map(Number);
+        return this.#reply(0, trust.slot, trust.durationMs, stamp, Buffer.from(trust.path));
+      }
       default:
         return this.close();
     }
@@ -195,4 +213,8 @@ export class ExtensionLink {
     if (pages !== undefined) bytes.set(pages, at);
     this.#socket.write(bytes);
   }
+}
+
+function offerOf({ lease }: PageClient): number {
+  return lease.offersTrust ? OFFERS_TRUST : 0;
 }

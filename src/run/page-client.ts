@@ -8,6 +8,8 @@ import { nameOfText } from '../protocol/kinds.ts';
 import type { VersionName } from '../protocol/page-access.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
 import { isDefiniteRefusal, isTransient, OutcomeUnknown, SnapshotLost } from './failures.ts';
+import type { LeaseBoard } from './lease-board.ts';
+import { LeaseShare } from './lease-share.ts';
 
 export interface PageClientOptions {
   readonly servers: ServerList;
@@ -16,6 +18,8 @@ export interface PageClientOptions {
   readonly timeoutMs: number;
   /** How long a transaction is kept alive while its program neither reads nor writes pages. */
   readonly maxTransactionMs: number;
+  /** Set for the program of a lease's holder. */
+  readonly board?: LeaseBoard | undefined;
   /** Returns true if the leader has responded recently on another connection. */
   readonly isReachable: () => boolean;
 }
@@ -38,7 +42,7 @@ interface Snapshot {
   lock?: { readonly ledger: number } | undefined;
   /** The process that has asked for the write lock. */
   owner?: WatchedProcess | undefined;
-  readonly beganAt: number;
+  beganAt: number;
   /** When the next heartbeat is due. Infinity once heartbeats have ended. */
   heartbeatAt: number;
 }
@@ -64,6 +68,7 @@ const MAX_COMMIT_ATTEMPTS = 10;
  * leader where possible. Calls must not overlap.
  */
 export class PageClient {
+  readonly lease: LeaseShare;
   readonly #options: PageClientOptions;
   readonly #writer = randomBytes(8).readBigUInt64LE() | 1n;
   readonly #closing = new AbortController();
@@ -76,6 +81,7 @@ export class PageClient {
 
   constructor(options: PageClientOptions) {
     this.#options = options;
+    this.lease = new LeaseShare(options.database, options.board);
   }
 
   /** How long the open transaction, or else the pending request, has relied on the same leader. */
@@ -104,7 +110,9 @@ export class PageClient {
     this.#upload = undefined;
     this.#owesRelease = false;
     return this.#withRetries(async (connection, deadline) => {
-      const pinned = await connection.ask({ kind: 'pinPages', database }, 'pinned', deadline);
+      const pinned = await this.lease.pin(() =>
+        connection.ask({ kind: 'pinPages', database }, 'pinned', deadline),
+      );
       const beganAt = performance.now();
       const heartbeatAt = beganAt + HEARTBEAT_MS;
       this.#snapshot = { version: pinned.version, connection, beganAt, heartbeatAt };
@@ -123,7 +131,9 @@ export class PageClient {
   lock(owner?: WatchedProcess): Promise<void> {
     return this.#inTransaction(async (connection, deadline, snapshot) => {
       const request = { kind: 'lockPages', database, writer: this.#writer } as const;
-      snapshot.lock = await connection.ask(request, 'granted', deadline);
+      snapshot.lock = await this.lease.lock(connection, deadline, () =>
+        connection.ask(request, 'granted', deadline),
+      );
       snapshot.owner = owner;
     });
   }
@@ -132,7 +142,8 @@ export class PageClient {
   async queue(waitMs: number, holdMs: number): Promise<void> {
     const request = { kind: 'queueForPages', database, waitMs, holdMs } as const;
     await this.#withRetries(
-      (connection, deadline) => connection.ask(request, 'empty', deadline),
+      (connection, deadline) =>
+        this.lease.lock(connection, deadline, () => connection.ask(request, 'empty', deadline)),
       waitMs,
     );
   }
@@ -151,6 +162,15 @@ export class PageClient {
   end(): void {
     this.#snapshot = undefined;
     this.#owesRelease = true;
+    this.lease.end();
+  }
+
+  /** Catches up with the transactions that the extension starts and ends without saying so. */
+  observeTrust(): void {
+    const activity = this.lease.activity();
+    if (activity === 'abandoned') this.end();
+    else if (activity === 'moved on' && this.#snapshot !== undefined)
+      this.#snapshot.beganAt = performance.now();
   }
 
   /**
@@ -181,7 +201,8 @@ export class PageClient {
     const deadline = this.#deadline(isLast ? upload.pageCount * COMMIT_MS_PER_PAGE : 0);
     if (!isLast) return this.#sendPart(connection.ask(request, 'empty', deadline));
     try {
-      snapshot.version = (await connection.ask(request, 'pinned', deadline)).version;
+      const pinned = await this.lease.commit(() => connection.ask(request, 'pinned', deadline));
+      snapshot.version = pinned.version;
     } catch (error) {
       if (isDefiniteRefusal(error)) throw error;
       this.#disconnect();
@@ -240,6 +261,7 @@ export class PageClient {
   close(): void {
     this.#closing.abort();
     this.#disconnect();
+    this.lease.close();
   }
 
   /** Unlike `keepAlive`, this never waits for a new leader, which would delay the next request. */
@@ -346,6 +368,7 @@ export class PageClient {
     try {
       const filename = nameOfText(this.#options.database);
       await connection.ask({ kind: 'open', filename, flags: 0n, vfs: '' }, 'database', signal);
+      await this.lease.join(connection, deadline);
       return connection;
     } catch (error) {
       this.#disconnect();

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { findSupervisor } from '../native/sqlite-extension.ts';
 import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
+import type { LeaseBoard } from './lease-board.ts';
 import { MistakeWatch } from './mistake-watch.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
 import { RunDirectory } from './run-directory.ts';
@@ -24,7 +25,9 @@ export async function runProgram(options: RunOptions): Promise<number> {
 }
 
 /** Serves the mapped files, and starts the program, which it can do again once that has ended. */
-class Launcher {
+export class Launcher {
+  /** True if this process goes on after the program, so that systemd must not expect it to stop. */
+  outlivesProgram = false;
   readonly #options: RunOptions;
   readonly #service: PageService;
   readonly #directory = new RunDirectory();
@@ -69,13 +72,21 @@ class Launcher {
           socketCount: activatedSocketCount(environment),
           killAtMs,
           warn,
-          onNotify: (assignments) => this.#notifier?.notify(assignments),
+          onNotify: (assignments) =>
+            this.#notifier?.notify(
+              assignments.filter((line) => line !== 'STOPPING=1' || !this.outlivesProgram),
+            ),
           onReport: (lines) => watch.onReport(lines),
           onRead: (index) => watch.onRead(index),
         }),
     );
     void supervisor.ended.then(({ hasRun, wasKilled }) => watch.stop(hasRun && !wasKilled));
     return supervisor;
+  }
+
+  /** Makes connections that are opened from now on write under the lease of these boards only. */
+  useLease(boards: ReadonlyMap<string, LeaseBoard>): void {
+    this.#service.boards = boards;
   }
 
   /** Sends sd_notify assignments, one on each line, if systemd has started this process. */

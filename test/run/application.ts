@@ -48,14 +48,24 @@ export class Application {
   }
 
   static async start(t: Test, servers: readonly string[], options: ApplicationOptions = {}) {
+    const application = await Application.launch(t, servers, options);
+    await application.untilStarted();
+    return application;
+  }
+
+  /** Like `start`, but does not wait for the program. */
+  static async launch(t: Test, servers: readonly string[], options: ApplicationOptions = {}) {
     const { database = 'app', driver = drivers.libsqlite3, flags = [] } = options;
     const args = ['run', '--servers', servers.join(), '--map', `app.db=${database}`, ...flags];
     const cwd = await temporaryDirectory(t);
     const runner = spawn(...outside(program, [...args, '--', ...driver(), 'app.db']), { cwd });
     t.teardown(() => void runner.kill());
-    const application = new Application(runner);
-    application.processId = await application.#reply();
-    return application;
+    return new Application(runner);
+  }
+
+  /** Waits for the next start of the program. */
+  async untilStarted(): Promise<void> {
+    this.processId = await this.#reply();
   }
 
   /** Runs statements in order, and returns the rows of the last. An error has SQLite's `code`. */

@@ -34,6 +34,8 @@ export class FaultyProxy {
   readonly addresses: string[] = [];
   /** The number of connections and data chunks received from CLI commands so far. */
   readonly counts = { connections: 0, requests: 0 };
+  /** If set, each chunk in either direction waits for this. */
+  delay: (() => Promise<unknown>) | undefined;
   readonly #servers: readonly string[];
   #fault: Fault | undefined;
   #passedBytes = 0;
@@ -42,7 +44,7 @@ export class FaultyProxy {
     this.#servers = servers;
   }
 
-  static async before(t: Test, servers: readonly string[]): Promise<FaultyProxy> {
+  static async before(t: Pick<Test, 'teardown'>, servers: readonly string[]): Promise<FaultyProxy> {
     const proxy = new FaultyProxy(servers);
     for (const address of servers) {
       const listener = createServer({ noDelay: true }, (client) => proxy.#serve(client, address));
@@ -74,6 +76,7 @@ export class FaultyProxy {
       for await (const chunk of from) {
         if (from === client) this.counts.requests++;
         else if (losing !== undefined) return void (await losing.action?.());
+        if (this.delay !== undefined) await this.delay();
         const fault = this.#faultAt(chunk);
         if (fault?.losesAnswer) losing = fault;
         else await fault?.action?.();

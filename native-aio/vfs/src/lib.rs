@@ -20,6 +20,7 @@ mod report;
 mod settings;
 mod spool;
 mod sqlite;
+mod trust;
 mod vfs;
 
 use std::ffi::{c_char, c_int, c_void};

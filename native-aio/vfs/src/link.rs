@@ -14,6 +14,7 @@ use crate::process::PrivateFile;
 use crate::report;
 use crate::settings::Settings;
 use crate::sqlite::{self, Result};
+use crate::trust::{self, Trust};
 
 const PROTOCOL_VERSION: u32 = 1;
 const MAX_PAGES_PER_MESSAGE: u32 = 64;
@@ -26,6 +27,9 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(250);
 const FIRST_PART: u32 = 1;
 const LAST_PART: u32 = 2;
 
+/// Set in the second word of the reply to `Begin` or `Commit` if the snapshot may be used again.
+const OFFERS_TRUST: u32 = 1 << 8;
+
 #[derive(Clone, Copy, PartialEq)]
 enum Operation {
     Open = 1,
@@ -37,6 +41,7 @@ enum Operation {
     Commit,
     End,
     KeepAlive,
+    Trust,
 }
 
 struct Reply {
@@ -65,6 +70,7 @@ pub struct Link {
     /// The inode of the PID namespace of the process that connected, or 0 if it is unknown.
     pid_namespace: u32,
     cache: Cache,
+    trust: Trust,
     last_sent: Instant,
     /// The first page after the previous read, and the length of that read.
     read_ahead: (u32, u32),
@@ -81,6 +87,7 @@ impl Link {
             socket: None,
             pid_namespace: 0,
             cache,
+            trust: Trust::default(),
             last_sent: Instant::now(),
             read_ahead: (0, 0),
         };
@@ -97,7 +104,11 @@ impl Link {
         if !self.is_connected() {
             self.connect()?;
         }
-        let Reply { a: page_count, b: invalid, payload } = self.call(Operation::Begin, 0, 0, &[])?;
+        if self.trust.begin() {
+            return Ok(Change::Nothing);
+        }
+        let Reply { a: page_count, b: flags, payload } = self.call(Operation::Begin, 0, 0, &[])?;
+        let invalid = flags & !OFFERS_TRUST;
         let count = words(&payload).next().ok_or(sqlite::CANTOPEN)? as usize;
         let (changed, contents) = payload[4..].split_at_checked(4 * count).ok_or(sqlite::CANTOPEN)?;
         if invalid > 0 {
@@ -111,6 +122,7 @@ impl Link {
                 None => self.cache.remove(number),
             }
         }
+        self.take_trust(flags);
         Ok(match (invalid, count) {
             (0, 0) => Change::Nothing,
             (0 | 1, _) => Change::Pages,
@@ -173,7 +185,10 @@ impl Link {
 
     /// Ends the transaction, which must not hold the lock.
     pub fn end(&mut self) {
-        let _ = self.send(Operation::End, 0, 0, &[]);
+        // A forked child must leave the mark of its parent's transaction alone.
+        if self.socket().is_ok() && !self.trust.end() {
+            let _ = self.send(Operation::End, 0, 0, &[]);
+        }
     }
 
     pub fn keep_alive(&mut self) {
@@ -195,14 +210,30 @@ impl Link {
             let flags = if index == 0 { FIRST_PART } else { 0 } | if index == last { LAST_PART } else { 0 };
             self.send(Operation::Commit, part.len() as u32, flags, &payload)?;
             let if_lost = if index == last { sqlite::OUTCOME_UNKNOWN } else { sqlite::CANTOPEN };
-            if self.receive(if_lost)?.a != 0 {
+            let Reply { a: must_resend, b: flags, .. } = self.receive(if_lost)?;
+            if must_resend != 0 {
                 return Ok(false);
+            }
+            if index == last {
+                self.take_trust(flags);
             }
         }
         Ok(true)
     }
 
+    /// Takes up the offer in a reply's `flags`, if there is one.
+    fn take_trust(&mut self, flags: u32) {
+        if flags & OFFERS_TRUST == 0 || self.trust.is_unavailable {
+            return;
+        }
+        let asked_at_ms = trust::boot_time_ms();
+        if let Ok(Reply { a: slot, b: duration_ms, payload }) = self.call(Operation::Trust, 0, 0, &[]) {
+            self.trust.accept(slot as usize, asked_at_ms + u64::from(duration_ms), &payload);
+        }
+    }
+
     fn connect(&mut self) -> Result {
+        self.trust = Trust::default();
         self.pid_namespace = std::fs::metadata("/proc/self/ns/pid").map_or(0, |file| file.ino() as u32);
         let (stream, rights) =
             access::connect(self.settings, self.file).map_err(|error| self.lose(error, sqlite::CANTOPEN))?;
@@ -232,7 +263,11 @@ impl Link {
     fn receive(&mut self, if_lost: c_int) -> Result<Reply> {
         match read_reply(self.socket()?) {
             Ok((sqlite::OK, reply)) => Ok(reply),
-            Ok((code, _)) => Err(code),
+            Ok((code, _)) => {
+                // The server may have lost the snapshot.
+                self.trust.forget();
+                Err(code)
+            }
             Err(error) => Err(self.lose(error, if_lost)),
         }
     }

@@ -3,6 +3,7 @@ import { ServerList } from '../../../packages/client/src/leader.ts';
 import { UsageError } from '../../base/errors.ts';
 import { findSqliteExtension } from '../../native/sqlite-extension.ts';
 import { duration, size } from '../../operations/settings/setting-kinds.ts';
+import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
 import { MappedFile } from '../../run/mapped-file.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -10,6 +11,7 @@ import { parsePath, parserOf, type ServersOptions, withServers } from '../shared
 
 const TIMEOUT_MS = 30_000;
 const HOUR_MS = 3_600_000;
+const LEASE_MS = 10_000;
 const MIB = 1024 * 1024;
 
 interface Mapping {
@@ -25,6 +27,8 @@ interface RunCommandOptions extends ServersOptions {
   readonly pageCache: number;
   readonly writeBuffer: number;
   readonly maxTransactionTime: number;
+  readonly exclusive?: boolean;
+  readonly lease?: number;
 }
 
 const example = 'dqlited run --map ./db.sqlite3=app -- python manage.py runserver';
@@ -40,6 +44,15 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
       '--map <FILE=DATABASE>',
       'the program finds DATABASE at FILE; may be repeated',
       addMapping,
+    )
+    .option(
+      '--exclusive',
+      'run the program only while this instance holds the lease on all mapped databases, and otherwise wait as a standby',
+    )
+    .option(
+      '--lease <DURATION>',
+      `with --exclusive, how long a standby waits for a holder that has failed (default: ${LEASE_MS / 1000}s)`,
+      parserOf(duration(minLeaseMs, maxLeaseMs)),
     )
     .option(
       '--print-extension',
@@ -84,8 +97,12 @@ async function run(
   if (options.printExtension === true) return print(terminal, `${findSqliteExtension()}\n`);
   if (options.map === undefined) throw new UsageError(`--map is missing, as in: ${example}`);
   if (!program) throw new UsageError(`name the program after --, as in: ${example}`);
-  const { runProgram } = await import('../../run/run-program.ts');
-  const code = await runProgram({
+  if (options.lease !== undefined && options.exclusive !== true)
+    throw new UsageError('--lease needs --exclusive');
+  const start = options.exclusive
+    ? (await import('../../run/run-exclusively.ts')).runExclusively
+    : (await import('../../run/run-program.ts')).runProgram;
+  const code = await start({
     program,
     args,
     environment: terminal.environment,
@@ -97,6 +114,7 @@ async function run(
     bufferBytes: options.writeBuffer,
     servers: new ServerList(options.servers, options.dial),
     timeoutMs: options.timeout,
+    leaseMs: options.lease ?? LEASE_MS,
     maxTransactionMs: options.maxTransactionTime,
     warn: (message) => say(terminal, `dqlited: ${message}`),
   });

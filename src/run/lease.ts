@@ -1,0 +1,127 @@
+import type { Connection } from '../../packages/client/src/connection.ts';
+import { Deadline, eitherOf, pause } from '../../packages/client/src/deadline.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
+import { errorTable, isExpected } from '../base/errors.ts';
+import { type Claim, leaseHeartbeatMs } from '../protocol/leases.ts';
+import type { ResponseOf } from '../protocol/responses.ts';
+import { isTransient } from './failures.ts';
+
+export interface LeaseOptions {
+  readonly servers: ServerList;
+  readonly claim: Claim;
+  /** Reads a clock that keeps counting while the machine is suspended. */
+  readonly nowMs: () => number;
+}
+
+/**
+ * The fraction of a lease on which its holder relies. The rest allows for clocks that run at
+ * different rates, and for the time that it takes to kill a program.
+ */
+const USABLE_FRACTION = 0.9;
+/** A leader that takes longer than this to respond may be frozen. It doubles after each timeout. */
+const FIRST_TIMEOUT_MS = 500;
+const MAX_TIMEOUT_MS = 4000;
+const RETRY_PAUSE_MS = 50;
+
+/** The refusals of a claim that can pass by themselves. */
+const passing: readonly unknown[] = [errorTable.leasesUnconfirmed.wire, errorTable.diskFull.wire];
+
+/** One claim to a lease, from the wait as a standby until the end of the lease. */
+export class Lease {
+  /** Until this time, no other client can write to the databases. */
+  validUntilMs = Number.NEGATIVE_INFINITY;
+  /** Why the latest request failed, if it did. */
+  problem: string | undefined;
+  readonly #options: LeaseOptions;
+  #connection: Connection | undefined;
+  #timeoutMs = FIRST_TIMEOUT_MS;
+
+  constructor(options: LeaseOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Waits for the lease. Returns false if `signal` aborts, or if this claim can no longer get it.
+   * @param onWaiting called with each response that is not the grant, or else after each failure
+   * @throws if the cluster refuses the claim for good
+   */
+  async acquire(
+    signal: AbortSignal,
+    onWaiting: (response: ResponseOf<'lease'> | undefined) => void,
+  ): Promise<boolean> {
+    const { claim, nowMs } = this.#options;
+    while (!signal.aborted) {
+      const response = await this.#ask({ kind: 'claimLease', format: 0n, ...claim }, signal).catch(
+        (error) => {
+          if (isTransient(error) || passing.includes(error.wire) || signal.aborted)
+            return undefined;
+          throw error;
+        },
+      );
+      if (response?.state === 'revoked' || response?.state === 'none') return false;
+      // A grant that was slow to arrive is renewed first, so that the program has time to start.
+      const isFresh = this.validUntilMs - nowMs() > claim.durationMs / 2;
+      if (response?.state === 'held' && isFresh) return !signal.aborted;
+      if (response?.state !== 'held') onWaiting(response);
+      await rest(response?.state === 'standby' ? leaseHeartbeatMs : RETRY_PAUSE_MS, signal);
+    }
+    return false;
+  }
+
+  /** Renews the lease until the cluster declines, and returns why. Also returns if `signal` aborts. */
+  async keep(signal: AbortSignal, onRenewed: () => void): Promise<'revoked' | 'ended'> {
+    const request = { kind: 'renewLease', format: 0n, id: this.#options.claim.id } as const;
+    for (;;) {
+      await rest(this.problem === undefined ? leaseHeartbeatMs : RETRY_PAUSE_MS, signal);
+      if (signal.aborted) return 'ended';
+      const response = await this.#ask(request, signal).catch(ignoreExpected);
+      if (response?.state === 'held') onRenewed();
+      else if (response !== undefined) return response.state === 'revoked' ? 'revoked' : 'ended';
+    }
+  }
+
+  /** Gives up the claim. If that does not succeed before `signal` aborts, the claim expires. */
+  async leave(signal: AbortSignal): Promise<void> {
+    const request = { kind: 'leaveLease', format: 0n, id: this.#options.claim.id } as const;
+    for (let isDone = false; !isDone && !signal.aborted; ) {
+      isDone = await this.#ask(request, signal).then(Boolean, (error) => !isTransient(error));
+      if (!isDone) await rest(RETRY_PAUSE_MS, signal);
+    }
+    this.#connection?.close();
+  }
+
+  async #ask(request: LeaseRequest, signal: AbortSignal): Promise<ResponseOf<'lease'>> {
+    const { claim, nowMs, servers } = this.#options;
+    try {
+      if (this.#connection?.closed !== false) {
+        const limit = eitherOf(AbortSignal.timeout(MAX_TIMEOUT_MS), signal);
+        this.#connection = await connectToLeader(servers, limit);
+      }
+      const sentAtMs = nowMs();
+      const deadline = new Deadline(performance.now() + this.#timeoutMs, signal);
+      const response = await askAboutLease(this.#connection, request, deadline);
+      if (response.state === 'held')
+        this.validUntilMs = sentAtMs + USABLE_FRACTION * claim.durationMs;
+      this.#timeoutMs = Math.max(FIRST_TIMEOUT_MS, 0.9 * this.#timeoutMs);
+      this.problem = undefined;
+      return response;
+    } catch (error) {
+      if (error instanceof ClientError && error.code === 'timeout')
+        this.#timeoutMs = Math.min(2 * this.#timeoutMs, MAX_TIMEOUT_MS);
+      this.#connection?.close();
+      this.problem = (error as Error).message;
+      throw error;
+    }
+  }
+}
+
+/** Waits for `ms`, or until `signal` aborts. */
+function rest(ms: number, signal: AbortSignal): Promise<void> {
+  return pause(ms, signal).catch(() => {});
+}
+
+function ignoreExpected(error: unknown): undefined {
+  if (!isExpected(error)) throw error;
+}
