@@ -134,7 +134,11 @@ t.test('a flood of distinct statements fits the limit, and evicts nothing that m
     runInNewContext('gc')();
     return process.memoryUsage().heapUsed;
   };
-  const count = numberSetting('DISTINCT_STATEMENTS', { short: 50_000, full: 1_000_000 });
+  const count = numberSetting('DISTINCT_STATEMENTS', {
+    short: 50_000,
+    full: 50_000,
+    nightly: 1_000_000,
+  });
   const maxBytes = 8 * 1024 ** 2;
   const [ours, flooded]: [StatementTable, StatementTable] = [new Map(), new Map()];
   const statistics = new StatementStatistics(maxBytes, () => [ours, flooded]);
