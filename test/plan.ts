@@ -253,7 +253,7 @@ export const FREQUENT_PERIOD = 4;
  * `nightlyOnly` or a `nightly` setting need not be listed, because the runner detects them
  * automatically.
  */
-const filesExtendedNightly = ['gateway/statement-statistics', 'archive/stores', 'archive/takeover'];
+const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
 
 /**
  * The nightly files are divided into this many shares, one of which each `.ci/run` includes.
