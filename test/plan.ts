@@ -152,6 +152,7 @@ const nightlyFiles = [
   'packaging/debian-package',
   'packaging/new-user',
   'packaging/real-applications',
+  'docs/failover',
   // This builds an earlier release, and restarts every server three times.
   'multi-server/downgrade',
   // These build or download large third-party programs.
@@ -269,6 +270,7 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/debian-package': 1,
   'packaging/new-user': 1,
   'packaging/real-applications': 1,
+  'docs/failover': 1,
   'packaging/npm-install': 1,
   'sim/planted-bugs': 2,
   'multi-server/rolling-upgrade': 1,
@@ -341,6 +343,7 @@ const filesThatDownload = [
   'interop/',
   'packaging/',
   'run/',
+  'docs/failover',
   'mixed/reserved-ids',
   'feed/upgrade',
   'multi-server/node-releases',
