@@ -33,6 +33,9 @@ const invariants = {
   'acknowledged writes are kept': /is not in the journal|write \d+ is lost|has lost acknowledged/,
   'refused writes leave no trace': /was refused,? and is/,
   'writes happen once': /executed twice|in the journal twice/,
+  'one holder per exclusive lease': /both hold the lease/,
+  'only the holder of an exclusive lease writes':
+    /the counter is read as|after its successor started/,
   'at most one cluster forms': /two clusters:/,
   'all servers join one cluster': /not in one cluster/,
   'the cluster recovers after the last fault': /after the last fault/,

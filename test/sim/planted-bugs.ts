@@ -2,6 +2,7 @@ import type { PlantedBug } from './planted-bug.ts';
 import { clientBugs } from './planted-client-bugs.ts';
 import { concurrentBugs } from './planted-concurrent-bugs.ts';
 import { formingBugs } from './planted-forming-bugs.ts';
+import { leaseBugs } from './planted-lease-bugs.ts';
 import { livenessBugs } from './planted-liveness-bugs.ts';
 import { machineBugs } from './planted-machine-bugs.ts';
 import { raftBugs } from './planted-raft-bugs.ts';
@@ -20,4 +21,5 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...formingBugs,
   ...clientBugs,
   ...concurrentBugs,
+  ...leaseBugs,
 };

@@ -355,6 +355,19 @@ const sqlScenarios = {
     raft: noSnapshots,
     clients: { clients: 2, maxThinkMs: 4, brokenPercent: 25 },
   },
+  'exclusive leases change hands while leaders fail': {
+    kind: 'leases',
+    faultyMs: 8000,
+    async play(stage) {
+      // A new leader grants no write lock to page clients for half a second.
+      await stage.wait(300, 1500);
+      const [leader, ...others] = stage.cast();
+      const fault = stage.random.int(0, 2);
+      if (fault === 0) stage.separate(leader, ...others);
+      else stage.restart(leader, fault === 1 ? 'kill' : 'power cut');
+      await stage.wait(100, 1200);
+    },
+  },
   'concurrent transactions risk write skew': contention('write skew'),
   'concurrent transactions risk phantoms': contention('phantoms'),
   'concurrent transactions risk duplicate keys': contention('unique indexes'),

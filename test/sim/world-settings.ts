@@ -48,8 +48,9 @@ export interface WorldSettings {
    * - `sql` runs the real gateway and databases.
    * - `once` is `sql` with the client library.
    * - `concurrent` is `sql` with concurrent transactions.
+   * - `leases` is `sql` with the clients of `dqlited run --exclusive`.
    */
-  readonly kind: 'registers' | 'sql' | 'once' | 'concurrent';
+  readonly kind: 'registers' | 'sql' | 'once' | 'concurrent' | 'leases';
   /** How long faults are injected. */
   readonly faultyMs: number;
   readonly hosts: readonly HostSettings[];

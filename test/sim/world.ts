@@ -11,6 +11,7 @@ import { FaultyDisk } from './faulty-disk.ts';
 import { askOverWire, questionToLeader } from './follower-readers.ts';
 import { directory, Host } from './host.ts';
 import { HostClock } from './host-clock.ts';
+import { LeaseClients } from './lease-clients.ts';
 import { MachineFaults } from './machine-faults.ts';
 import { MessageNetwork } from './message-network.ts';
 import { Nemesis } from './nemesis.ts';
@@ -468,6 +469,10 @@ export class World implements Surroundings {
     if (kind === 'once') {
       this.#restoreGlobals = simulateGlobals(this.#clock, this.#fork());
       return { hosts, create, clients: new OnceClients(this.#clock, this.#fork(), clients, hosts) };
+    }
+    if (kind === 'leases') {
+      this.#restoreGlobals = simulateGlobals(this.#clock, this.#fork());
+      return { hosts, create, clients: new LeaseClients(this.#clock, this.#fork(), hosts) };
     }
     const options = { ...clients, rule: kind === 'concurrent' ? this.#rule(seed) : undefined };
     return {
