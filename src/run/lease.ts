@@ -1,7 +1,7 @@
 import type { Connection } from '../../packages/client/src/connection.ts';
 import { Deadline, eitherOf, pause } from '../../packages/client/src/deadline.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
 import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
 import { type Claim, leaseHeartbeatMs } from '../protocol/leases.ts';
@@ -24,6 +24,8 @@ const USABLE_FRACTION = 0.9;
 const FIRST_TIMEOUT_MS = 500;
 const MAX_TIMEOUT_MS = 4000;
 const RETRY_PAUSE_MS = 50;
+/** The head start that the other servers get over one that has just failed to respond. */
+const HEAD_START_MS = 200;
 
 /** The refusals of a claim that can pass by themselves. */
 const passing: readonly unknown[] = [errorTable.leasesUnconfirmed.wire, errorTable.diskFull.wire];
@@ -37,6 +39,8 @@ export class Lease {
   readonly #options: LeaseOptions;
   #connection: Connection | undefined;
   #timeoutMs = FIRST_TIMEOUT_MS;
+  /** The address of the server whose response to the latest request timed out. */
+  #suspect: string | undefined;
 
   constructor(options: LeaseOptions) {
     this.#options = options;
@@ -97,7 +101,7 @@ export class Lease {
     try {
       if (this.#connection?.closed !== false) {
         const limit = eitherOf(AbortSignal.timeout(MAX_TIMEOUT_MS), signal);
-        this.#connection = await connectToLeader(servers, limit);
+        this.#connection = await connectToLeader(new WaryServerList(servers, this.#suspect), limit);
       }
       const sentAtMs = nowMs();
       const deadline = new Deadline(performance.now() + this.#timeoutMs, signal);
@@ -105,15 +109,42 @@ export class Lease {
       if (response.state === 'held')
         this.validUntilMs = sentAtMs + USABLE_FRACTION * claim.durationMs;
       this.#timeoutMs = Math.max(FIRST_TIMEOUT_MS, 0.9 * this.#timeoutMs);
+      this.#suspect = undefined;
       this.problem = undefined;
       return response;
     } catch (error) {
-      if (error instanceof ClientError && error.code === 'timeout')
+      if (error instanceof ClientError && error.code === 'timeout') {
         this.#timeoutMs = Math.min(2 * this.#timeoutMs, MAX_TIMEOUT_MS);
+        this.#suspect = this.#connection?.address;
+      }
       this.#connection?.close();
       this.problem = (error as Error).message;
       throw error;
     }
+  }
+}
+
+/**
+ * Asks a suspect server last. A leader that is cut off from its followers goes on calling itself the
+ * leader for seconds after they have elected another.
+ */
+class WaryServerList extends ServerList {
+  readonly #servers: ServerList;
+  readonly #suspect: string | undefined;
+
+  constructor(servers: ServerList, suspect: string | undefined) {
+    super(servers.addresses);
+    this.#servers = servers;
+    this.#suspect = suspect;
+  }
+
+  override async connect(address: string, signal: AbortSignal): Promise<Connection> {
+    if (address === this.#suspect) await pause(HEAD_START_MS, signal);
+    return this.#servers.connect(address, signal);
+  }
+
+  override learn(...news: Parameters<ServerList['learn']>): void {
+    this.#servers.learn(...news);
   }
 }
 

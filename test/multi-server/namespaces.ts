@@ -52,6 +52,8 @@ export class SeparateHosts {
   readonly #subnet = `10.${100 + (process.pid % 100)}.${Math.floor(process.pid / 100) % 250}`;
   readonly #base: string;
   readonly #flags: readonly string[];
+  /** The numbers of the namespaces that have no server. */
+  readonly #machines: number[] = [];
 
   private constructor(base: string, flags: readonly string[]) {
     this.#base = base;
@@ -96,6 +98,23 @@ export class SeparateHosts {
     );
   }
 
+  /** Starts a server again that has been killed. */
+  async restart(host: Host): Promise<void> {
+    host.process = await this.#start(host.number, this.hosts.length);
+  }
+
+  /** Adds a namespace for clients. While it is disconnected, its packets are dropped silently. */
+  addMachine(): { readonly prefix: string[]; setConnected(isConnected: boolean): void } {
+    const number = 100 + this.#machines.length;
+    this.#machines.push(number);
+    const link = this.#connect(number);
+    return {
+      prefix: ['ip', 'netns', 'exec', this.#namespace(number)],
+      setConnected: (is) =>
+        ip('link', 'set', link, ...(is ? ['master', this.#bridge] : ['nomaster'])),
+    };
+  }
+
   get addresses(): string[] {
     return this.hosts.map(({ address }) => address);
   }
@@ -138,7 +157,8 @@ export class SeparateHosts {
     }
   }
 
-  async #add(number: number, count: number): Promise<void> {
+  /** Creates a namespace on the bridge, and returns the name of its link. */
+  #connect(number: number): string {
     const namespace = this.#namespace(number);
     const link = `dqv${this.#name}-${number}`;
     const address = `${this.#subnet}.${number}`;
@@ -148,10 +168,15 @@ export class SeparateHosts {
     ip('-n', namespace, 'addr', 'add', `${address}/24`, 'dev', 'eth0');
     ip('-n', namespace, 'link', 'set', 'eth0', 'up');
     ip('-n', namespace, 'link', 'set', 'lo', 'up');
+    return link;
+  }
+
+  async #add(number: number, count: number): Promise<void> {
+    this.#connect(number);
     const server = await this.#start(number, count);
     this.hosts.push({
       number,
-      ip: address,
+      ip: `${this.#subnet}.${number}`,
       get address() {
         return `${this.ip}:${PORT}`;
       },
@@ -182,6 +207,7 @@ export class SeparateHosts {
   async #remove(): Promise<void> {
     for (const { process: server } of this.hosts) await server.kill();
     for (const { number } of this.hosts) ip('netns', 'del', this.#namespace(number));
+    for (const number of this.#machines) ip('netns', 'del', this.#namespace(number));
     ip('link', 'del', this.#bridge);
   }
 }
