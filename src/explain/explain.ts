@@ -49,6 +49,11 @@ export function explain(engine: Engine, schema: Schema, text: string): Explanati
   const planWithIndexes = indexes.length === 0 ? null : copy.plan(sql);
   const isFine = advice.before.scans + advice.before.sorts === 0;
   const notes = isFine ? [] : notesOn(tokens, objects);
+  if (advice.indexes.some(({ terms }) => terms.some((term) => term.isExpression))) {
+    notes.push(
+      'An index on an expression makes a write fail if the expression does, as on malformed JSON.',
+    );
+  }
   return { plan, indexes, planWithIndexes, summary: summaryOf(advice, indexes.length), notes };
 }
 

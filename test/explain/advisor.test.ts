@@ -210,6 +210,16 @@ t.test('no index is suggested that would fail on rows', (t) => {
   t.end();
 });
 
+t.test('a note warns that an index on an expression can reject writes', (t) => {
+  const { notes } = explain(
+    engine,
+    shop.schema,
+    "SELECT * FROM customers WHERE profile ->> '$.plan' = 3",
+  );
+  t.match(notes, [/makes a write fail/]);
+  t.end();
+});
+
 t.test('a note says when the value of a parameter matters', (t) => {
   const notes = (sql: string) => explain(engine, shop.schema, sql).notes;
   t.match(notes('SELECT * FROM customers WHERE name LIKE ?'), [/fixed prefix/]);

@@ -122,6 +122,10 @@ t.test('statement statistics on three servers', async (t) => {
       [11, ['UPDATE orders SET note = ? WHERE id = ?']],
     );
     t.match(await dqlited(['statements', 'absent', ...remote]), { code: 0, err: /no statements/ });
+    t.match(await dqlited(['statements', 'absent', '--reset', ...remote]), {
+      code: 1,
+      err: /no database/,
+    });
     for (const args of [['--sort', 'x'], ['--limit', '0'], ['--reset', '--limit', '1'], ['']]) {
       t.equal((await dqlited(['statements', ...args, ...remote])).code, 2, args.join(' '));
     }
@@ -182,8 +186,9 @@ t.test('a tenant sees and resets only its own databases', async (t) => {
   t.strictSame(namesIn(await asTenant('--json')), ['mine', 'shared']);
   t.equal(JSON.parse((await asTenant('--json', '--limit', '1')).out).count, 2);
   t.match(await asTenant('theirs'), { code: 1, out: /^$/, err: /may not see/ });
-  t.match(await asTenant('theirs', '--reset'), { code: 1, err: /may not reset/ });
+  t.match(await asTenant('theirs', '--reset'), { code: 1, err: /may not/ });
   t.match(await asTenant('shared', '--reset'), { code: 1, err: /may not reset/ });
-  t.equal((await asTenant('--reset')).code, 0);
+  t.match(await asTenant('--reset'), { code: 0, err: /except for shared/ });
   t.strictSame(namesIn(await all()), ['shared', 'theirs']);
+  t.match(await asTenant('--reset'), { code: 1, err: /may not reset/ }, 'nothing was reset');
 });

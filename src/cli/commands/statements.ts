@@ -14,6 +14,7 @@ import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import {
   firstReply,
+  type RunningServer,
   type RunningServerOptions,
   selectedServers,
   withRunningServer,
@@ -103,15 +104,29 @@ async function reset(
   database: string | undefined,
   options: StatementsOptions,
 ): Promise<void> {
-  const { value } = await firstReply(selectedServers(options, terminal.environment), (server) =>
-    server.ask('resetStatements', database),
+  const { value } = await firstReply(
+    selectedServers(options, terminal.environment),
+    async (server) => {
+      if (database !== undefined) await checkKnown(server, database);
+      return server.ask('resetStatements', database);
+    },
   );
   if (options.json) await print(terminal, `${toJson(value)}\n`);
   if (value.unanswered.length > 0) {
     const members = value.unanswered.map(describe).join('; ');
     throw new Failure(`the statistics were reset only on the other servers, because ${members}`);
   }
-  say(terminal, 'the statistics were reset');
+  const exception = value.kept && `, except for ${value.kept.join(', ')}, which you may only read`;
+  say(terminal, `the statistics were reset${exception ?? ''}`);
+}
+
+/** @throws Failure if the name is probably mistyped, so that a reset would do nothing */
+async function checkKnown(server: RunningServer, database: string): Promise<void> {
+  const { databases, isWitness } = await server.ask('status');
+  if (isWitness || databases.includes(database)) return;
+  // A database that is only queried has statistics before its first write creates it.
+  const { count } = await server.ask('statements', { database, limit: 1, sort: 'total' });
+  if (count === 0) throw new Failure(`there is no database "${database}"`);
 }
 
 function describe({ address, reason }: Unanswered): string {

@@ -26,14 +26,21 @@ export function statementRoutes(operations: Operations): readonly Route[] {
   const reset = async (exchange: Exchange): Promise<void> => {
     const { identity } = exchange;
     const database = databaseOf(exchange);
+    const mayWrite = (name: string): boolean => readerOf(identity, nameOfText(name)) === undefined;
     const isAdministrator = identity.rights?.changesCluster !== false;
-    const owns = isAdministrator
-      ? undefined
-      : (name: string): boolean => readerOf(identity, nameOfText(name)) === undefined;
-    if (database !== undefined && owns?.(database) === false) {
+    if (database !== undefined && !isAdministrator && !mayWrite(database)) {
       throw refusal(identity, 'reset', database);
     }
-    exchange.json(await operations.resetStatements(database, owns));
+    const visible = new Set<string>();
+    const owns = (name: string): boolean => {
+      if (sees(identity, name)) visible.add(name);
+      return mayWrite(name);
+    };
+    const result = await operations.resetStatements(database, isAdministrator ? undefined : owns);
+    const kept = [...visible].filter((name) => !mayWrite(name));
+    if (kept[0] !== undefined && kept.length === visible.size)
+      throw refusal(identity, 'reset', kept[0]);
+    exchange.json(kept.length === 0 ? result : { ...result, kept });
   };
   return [
     { method: 'GET', path, needs: 'login', handle: read },

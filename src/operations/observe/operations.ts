@@ -47,10 +47,7 @@ export interface Operations {
   /** Returns the whole cluster's statement statistics, for the databases that `sees` selects. */
   statements(query: StatementQuery, sees?: (database: string) => boolean): Promise<StatementReport>;
   /** Resets those statistics on every member, for one database or for all that `owns` selects. */
-  resetStatements(
-    database?: string,
-    owns?: (database: string) => boolean,
-  ): Promise<Pick<StatementReport, 'unanswered'>>;
+  resetStatements(database?: string, owns?: (database: string) => boolean): Promise<StatementReset>;
   slowStatements(): Promise<readonly SlowText[]>;
   /** Returns the most recent log lines, newest first. */
   log(): Promise<readonly LogEntry[]>;
@@ -69,6 +66,12 @@ export interface Operations {
  */
 export type ClientStatus = Omit<SessionStatus, 'doing'> & {
   readonly doing: SessionStatus['doing'] | 'subscription';
+};
+
+/** The outcome of resetting the statement statistics. */
+export type StatementReset = Pick<StatementReport, 'unanswered'> & {
+  /** The databases that were left alone because the user may only read them. */
+  readonly kept?: readonly string[];
 };
 
 /** What `Operations.kill` terminated. */
