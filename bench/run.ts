@@ -117,7 +117,7 @@ program
 program
   .command('overview')
   .description(
-    'compares dqlited with PostgreSQL, C dqlite, rqlite and etcd, and writes docs/benchmarks.md: about 25 minutes',
+    'compares dqlited with PostgreSQL, C dqlite, rqlite and etcd, and writes docs/reference/benchmarks.md: about 25 minutes',
   )
   .option('--rounds <n>', 'the number of times to measure each kind of server', positive, 5)
   .option('--seconds <n>', 'how long each workload runs', positive, 2)

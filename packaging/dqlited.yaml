@@ -1,6 +1,6 @@
 # The service's configuration, /etc/dqlited/dqlited.yaml.
 # To apply changes, run: sudo systemctl restart dqlited
-# `man dqlited` and docs/configuration.md describe every setting.
+# `man dqlited` and docs/reference/configuration.md describe every setting.
 
 # All servers in the cluster, including this one. Use the same list on every server. If unset, this
 # server runs standalone and accepts only local clients.

@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/monitoring.md describes how to respond to each alert.
+# Prometheus alert rules. docs/operations/monitoring.md describes how to respond to each alert.
 # Some rules also read an older metric, to support servers before 0.3.0, which lack
 # dqlited_condition.
 groups:

@@ -11,7 +11,7 @@ import {
   sentence,
 } from './command-tree.ts';
 
-/** Renders the generated part of docs/commands.md. */
+/** Renders the generated part of docs/reference/commands.md. */
 export function describeCommands(): string {
   const commands = leavesOf(inspectedProgram(''));
   const common = commonOptions(commands);

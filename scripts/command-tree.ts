@@ -1,4 +1,4 @@
-// Extracts the help texts from the command line's definition, for the man page and docs/commands.md.
+// Extracts the help texts from the command line's definition, for the man page and docs/reference/commands.md.
 import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
 import { createProgram } from '../src/cli/program.ts';

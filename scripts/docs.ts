@@ -44,12 +44,16 @@ const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'roles', print: describeRoles },
   { file: wireProtocol, marker: 'peer messages', print: () => peerHeaders.describe() },
   { file: wireProtocol, marker: 'commands', print: () => commands.describe() },
-  { file: 'README.md', marker: 'figures', print: () => headlineOf(read('docs/benchmarks.md')) },
-  { file: 'docs/commands.md', marker: 'commands', print: describeCommands },
-  { file: 'docs/errors.md', marker: 'errors', print: describeErrors },
-  { file: 'docs/configuration.md', marker: 'settings', print: describeSettings },
-  { file: 'docs/metrics.md', marker: 'metrics', print: describeMetrics },
-  { file: 'docs/tracing.md', marker: 'trace parts', print: describeTraceParts },
+  {
+    file: 'README.md',
+    marker: 'figures',
+    print: () => headlineOf(read('docs/reference/benchmarks.md')),
+  },
+  { file: 'docs/reference/commands.md', marker: 'commands', print: describeCommands },
+  { file: 'docs/reference/errors.md', marker: 'errors', print: describeErrors },
+  { file: 'docs/reference/configuration.md', marker: 'settings', print: describeSettings },
+  { file: 'docs/reference/metrics.md', marker: 'metrics', print: describeMetrics },
+  { file: 'docs/operations/tracing.md', marker: 'trace parts', print: describeTraceParts },
 ];
 
 const root = join(import.meta.dirname, '..');

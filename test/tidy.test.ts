@@ -5,7 +5,7 @@ import { printedPages } from '../scripts/docs.ts';
 import { settingNames, settingOf } from '../src/operations/settings/options.ts';
 
 /**
- * Maps each module to the modules that it may import besides `base`. docs/architecture.md describes
+ * Maps each module to the modules that it may import besides `base`. docs/design/architecture.md describes
  * them. Import cycles are not allowed.
  */
 const imports = {
@@ -261,7 +261,7 @@ t.test('the pages that list what code defines are in step with it', (t) => {
 });
 
 t.test('the architecture page names files that exist, and every module', (t) => {
-  const page = read('docs/architecture.md');
+  const page = read('docs/design/architecture.md');
   const gone = [
     ...page.matchAll(
       /`((?:src\/)?(?:cluster|frontends|gateway|operations|protocol|raft|replica|runtime|security|server|sessions|sql|storage|vfs)\/[a-z/-]+)`/g,

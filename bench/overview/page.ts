@@ -57,7 +57,7 @@ export function roundsOf({ answers, servers: [ours] }: Results): string {
   return [...new Set([Math.min(...counts), Math.max(...counts)])].join(' to ');
 }
 
-/** Renders the generated overview section of docs/benchmarks.md. */
+/** Renders the generated overview section of docs/reference/benchmarks.md. */
 export function overviewOf(results: Results): string {
   const { answers, date, doors, machine, seconds } = results;
   const servers = [...results.servers, ...doors];
@@ -76,7 +76,7 @@ export function overviewOf(results: Results): string {
     ...others.map((other) => textOf(advantageOver(other, question, results))),
   ]);
   const hasFigures = (row: readonly string[]): boolean => row.slice(1).some((cell) => cell !== '');
-  return `![How many times better ${ours} is than other servers, for each measurement](pictures/benchmarks.svg)
+  return `![How many times better ${ours} is than other servers, for each measurement](../pictures/benchmarks.svg)
 
 Each system ran as a cluster of three servers on ${machine}, on ${date.slice(0, 10)}. The figures are medians of ${roundsOf(results)} rounds, in which each workload ran for ${seconds} s after a warm-up.
 
@@ -90,7 +90,7 @@ ${table([['', ...others], ...ratios.filter(hasFigures)]).trimEnd()}`;
 const headlines = ['insert@64', 'read@64', 'transfer@64', 'memory'];
 
 /**
- * Builds the README's table from selected rows of the overview in docs/benchmarks.md, omitting
+ * Builds the README's table from selected rows of the overview in docs/reference/benchmarks.md, omitting
  * dqlited's alternative client interfaces.
  */
 export function headlineOf(page: string): string {

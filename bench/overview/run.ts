@@ -33,18 +33,24 @@ const results = join(root, 'bench/results');
 
 /**
  * Compares dqlited with every other server that can run on this machine, and updates the overview
- * in docs/benchmarks.md and its chart.
+ * in docs/reference/benchmarks.md and its chart.
  */
 export async function measureOverview(options: OverviewOptions): Promise<void> {
   const all = options.report === undefined ? await measure(options) : merge(options.report);
   writeFileSync(options.json, JSON.stringify(all, null, 1));
-  const part = { file: 'docs/benchmarks.md', marker: 'overview', print: () => overviewOf(all) };
+  const part = {
+    file: 'docs/reference/benchmarks.md',
+    marker: 'overview',
+    print: () => overviewOf(all),
+  };
   const page = join(root, part.file);
   writeFileSync(page, replaced(readFileSync(page, 'utf8'), part));
   // Regenerate the other documents too, because the README repeats some of the overview's figures.
   printDocuments(false);
   writeFileSync(join(root, 'docs/pictures/benchmarks.svg'), pictureOf(all));
-  process.stdout.write('docs/benchmarks.md and docs/pictures/benchmarks.svg were updated.\n');
+  process.stdout.write(
+    'docs/reference/benchmarks.md and docs/pictures/benchmarks.svg were updated.\n',
+  );
 }
 
 async function measure(options: OverviewOptions): Promise<Results> {

@@ -3,7 +3,7 @@ interface ErrorRow {
   readonly wire: number;
   /** The message in the FAILURE response. */
   readonly message: string;
-  /** The cause of the error and what the client should do about it. Appears in docs/errors.md. */
+  /** The cause of the error and what the client should do about it. Appears in docs/reference/errors.md. */
   readonly doc: string;
 }
 
@@ -192,7 +192,7 @@ const ownErrors = {
   leased: {
     wire: 8,
     message: '"DATABASE" is leased to NAME, so other clients may only read it',
-    doc: 'A program under [`dqlited run --exclusive`](run.md#one-active-instance) is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
+    doc: 'A program under [`dqlited run --exclusive`](../guides/run.md#one-active-instance) is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
   },
   leaseEnded: {
     wire: 8,
@@ -308,7 +308,7 @@ const ownErrors = {
   mayNotCommitPages: {
     wire: 8,
     message: 'NAME needs the permission "pages" to write to "DATABASE" through dqlited run',
-    doc: 'Committing raw pages is [a permission of its own](run.md#permissions). Nothing was stored.',
+    doc: 'Committing raw pages is [a permission of its own](../guides/run.md#permissions). Nothing was stored.',
   },
   mayNotChangeCluster: {
     wire: 23,
@@ -355,7 +355,7 @@ const ownErrors = {
     wire: 516,
     message:
       'transaction rolled back because it was idle for too long: see --idle-transaction-timeout',
-    doc: 'None of the transaction was stored. Every statement fails with this error until the client [ends the transaction](transactions.md#when-a-transaction-fails).',
+    doc: 'None of the transaction was stored. Every statement fails with this error until the client [ends the transaction](../guides/transactions.md#when-a-transaction-fails).',
   },
   transactionKilled: {
     wire: 516,
@@ -409,7 +409,7 @@ const ownErrors = {
   tooLargeForMembers: {
     wire: 13,
     message:
-      'the transaction changes more than 480 MiB, and a member of the cluster cannot take that: see "large transactions" in docs/operations.md',
+      'the transaction changes more than 480 MiB, and a member of the cluster cannot take that: see "large transactions" in docs/operations/running.md',
     doc: 'One of the members is a C server or an older dqlited, or has not reported its version yet. None of the transaction was stored.',
   },
   memoryLimit: {
@@ -453,7 +453,7 @@ const ownErrors = {
     wire: 9,
     message:
       'interrupted: the statement ran for longer than --statement-timeout: see "dqlited settings"',
-    doc: 'If the statement was a write, it changed nothing. SQLite may have rolled back the open transaction. Make the statement faster, or [raise the limit](operations.md#large-transactions) on the leader.',
+    doc: 'If the statement was a write, it changed nothing. SQLite may have rolled back the open transaction. Make the statement faster, or [raise the limit](../operations/running.md#large-transactions) on the leader.',
   },
   threadsBusy: {
     wire: 5,
@@ -493,7 +493,7 @@ export const conflictCode = 517;
 /** Identifies an entry of the error table. Compare errors by this name, not by their message. */
 export type ErrorName = keyof typeof errorTable;
 
-/** Renders the error table as Markdown for docs/errors.md. */
+/** Renders the error table as Markdown for docs/reference/errors.md. */
 export function describeErrors(): string {
   const lines = Object.entries<ErrorRow>(errorTable).map(
     ([name, { wire, message, doc }]) => `| \`${name}\` | ${wire} | ${message} | ${doc} |`,

@@ -1,5 +1,5 @@
 /**
- * The trace categories and their descriptions, used by the `--trace` setting and docs/tracing.md.
+ * The trace categories and their descriptions, used by the `--trace` setting and docs/operations/tracing.md.
  */
 export const traceParts = {
   requests: 'Every client request: its SQL, what it waited for, and its response',

@@ -1,5 +1,5 @@
 /**
- * The entry point of `dqlited/server` (see docs/embedding.md). The package's type declarations are
+ * The entry point of `dqlited/server` (see docs/guides/embedding.md). The package's type declarations are
  * generated from the files listed here, so those files must export only the public API.
  */
 export type { EmbeddedServer, ServerEvents } from './embedded-server.ts';

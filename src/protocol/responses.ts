@@ -22,7 +22,7 @@ export const responseTable = {
   failure: {
     type: 0,
     schemas: [0],
-    doc: 'The request failed. See [Errors](errors.md).',
+    doc: 'The request failed. See [Errors](reference/errors.md).',
     fields: { code: count64, message: text },
   },
   locatedFailure: {

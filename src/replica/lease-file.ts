@@ -1,4 +1,4 @@
-// The file format of the leases. See docs/storage-format.md.
+// The file format of the leases. See docs/reference/storage-format.md.
 
 import { isInternalFile, leasesDatabase, leasesSchema } from '../protocol/internal-files.ts';
 import type { Claim } from '../protocol/leases.ts';

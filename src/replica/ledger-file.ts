@@ -1,5 +1,5 @@
 // The file format of the commit ledger: a ring of fixed-size records. Each leaf page holds one row,
-// a blob that ends at the end of the page. See docs/storage-format.md.
+// a blob that ends at the end of the page. See docs/reference/storage-format.md.
 
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { ledgerSchema } from '../protocol/internal-files.ts';

@@ -66,7 +66,7 @@ function refuseUnknown(settings: FlagTexts): void {
   const unknown = Object.keys(settings).find((name) => !names.includes(name));
   if (unknown === undefined) return;
   throw new UsageError(
-    `"${unknown}" is not a setting: docs/configuration.md has all settings, of which --data-dir is dataDir here`,
+    `"${unknown}" is not a setting: docs/reference/configuration.md has all settings, of which --data-dir is dataDir here`,
   );
 }
 

@@ -20,7 +20,7 @@ export interface Engine {
    */
   readonly build: string;
   /**
-   * Opens an SQL connection with the default settings (docs/configuration.md, "Connection
+   * Opens an SQL connection with the default settings (docs/reference/configuration.md, "Connection
    * defaults"). A `reader` connection has a larger page cache and cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;

@@ -1,4 +1,4 @@
-"""Restores one database from an archive in a directory, as docs/archive-format.md describes it.
+"""Restores one database from an archive in a directory, as docs/reference/archive-format.md describes it.
 
 Arguments: the directory of one cluster in the archive, the database, the moment in milliseconds since 1970, the file to write.
 """

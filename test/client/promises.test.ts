@@ -19,7 +19,7 @@ t.setTimeout(60_000 + rounds * 20_000);
 
 t.test('the documentation still makes these promises', async (t) => {
   const pages = ['client.md', 'drizzle.md'].map((name) =>
-    readFileSync(join(import.meta.dirname, '../../docs', name), 'utf8'),
+    readFileSync(join(import.meta.dirname, '../../docs/guides', name), 'utf8'),
   );
   const text = pages.join('').replace(/\s+/g, ' ');
   for (const sentence of Object.keys(promises)) t.ok(text.includes(sentence), sentence);

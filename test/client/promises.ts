@@ -63,7 +63,7 @@ const numbers = `WITH RECURSIVE n(v) AS (VALUES (1) UNION ALL SELECT v + 1 FROM 
   SELECT v, hex(zeroblob(100)) AS filler FROM n`;
 
 /**
- * The guarantees that docs/client.md and docs/drizzle.md make about the loss of a leader. Each is
+ * The guarantees that docs/guides/client.md and docs/guides/drizzle.md make about the loss of a leader. Each is
  * quoted verbatim and paired with a workload that relies on it.
  */
 export const promises: { readonly [sentence: string]: (open: Open) => Promise<Work> } = {

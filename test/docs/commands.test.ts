@@ -1,5 +1,5 @@
 // Runs the manual's commands as a new user would. test/packaging/new-user.test.ts does the same
-// with the Debian package, and test/mixed/migration.test.ts follows docs/migration.md under load.
+// with the Debian package, and test/mixed/migration.test.ts follows docs/operations/migration.md under load.
 import t from 'tap';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { namespacesMissing } from '../multi-server/namespaces.ts';
@@ -33,64 +33,73 @@ t.test('the first screen of the README gives a server that answers', options, as
   t.match(await host.type(use), /hello/);
 });
 
-t.test('a cluster from docs/deploy.md, with backups from docs/backup.md', options, async (t) => {
-  const hosts = await Host.at(t, 1, 2, 3);
-  const [first, , third] = hosts;
-  const [certificates, onEach] = blocksOf('docs/deploy.md', 'Without the package');
-  const start = onEach.match(/^dqlited start .*/m)?.[0] ?? '';
-  await first.type(certificates);
-  for (const host of hosts) {
-    host.write('dqlited.yaml', blocksOf('docs/backup.md', 'Back up to a directory', 'yaml')[0]);
-    // Commands use /var/lib/dqlited by default. Name that path explicitly, because `Host` can
-    // redirect a path to this host's temporary directory only if it appears in the command text.
-    await host.type('export DQLITED_CONFIG=dqlited.yaml DQLITED_DATA_DIR=/var/lib/dqlited');
-    await host.type(withOwnFolder(onEach, host));
-  }
-  await allReady(hosts);
-  await first.type(firstNote);
-
-  await t.test('a server that has lost its disk takes its place again', async (t) => {
-    await first.expect('dqlited cluster list', threeVoters);
-    await third.kill();
-    await third.type(`rm -r /var/lib/dqlited\n${start}`);
-    await third.ready();
-    await third.expect('dqlited cluster list', threeVoters);
-    t.match(await third.type(notes()), /kept/);
-  });
-
-  await t.test('the wrong DELETE is undone', async (t) => {
-    const archived = 'rm -f now.db; dqlited restore --from /mnt/backup --database app now.db';
-    const count = `${archived}; sqlite3 now.db 'SELECT count(*) FROM notes'`;
-    await first.expect(count, /^1$/m);
-    const moment = await first.restorableMoment();
-    await first.type(sql('DELETE FROM notes'));
-    await first.expect(count, /^0$/m);
-    const sections = ['Restore', 'Check the archive'];
-    for (const block of sections.flatMap((section) => blocksOf('docs/backup.md', section))) {
-      await first.type(block.replaceAll(/--at "[^"]*"/g, `--at ${moment}`));
-    }
-    t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
-    t.match(await first.type(notes('app_before')), /kept/);
-  });
-
-  await t.test('all servers are lost, and come back from the archive', async (t) => {
-    await first.expect('dqlited restore --from /mnt/backup --database app_before last.db', /^/);
-    await Promise.all(hosts.map((host) => host.kill()));
-    const [block] = blocksOf('docs/backup.md', 'Restore a whole cluster');
-    const restore = block.replaceAll('s3://bucket/path', '/mnt/backup');
+t.test(
+  'a cluster from docs/operations/deploy.md, with backups from docs/operations/backup.md',
+  options,
+  async (t) => {
+    const hosts = await Host.at(t, 1, 2, 3);
+    const [first, , third] = hosts;
+    const [certificates, onEach] = blocksOf('docs/operations/deploy.md', 'Without the package');
+    const start = onEach.match(/^dqlited start .*/m)?.[0] ?? '';
+    await first.type(certificates);
     for (const host of hosts) {
-      await host.type('rm -r /var/lib/dqlited');
-      await host.type(host === first ? `${restore}${start}` : start);
+      host.write(
+        'dqlited.yaml',
+        blocksOf('docs/operations/backup.md', 'Back up to a directory', 'yaml')[0],
+      );
+      // Commands use /var/lib/dqlited by default. Name that path explicitly, because `Host` can
+      // redirect a path to this host's temporary directory only if it appears in the command text.
+      await host.type('export DQLITED_CONFIG=dqlited.yaml DQLITED_DATA_DIR=/var/lib/dqlited');
+      await host.type(withOwnFolder(onEach, host));
     }
     await allReady(hosts);
-    await third.expect('dqlited cluster list', threeVoters);
-    t.match(await third.type(notes('app_before')), /kept/);
-  });
-});
+    await first.type(firstNote);
 
-t.test('docs/backup.md restores from an encrypted archive', options, async (t) => {
+    await t.test('a server that has lost its disk takes its place again', async (t) => {
+      await first.expect('dqlited cluster list', threeVoters);
+      await third.kill();
+      await third.type(`rm -r /var/lib/dqlited\n${start}`);
+      await third.ready();
+      await third.expect('dqlited cluster list', threeVoters);
+      t.match(await third.type(notes()), /kept/);
+    });
+
+    await t.test('the wrong DELETE is undone', async (t) => {
+      const archived = 'rm -f now.db; dqlited restore --from /mnt/backup --database app now.db';
+      const count = `${archived}; sqlite3 now.db 'SELECT count(*) FROM notes'`;
+      await first.expect(count, /^1$/m);
+      const moment = await first.restorableMoment();
+      await first.type(sql('DELETE FROM notes'));
+      await first.expect(count, /^0$/m);
+      const sections = ['Restore', 'Check the archive'];
+      for (const block of sections.flatMap((section) =>
+        blocksOf('docs/operations/backup.md', section),
+      )) {
+        await first.type(block.replaceAll(/--at "[^"]*"/g, `--at ${moment}`));
+      }
+      t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
+      t.match(await first.type(notes('app_before')), /kept/);
+    });
+
+    await t.test('all servers are lost, and come back from the archive', async (t) => {
+      await first.expect('dqlited restore --from /mnt/backup --database app_before last.db', /^/);
+      await Promise.all(hosts.map((host) => host.kill()));
+      const [block] = blocksOf('docs/operations/backup.md', 'Restore a whole cluster');
+      const restore = block.replaceAll('s3://bucket/path', '/mnt/backup');
+      for (const host of hosts) {
+        await host.type('rm -r /var/lib/dqlited');
+        await host.type(host === first ? `${restore}${start}` : start);
+      }
+      await allReady(hosts);
+      await third.expect('dqlited cluster list', threeVoters);
+      t.match(await third.type(notes('app_before')), /kept/);
+    });
+  },
+);
+
+t.test('docs/operations/backup.md restores from an encrypted archive', options, async (t) => {
   const [host] = await Host.at(t, 1);
-  const [key, start, restore] = blocksOf('docs/backup.md', 'Encryption')[0].split('\n');
+  const [key, start, restore] = blocksOf('docs/operations/backup.md', 'Encryption')[0].split('\n');
   await host.type(`${key}\n${start.replace('…', '')}`);
   await host.ready();
   await host.type(firstNote);
@@ -99,8 +108,8 @@ t.test('docs/backup.md restores from an encrypted archive', options, async (t) =
   await t.rejects(host.type('dqlited restore --from /mnt/backup --database app open.db'), /key/);
 });
 
-t.test('three applications by docs/embedding.md are a cluster', options, async (t) => {
-  const page = 'docs/embedding.md';
+t.test('three applications by docs/guides/embedding.md are a cluster', options, async (t) => {
+  const page = 'docs/guides/embedding.md';
   const title = 'Embed a server in your application';
   const hosts = await Host.at(t, 1, 2, 3);
   const program = [...blocksOf(page, title, 'js'), ...blocksOf(page, 'Stop', 'js')].join('');
@@ -118,10 +127,10 @@ t.test('three applications by docs/embedding.md are a cluster', options, async (
 });
 
 t.test(
-  'docs/migration.md joins a C server in a network, and takes over its directory',
+  'docs/operations/migration.md joins a C server in a network, and takes over its directory',
   { ...options, skip: options.skip || (cNodeMissing() ?? false) },
   async (t) => {
-    const page = 'docs/migration.md';
+    const page = 'docs/operations/migration.md';
     const [old, fresh] = await Host.at(t, 1, 11);
     const { command, args } = cNodeCommand({
       host: old.ip,

@@ -1,4 +1,4 @@
-// Follows docs/failover.md on three Debian machines with systemd.
+// Follows docs/guides/failover.md on three Debian machines with systemd.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -12,7 +12,7 @@ import { blocksOf } from './page.ts';
 
 t.setTimeout(3600_000);
 
-const page = 'docs/failover.md';
+const page = 'docs/guides/failover.md';
 const ips = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 /** The machines have neither sudo nor SSH. Each sees the others' home directories in /homes. */
 const profile = `sudo() { "$@"; }; scp() { cp "$1" "/homes/$(echo "$2" | tr : /)" "$3"; }`;
@@ -50,7 +50,10 @@ t.test('Redmine fails over as the guide says', options, async (t) => {
   const [first, second, witness] = machines;
   await first.must(`sqlite3 ${redmine.file} "${redmine.enableApi}"`);
 
-  const invited = await type(first, blocksOf('docs/deploy.md', 'With the Debian package')[0]);
+  const invited = await type(
+    first,
+    blocksOf('docs/operations/deploy.md', 'With the Debian package')[0],
+  );
   const joins = invited.match(/^printf .*$/gm) ?? [];
   await type(second, joins[0]);
   await type(witness, joins[1]);

@@ -1,5 +1,5 @@
-// Runs the commands of docs/runbooks.md against a cluster that was set up by following
-// docs/deploy.md. Rolling upgrades and downgrades are tested in
+// Runs the commands of docs/operations/runbooks.md against a cluster that was set up by following
+// docs/operations/deploy.md. Rolling upgrades and downgrades are tested in
 // test/multi-server/rolling-upgrade.test.ts, and full disks in
 // test/multi-server/conditions.test.ts.
 import { readFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { blocksOf } from './page.ts';
 t.setTimeout(900_000);
 const options = { skip: namespacesMissing() ?? false, timeout: 600_000 };
 
-const runbook = (title: string) => blocksOf('docs/runbooks.md', title);
+const runbook = (title: string) => blocksOf('docs/operations/runbooks.md', title);
 const sql = (text: string, database = 'app') => `dqlited sql --format csv ${database} "${text}"`;
 const notes = (database = 'app') => sql('SELECT text FROM notes', database);
 const tokensIn = (output: string) => output.match(/^dqlited-join:.*$/gm) ?? [];
@@ -26,7 +26,7 @@ const archived = `rm -f now.db; dqlited restore --from /mnt/backup --database ap
 t.test('the runbooks work as they are printed', options, async (t) => {
   const hosts = await Host.at(t, 1, 2, 3);
   const [first, ...others] = hosts;
-  const [onFirst, onOthers] = blocksOf('docs/deploy.md', 'With the Debian package');
+  const [onFirst, onOthers] = blocksOf('docs/operations/deploy.md', 'With the Debian package');
   for (const host of hosts) {
     await host.type('export DQLITED_DATA_DIR=/var/lib/dqlited\nmkdir /var/lib/dqlited-tls');
     await host.type("echo 'backup: { to: /mnt/backup }' > /etc/dqlited/dqlited.yaml");
@@ -50,7 +50,10 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   await t.test('the read-only commands', async (t) => {
     await isWell();
     t.match(await first.type(runbook('The disks are full')[0]), /Avail/);
-    await first.expect(blocksOf('docs/upgrade.md', 'Upgrade the servers')[0], /10\.0\.0\.\d:9001/);
+    await first.expect(
+      blocksOf('docs/operations/upgrade.md', 'Upgrade the servers')[0],
+      /10\.0\.0\.\d:9001/,
+    );
   });
 
   await t.test('the certificates have expired', async (t) => {

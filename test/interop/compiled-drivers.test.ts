@@ -1,4 +1,4 @@
-// The build flags and the lines that docs/run.md gives for Go, Rust and Java, run as printed.
+// The build flags and the lines that docs/guides/run.md gives for Go, Rust and Java, run as printed.
 import { execFile } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,8 +12,8 @@ import { javaWithLibraries } from './tools.ts';
 t.setTimeout(1800_000);
 
 const { address, cwd, run } = await launcherFor(t);
-const [go, rust] = blocksOf('docs/run.md', 'Go, Rust and Java');
-const [lines] = blocksOf('docs/run.md', 'Go, Rust and Java', 'java');
+const [go, rust] = blocksOf('docs/guides/run.md', 'Go, Rust and Java');
+const [lines] = blocksOf('docs/guides/run.md', 'Go, Rust and Java', 'java');
 
 async function check(t: Test, language: string, words: string[]): Promise<void> {
   t.strictSame(await run(words), printed42);

@@ -8,9 +8,9 @@ import { outside } from '../support/outside.ts';
 const root = join(import.meta.dirname, '../..');
 
 t.test(
-  'the examples in docs/client.md have correct types, and run one after the other',
+  'the examples in docs/guides/client.md have correct types, and run one after the other',
   async (t) => {
-    const page = readFileSync(join(root, 'docs/client.md'), 'utf8');
+    const page = readFileSync(join(root, 'docs/guides/client.md'), 'utf8');
     const examples = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = '']) => code);
     t.ok(examples.length > 5);
     const daemon = await daemonFor(t);

@@ -57,7 +57,7 @@ export interface FrontEnd {
   endSession(): Promise<void>;
 }
 
-/** Classifies a dqlite protocol error according to docs/errors.md. */
+/** Classifies a dqlite protocol error according to docs/reference/errors.md. */
 export function failureOfWire(code: number, message: string): Failure {
   const error = `${code} ${message}`;
   if (code === 10506) return { outcome: 'unknown', error };
@@ -67,7 +67,7 @@ export function failureOfWire(code: number, message: string): Failure {
 
 const lostOverHttp = /^(TRANSACTION_(LOST|TIMEOUT)|NO_LEADER|STREAM_|BATON_|RESPONSE_TOO_LARGE)/;
 
-/** Classifies a libSQL or plain HTTP error according to docs/http.md. */
+/** Classifies a libSQL or plain HTTP error according to docs/reference/http.md. */
 export function failureOfHttp({ code, message }: { code: string; message: string }): Failure {
   const error = `${code} ${message}`;
   if (code === 'OUTCOME_UNKNOWN') return { outcome: 'unknown', error };

@@ -16,7 +16,7 @@ t.setTimeout(600_000);
 const ATTEMPTS = 3;
 
 t.test(
-  'a cluster moves from C to dqlited and back under load, as docs/migration.md says',
+  'a cluster moves from C to dqlited and back under load, as docs/operations/migration.md says',
   { skip: cNodeMissing() ?? ciOnly.skip, timeout: 300_000 },
   async (t) => {
     t.teardown(killLoads);

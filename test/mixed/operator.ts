@@ -13,11 +13,11 @@ import { disagreements } from './images.ts';
 import { type Kind, MixedCluster } from './mixed-cluster.ts';
 
 const execute = promisify(execFile);
-const page = readFileSync(join(import.meta.dirname, '../../docs/migration.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../docs/operations/migration.md'), 'utf8');
 
-/** The address 10.0.0.N:9001 in docs/migration.md maps to local port FIRST_PORT + N. */
+/** The address 10.0.0.N:9001 in docs/operations/migration.md maps to local port FIRST_PORT + N. */
 const FIRST_PORT = 21980;
-/** Executes the commands in docs/migration.md on this machine. */
+/** Executes the commands in docs/operations/migration.md on this machine. */
 export class Operator {
   readonly #directory: string;
   readonly #servers = new Map<number, ServerProcess>();
@@ -41,7 +41,7 @@ export class Operator {
   }
 
   /**
-   * Finds addresses in docs/migration.md, and translates them to local ones.
+   * Finds addresses in docs/operations/migration.md, and translates them to local ones.
    * @param pattern a regular expression whose first group captures the comma-separated addresses
    */
   addressesOf(pattern: string): string[] {
@@ -60,7 +60,7 @@ export class Operator {
 
   /**
    * Describes a crashed server of this kind, or returns undefined if there is none. In
-   * docs/migration.md, the C servers are the ones at 10.0.0.N with N below 10.
+   * docs/operations/migration.md, the C servers are the ones at 10.0.0.N with N below 10.
    */
   endedByItself(kind: Kind): string | undefined {
     const servers = [...this.#servers].filter(([number]) => number < 10 === (kind === 'C'));
@@ -87,7 +87,7 @@ export class Operator {
     return disagreements(addresses, database, query, `${rows}|${rows}`);
   }
 
-  /** Executes one line of a code block in docs/migration.md. */
+  /** Executes one line of a code block in docs/operations/migration.md. */
   async #execute(line: string): Promise<void> {
     const [command = '', comment = ''] = line.split('#').map((part) => part.trim());
     const [program = '', ...args] = command.split(/[ (,)]+/);
@@ -146,7 +146,7 @@ export class Operator {
 
   /**
    * Waits until `dqlited cluster list` shows the roles in `comment`, a shell comment from
-   * docs/migration.md such as "3 voters, 1 standby".
+   * docs/operations/migration.md such as "3 voters, 1 standby".
    */
   async #untilListShows(comment: string): Promise<void> {
     let list = '';
@@ -162,7 +162,7 @@ export class Operator {
   }
 }
 
-/** Translates the addresses used in docs/migration.md to local ones. */
+/** Translates the addresses used in docs/operations/migration.md to local ones. */
 function here(line: string): string {
   return line.replace(/10\.0\.0\.(\d+):9001/g, (_, n) => `127.0.0.1:${FIRST_PORT + Number(n)}`);
 }

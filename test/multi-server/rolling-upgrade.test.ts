@@ -20,55 +20,63 @@ const earlier = releases().filter(({ version }) => version !== packageVersion())
 
 for (const { commit, version } of earlier) {
   const options = commit === earlier.at(-1)?.commit ? ciOnly : nightlyOnly;
-  t.test(`three servers of ${commit} are upgraded as docs/upgrade.md says`, options, async (t) => {
-    const older = builtRelease(commit);
-    const cluster = await TestCluster.empty(t);
-    cluster.command = older;
-    for (let at = 0; at < 3; at++) await cluster.add();
-    await cluster.untilRoles({ voter: 3 });
-    const load = await Load.start(cluster.addresses);
-    t.teardown(() => load.close());
-    const restart = async (node, command, flags = []) => {
-      t.equal(await node.process.stop(), 0);
-      cluster.command = command;
-      await cluster.start(node, flags);
+  t.test(
+    `three servers of ${commit} are upgraded as docs/operations/upgrade.md says`,
+    options,
+    async (t) => {
+      const older = builtRelease(commit);
+      const cluster = await TestCluster.empty(t);
+      cluster.command = older;
+      for (let at = 0; at < 3; at++) await cluster.add();
+      await cluster.untilRoles({ voter: 3 });
+      const load = await Load.start(cluster.addresses);
+      t.teardown(() => load.close());
+      const restart = async (node, command, flags = []) => {
+        t.equal(await node.process.stop(), 0);
+        cluster.command = command;
+        await cluster.start(node, flags);
+        await load.more(WRITES);
+      };
       await load.more(WRITES);
-    };
-    await load.more(WRITES);
-    await newCommandsReach(t, cluster, version);
+      await newCommandsReach(t, cluster, version);
 
-    const waiting = new Set(cluster.nodes);
-    // The operator may run the check on any server, old or new.
-    for (const asked of cluster.nodes) {
-      const { members, next } = await untilSafe(asked);
-      const node = cluster.at(next.address);
-      t.ok(waiting.delete(node), `${next.address} is still old`);
-      const leads = members.some(({ address, leader }) => leader && address === next.address);
-      t.ok(!leads || waiting.size === 0, 'the leader comes last');
-      // One server goes back below. downgrade.test.ts covers a cluster that has written deltas.
-      await restart(node, undefined, ['--page-deltas', 'off']);
-    }
-    const [first] = cluster.nodes;
-    t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
+      const waiting = new Set(cluster.nodes);
+      // The operator may run the check on any server, old or new.
+      for (const asked of cluster.nodes) {
+        const { members, next } = await untilSafe(asked);
+        const node = cluster.at(next.address);
+        t.ok(waiting.delete(node), `${next.address} is still old`);
+        const leads = members.some(({ address, leader }) => leader && address === next.address);
+        t.ok(!leads || waiting.size === 0, 'the leader comes last');
+        // One server goes back below. downgrade.test.ts covers a cluster that has written deltas.
+        await restart(node, undefined, ['--page-deltas', 'off']);
+      }
+      const [first] = cluster.nodes;
+      t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-    const leader = await cluster.leader();
-    await restart(leader, older);
-    // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
-    // to be equal would not work, because writes are still in progress.
-    const { commitIndex } = await cluster.status(await cluster.leader());
-    await until(
-      async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
-      () => 'the older server has caught up',
-    );
-    t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
-    await restart(leader, undefined);
+      const leader = await cluster.leader();
+      await restart(leader, older);
+      // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
+      // to be equal would not work, because writes are still in progress.
+      const { commitIndex } = await cluster.status(await cluster.leader());
+      await until(
+        async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
+        () => 'the older server has caught up',
+      );
+      t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
+      await restart(leader, undefined);
 
-    await load.stop();
-    t.strictSame(await load.check(), allWell, `none of ${load.acknowledged.length} writes is lost`);
-    await cluster.untilApplied();
-    const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
-    t.equal(new Set(hashes).size, 1, 'all servers have the same database');
-  });
+      await load.stop();
+      t.strictSame(
+        await load.check(),
+        allWell,
+        `none of ${load.acknowledged.length} writes is lost`,
+      );
+      await cluster.untilApplied();
+      const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
+      t.equal(new Set(hashes).size, 1, 'all servers have the same database');
+    },
+  );
 }
 
 /** Checks that the new program's commands work against servers that still run the old version. */

@@ -129,7 +129,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
     t.ok(followers.some((node) => indexOf(node, accepted) < indexOf(node, committed)));
   });
 
-  await t.test('the servers write every line that docs/tracing.md shows', async (t) => {
+  await t.test('the servers write every line that docs/operations/tracing.md shows', async (t) => {
     const update = "UPDATE notes SET text = 'late' WHERE id = 1";
     let waiting: Promise<unknown> | undefined;
     await database.transaction(async () => {
@@ -140,7 +140,10 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
       );
     });
     await waiting;
-    const page = readFileSync(join(import.meta.dirname, '../../docs/tracing.md'), 'utf8');
+    const page = readFileSync(
+      join(import.meta.dirname, '../../docs/operations/tracing.md'),
+      'utf8',
+    );
     const examples = page.split('\n').filter((line) => tracedLine.test(line));
     t.ok(examples.length > 20);
     const missing = () => {

@@ -9,7 +9,7 @@ import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
 const root = join(import.meta.dirname, '../..');
-const page = ['docs/deploy.md', 'docs/members.md']
+const page = ['docs/operations/deploy.md', 'docs/operations/members.md']
   .map((path) => readFileSync(join(root, path), 'utf8'))
   .join('');
 /** This test downloads Debian and builds the package. */
@@ -27,7 +27,7 @@ function commands(place: string, token = ''): string {
 }
 
 t.test(
-  'three machines with the package become a cluster by the commands of docs/deploy.md',
+  'three machines with the package become a cluster by the commands of docs/operations/deploy.md',
   { skip: debian.missing ?? false },
   async (t) => {
     if (debian.missing !== undefined) return;

@@ -1,5 +1,5 @@
 /**
- * Tests every installation method in docs/install.md, with the real npm and outside the checkout.
+ * Tests every installation method in docs/operations/install.md, with the real npm and outside the checkout.
  */
 
 import { execFile } from 'node:child_process';

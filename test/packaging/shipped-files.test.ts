@@ -6,7 +6,7 @@ import { parseAllDocuments } from 'yaml';
 const read = (path) => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 
 t.test('the systemd unit may write to the directory that the manual names', async (t) => {
-  const [, directory] = /^ +to: (\/\S+)/m.exec(read('docs/backup.md'));
+  const [, directory] = /^ +to: (\/\S+)/m.exec(read('docs/operations/backup.md'));
   t.match(read('packaging/dqlited.service'), `\nReadWritePaths=-${directory}\n`);
 });
 

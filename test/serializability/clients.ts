@@ -12,7 +12,7 @@ const listsAtOnce = 6;
 const appendsPerList = 40;
 
 /**
- * The codes for which docs/errors.md guarantees that nothing was executed: `SQLITE_BUSY`,
+ * The codes for which docs/reference/errors.md guarantees that nothing was executed: `SQLITE_BUSY`,
  * `SQLITE_BUSY_SNAPSHOT` and `SQLITE_IOERR_NOT_LEADER`.
  */
 const refusals: ReadonlySet<number> = new Set([5, 517, 10250]);

@@ -1,5 +1,5 @@
 /**
- * Tests the rules of docs/transactions.md in the front ends that keep a session for their client.
+ * Tests the rules of docs/guides/transactions.md in the front ends that keep a session for their client.
  */
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

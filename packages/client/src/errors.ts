@@ -36,7 +36,7 @@ export class ClientError extends Error {
   readonly code: ClientErrorCode;
   /**
    * The server's error code, if it sent one: either an extended SQLite result code or a code from
-   * docs/errors.md.
+   * docs/reference/errors.md.
    */
   readonly wire: number | undefined;
   /** True if the request was definitely not executed and a retry may succeed. */

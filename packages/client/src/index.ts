@@ -1,5 +1,5 @@
 /**
- * The public API of the client library (see docs/client.md). The package's type declarations are
+ * The public API of the client library (see docs/guides/client.md). The package's type declarations are
  * generated from the files referenced here, so those files must export only public API.
  */
 export type {

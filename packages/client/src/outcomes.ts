@@ -55,7 +55,7 @@ interface Writer {
 }
 
 /**
- * Determines whether a write was executed after its response was lost. docs/exactly-once.md
+ * Determines whether a write was executed after its response was lost. docs/guides/exactly-once.md
  * explains why the result is reliable.
  */
 export class Outcomes {

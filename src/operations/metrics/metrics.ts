@@ -29,7 +29,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_errors_total',
     type: 'counter',
-    help: 'Failed requests, by the error name in docs/errors.md. sqlite: an error from SQLite itself, such as a constraint violation',
+    help: 'Failed requests, by the error name in docs/reference/errors.md. sqlite: an error from SQLite itself, such as a constraint violation',
     read: ({ requests }) =>
       [...requests.failures].map(([error, value]) => ({ labels: { error }, value })),
   },

@@ -14,7 +14,7 @@ export const backupSettings = {
     unset: 'none; backups are off',
     group: 'backup',
     doc: 'Location of the backup archive, which allows a restore to any point in time',
-    note: 'This is a directory or s3://BUCKET/PATH. Use the same value on every server. See [backups](backup.md).',
+    note: 'This is a directory or s3://BUCKET/PATH. Use the same value on every server. See [backups](../operations/backup.md).',
   }),
   backupInterval: setting({
     kind: duration(100, day),

@@ -11,7 +11,7 @@ export const clusterSettings = {
     unset: 'none; only a server with a local address starts a cluster on its own',
     group: 'cluster',
     doc: 'Addresses of all servers in the cluster, including this one; use the same list everywhere',
-    note: 'Servers without data form a new cluster once all of them are reachable, and servers that start later join it. A single DNS name may resolve to all servers. See [starting a cluster](deploy.md#how-servers-find-each-other).',
+    note: 'Servers without data form a new cluster once all of them are reachable, and servers that start later join it. A single DNS name may resolve to all servers. See [starting a cluster](../operations/deploy.md#how-servers-find-each-other).',
   }),
   newCluster: setting({
     kind: flag,
@@ -39,14 +39,14 @@ export const clusterSettings = {
     fallback: false,
     group: 'cluster',
     doc: 'Run as a witness, which votes and stores the data but neither serves clients nor stays leader',
-    note: 'This suits a small third machine. See [witnesses](witness.md).',
+    note: 'This suits a small third machine. See [witnesses](../operations/witness.md).',
   }),
   networkLatency: setting({
     kind: time('MS', 1, hour),
     fallback: 200,
     group: 'cluster',
     doc: 'Upper bound on the usual one-way latency between servers',
-    note: 'If you leave it unset, [failover](operations.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.',
+    note: 'If you leave it unset, [failover](../operations/running.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.',
   }),
   fingerprintInterval: setting({
     kind: time('MS', 0, 24 * hour),

@@ -33,7 +33,7 @@ export function readConfigFile(path: string, remarks: Remarks): Map<SettingName,
     const text = isSeq(node) ? node.items.map(scalarText).join(',') : scalarText(node);
     if (name === undefined || name === 'config') {
       remarks.problems.push(
-        `${path}, line ${line}, holds "${key}", which is not a setting: see docs/configuration.md`,
+        `${path}, line ${line}, holds "${key}", which is not a setting: see docs/reference/configuration.md`,
       );
     } else if (text === undefined) {
       remarks.problems.push(`${key} in ${path} must be ${settingOf(name).kind.allowed}`);

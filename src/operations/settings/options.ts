@@ -288,7 +288,7 @@ export const settings = {
     unset: 'the limit of its cgroup, if any',
     group: 'limits',
     doc: 'Memory limit for the whole process; near it, new requests wait and eventually fail',
-    note: 'Setting it lowers the defaults of --memory, --sql-threads and several client limits. See [the memory limit](memory.md#the-memory-limit).',
+    note: 'Setting it lowers the defaults of --memory, --sql-threads and several client limits. See [the memory limit](../operations/memory.md#the-memory-limit).',
   }),
   memory: optional({
     kind: size(1024 ** 2, 2 ** 44),
@@ -309,7 +309,7 @@ export const settings = {
     unset: 'limited only by disk space and memory',
     group: 'limits',
     doc: 'Maximum number of 4096-byte pages that one transaction may change',
-    note: 'See also [large transactions](operations.md#large-transactions).',
+    note: 'See also [large transactions](../operations/running.md#large-transactions).',
   }),
   maxUncommittedTransactions: setting({
     kind: integer('N', 1, 1_000_000),
@@ -392,7 +392,7 @@ export const settings = {
     fallback: [],
     group: 'operation',
     doc: 'Trace to stderr: 1, or any of requests,sql,raft,peers,disk,snapshots,parameters',
-    note: 'See [tracing](tracing.md). If this setting is absent, LIBDQLITE_TRACE applies.',
+    note: 'See [tracing](../operations/tracing.md). If this setting is absent, LIBDQLITE_TRACE applies.',
   }),
   slowStatement: setting({
     kind: time('MS', 0, 24 * hour),

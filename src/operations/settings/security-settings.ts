@@ -42,7 +42,7 @@ export const securitySettings = {
     unset: 'none; every client that can connect has full access',
     group: 'security',
     doc: 'YAML file that defines users and their permissions',
-    note: 'See [security](security.md).',
+    note: 'See [security](../operations/security.md).',
   }),
   maxWrongPasswords: setting({
     kind: integer('N', 1, 1_000_000),

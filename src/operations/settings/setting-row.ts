@@ -12,7 +12,7 @@ export const settingGroups = {
 } as const;
 
 /**
- * The definition of a setting. The command-line parser, `--help` and docs/configuration.md are all
+ * The definition of a setting. The command-line parser, `--help` and docs/reference/configuration.md are all
  * derived from it, so run `npm run docs` after changing one.
  */
 export interface Setting<T = unknown> {

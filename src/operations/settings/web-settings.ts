@@ -48,7 +48,7 @@ export const webSettings = {
     unset: 'none; tokens are not accepted',
     group: 'security',
     doc: 'Ed25519 public keys for verifying the signed tokens (JWTs) of clients',
-    note: 'With this setting, even local clients need a token, a password or a certificate to access data. See [security](security.md).',
+    note: 'With this setting, even local clients need a token, a password or a certificate to access data. See [security](../operations/security.md).',
   }),
   jwtAudience: optional({
     kind: listOf('NAME', 'audiences like https://db.example.com', (text) => text || undefined),

@@ -30,7 +30,7 @@ export interface Recovered extends Scan {
  * Reads the data directory and cleans up after any crash. Also opens the checkpoint, and removes it
  * if the log cannot be replayed from the checkpoint's last entry.
  * @param onSnapshot called with the checkpoint, if there is one, while the log is being read
- * @throws StorageError if the directory is corrupt (see "Recovery" in docs/storage-format.md)
+ * @throws StorageError if the directory is corrupt (see "Recovery" in docs/reference/storage-format.md)
  */
 export async function recover(
   store: DiskRaftStoreOptions,

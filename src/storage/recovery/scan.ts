@@ -61,7 +61,7 @@ export interface ScanOptions extends KeptData {
 
 /**
  * Reads and verifies a data directory without modifying it. See "Recovery" in
- * docs/storage-format.md.
+ * docs/reference/storage-format.md.
  */
 export async function scan(options: ScanOptions): Promise<Scan> {
   const { disk, directory, trailingEntries, checkpoint } = options;

@@ -141,7 +141,7 @@ const clients = {
     const { PrismaLibSql } = load('@prisma/adapter-libsql');
     const { PrismaClient } = load('./generated');
     // Take the adapter from the manual, exactly as users would copy it.
-    const manual = readFileSync(new URL('../../../docs/prisma.md', import.meta.url), 'utf8');
+    const manual = readFileSync(new URL('../../../docs/guides/prisma.md', import.meta.url), 'utf8');
     const [source] = /^const rawCodes[^`]*/m.exec(manual);
     const Adapter = new Function('PrismaLibSql', `${source}; return RemoteAdapter`)(PrismaLibSql);
     const database = new PrismaClient({ adapter: new Adapter({ url }) });

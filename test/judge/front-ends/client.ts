@@ -28,7 +28,7 @@ async function run(target: Target, { sql, args = [], hasRows }: Statement): Prom
   return { changes: Number(rowsAffected), lastId: Number(lastInsertId) };
 }
 
-/** Classifies an error according to the table in docs/client.md. */
+/** Classifies an error according to the table in docs/guides/client.md. */
 function failureOf(error: unknown): Failure {
   if (!(error instanceof ClientError)) throw error;
   const { code, message, retryable, wire } = error;

@@ -10,7 +10,7 @@ const read = (path: string) => readFileSync(join(import.meta.dirname, '../../..'
 
 t.test('each condition has an alert of its severity, and a row in the manual', async (t) => {
   const [{ rules }] = parse(read('packaging/prometheus-alerts.yml')).groups;
-  const rows = read('docs/monitoring.md').split('\n');
+  const rows = read('docs/operations/monitoring.md').split('\n');
   for (const [name, { severity }] of Object.entries(conditionTable)) {
     const metric = `dqlited_condition{name="${name}"}`;
     const rule = rules.find(({ expr }: { expr: string }) => expr.includes(metric));

@@ -1,6 +1,6 @@
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 
-/** The limits on JSON in a request, as documented in docs/http.md. */
+/** The limits on JSON in a request, as documented in docs/reference/http.md. */
 export const jsonLimits = {
   /** The nesting depth of arrays and objects. */
   depth: 1000,

@@ -5,7 +5,7 @@ import { HttpError, malformed } from '../http-error.ts';
 export type Fields = { readonly [field: string]: unknown };
 
 /**
- * The maximum number of requests in a pipeline or steps in a batch, as documented in docs/http.md.
+ * The maximum number of requests in a pipeline or steps in a batch, as documented in docs/reference/http.md.
  */
 const MAX_ITEMS = 1_000_000;
 

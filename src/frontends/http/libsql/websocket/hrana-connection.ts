@@ -24,7 +24,7 @@ import { closeCode, type MessageSocket, type MessageUser } from './message-socke
 import { QueuedStream } from './queued-stream.ts';
 
 /**
- * The maximum number of streams per WebSocket, as documented in docs/http.md. Each stream has at
+ * The maximum number of streams per WebSocket, as documented in docs/reference/http.md. Each stream has at
  * most one cursor.
  */
 const MAX_STREAMS = 1024;
