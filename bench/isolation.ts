@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { connect, type Database } from '../packages/client/src/index.ts';
-import { system } from '../src/native/system.ts';
+import { system } from '../src/runtime/native/system.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { handshake, request, WireConnection } from '../test/support/wire.ts';

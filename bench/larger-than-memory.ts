@@ -12,7 +12,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { connect, type Database } from '../packages/client/src/index.ts';
-import { system } from '../src/native/system.ts';
+import { system } from '../src/runtime/native/system.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { type OtherLoad, otherLoads } from './other-load.ts';

@@ -10,7 +10,7 @@
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { loadConfig } from '../src/operations/settings/config.ts';
+import { loadConfig } from '../src/settings/config.ts';
 import { runUnderMemoryLimit } from '../test/durability/memory-limit.ts';
 
 const { positionals, values } = parseArgs({

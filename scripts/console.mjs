@@ -86,8 +86,8 @@ function stateOf(root) {
   const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));
   const others = [
     'src/base/row-patch.ts',
-    'src/explain/explanation.ts',
-    'src/operations/observe/load-rates.ts',
+    'src/observe/explain/explanation.ts',
+    'src/observe/load-rates.ts',
     'package-lock.json',
     'scripts/console.mjs',
   ];

@@ -5,12 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { headlineOf } from '../bench/overview/page.ts';
 import { describeErrors } from '../src/base/errors.ts';
-import { describeMetrics } from '../src/operations/metrics/metrics-docs.ts';
-import {
-  describeSettings,
-  describeTraceParts,
-  printSettingsType,
-} from '../src/operations/settings/options-docs.ts';
+import { describeMetrics } from '../src/observe/metrics/metrics-docs.ts';
 import { commands } from '../src/protocol/commands.ts';
 import { describeOpenFlags } from '../src/protocol/open-flags.ts';
 import { peerHeaders } from '../src/protocol/peer-codec.ts';
@@ -18,6 +13,11 @@ import { requests, retiredRequests } from '../src/protocol/requests.ts';
 import { olderResponses, responses } from '../src/protocol/responses.ts';
 import { describeRoles } from '../src/protocol/roles.ts';
 import { describeValues } from '../src/protocol/values.ts';
+import {
+  describeSettings,
+  describeTraceParts,
+  printSettingsType,
+} from '../src/settings/options-docs.ts';
 import { architecturePicture } from './architecture-picture.ts';
 import { describeCommands } from './command-reference.ts';
 

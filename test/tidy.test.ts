@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import t from 'tap';
 import { printedPages } from '../scripts/docs.ts';
-import { settingNames, settingOf } from '../src/operations/settings/options.ts';
+import { settingNames, settingOf } from '../src/settings/options.ts';
 
 /**
  * Maps each module to the modules that it may import besides `base`. docs/design/architecture.md describes
@@ -12,14 +12,14 @@ const imports = {
   base: '',
   protocol: '',
   raft: 'protocol',
-  pages: 'protocol raft',
-  native: '',
-  threads: '',
-  storage: 'protocol raft pages native',
-  vfs: 'protocol pages',
-  changes: 'protocol',
+  'vfs/checkpoint': 'protocol raft',
+  'runtime/native': '',
+  'runtime/rpc': '',
+  storage: 'protocol raft vfs/checkpoint runtime/native',
+  vfs: 'protocol vfs/checkpoint',
+  'changes/diff': 'protocol',
   sql: 'protocol vfs',
-  replica: 'protocol raft pages vfs sql',
+  replica: 'protocol raft vfs/checkpoint vfs sql',
   'gateway/ports': 'protocol raft',
   'gateway/statements': 'protocol sql gateway/ports',
   'gateway/waiting': 'sql gateway/ports',
@@ -35,52 +35,53 @@ const imports = {
     'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/pages gateway/leases gateway/sessions',
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
-  admin: 'protocol vfs native client',
-  archive: 'protocol raft pages storage vfs replica',
+  admin: 'protocol vfs runtime/native client',
+  archive: 'protocol raft vfs/checkpoint storage vfs replica',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
-  'runtime/sockets': 'native runtime/process',
+  'runtime/sockets': 'runtime/native runtime/process',
   'security/certificates': '',
-  'operations/settings': 'security/certificates',
-  'runtime/process': 'native',
-  'security/tls': 'native client security/certificates operations/settings runtime/process',
+  settings: 'security/certificates',
+  'runtime/process': 'runtime/native',
+  'security/tls': 'runtime/native client security/certificates settings runtime/process',
   'cluster/peers':
-    'protocol raft native client admin cluster/catch-up runtime/sockets security/tls',
+    'protocol raft runtime/native client admin cluster/catch-up runtime/sockets security/tls',
   'cluster/consensus':
-    'protocol raft pages replica storage gateway/ports runtime/process cluster/peers',
-  'operations/observe':
-    'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
-  feed: 'protocol storage vfs replica changes formats client runtime/slices operations/observe',
-  'operations/offline':
-    'feed protocol raft pages storage vfs replica archive runtime/process cluster/consensus',
-  'runtime/sql-threads': 'native storage vfs sql gateway/ports runtime/process',
+    'protocol raft vfs/checkpoint replica storage gateway/ports runtime/process cluster/peers',
+  observe:
+    'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
+  'changes/feed': 'protocol storage vfs replica changes/diff formats client runtime/slices observe',
+  'admin/offline':
+    'changes/feed protocol raft vfs/checkpoint storage vfs replica archive runtime/process cluster/consensus',
+  'runtime/sql-threads': 'runtime/native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
-    'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',
+    'protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
-    'protocol native gateway/ports runtime/process operations/observe frontends/dqlite',
+    'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
-  explain: 'protocol native sql runtime/sql-threads',
-  run: 'protocol native client admin',
-  cli: 'explain run sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
-  'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
+  'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
+  'sqlite-bridge': 'protocol runtime/native client admin',
+  cli: 'observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
+  'cluster/forming': 'protocol storage client admin settings runtime/process',
   'cluster/scrub':
-    'protocol threads runtime/process native storage client admin operations/observe',
+    'protocol runtime/rpc runtime/process runtime/native storage client admin observe',
   'cluster/raft-thread':
-    'protocol raft pages threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
+    'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
   'cluster/members':
-    'protocol raft storage replica gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
-  console: 'explain formats operations/observe',
-  embedded: 'native client',
-  'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
+    'protocol raft storage replica gateway/ports client admin settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
+  console: 'observe/explain formats observe',
+  embedded: 'runtime/native client',
+  'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',
-  sessions: 'protocol gateway/ports gateway client formats runtime/slices',
-  live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
+  'frontends/forwarding': 'protocol gateway/ports gateway client formats runtime/slices',
+  'changes/live':
+    'protocol vfs replica gateway/ports gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'explain sqlite-file changes feed sql live sessions runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
+    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates settings observe frontends/dqlite security/access security/tls observe/metrics',
   kysely: '',
-  'operations/backup':
-    'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',
-  testing: 'native client embedded',
+  'archive/thread':
+    'protocol runtime/rpc runtime/native vfs replica archive runtime/process observe cluster/raft-thread',
+  testing: 'runtime/native client embedded',
 };
 
 const mayImport: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
@@ -90,9 +91,6 @@ const mayImport: Readonly<Record<string, readonly string[]>> = Object.fromEntrie
   ]),
 );
 
-/** Each subdirectory of these directories under `src` is a module of its own. */
-const groups = ['gateway', 'frontends', 'cluster', 'security', 'operations', 'runtime'];
-
 /**
  * Returns the module of a file, or undefined for `src/server`, which wires the modules together and
  * may import any of them.
@@ -100,7 +98,7 @@ const groups = ['gateway', 'frontends', 'cluster', 'security', 'operations', 'ru
 function moduleOf(path: string): string | undefined {
   const [, folder = '', inner = ''] = path.split('/');
   if (folder === 'server') return undefined;
-  return groups.includes(folder) && !inner.endsWith('.ts') ? `${folder}/${inner}` : folder;
+  return `${folder}/${inner}` in imports ? `${folder}/${inner}` : folder;
 }
 
 /**
@@ -108,12 +106,11 @@ function moduleOf(path: string): string | undefined {
  * injected.
  */
 const pureFolders = [
-  'threads',
+  'runtime/rpc',
   'protocol',
   'raft',
-  'pages',
   'vfs',
-  'changes',
+  'changes/diff',
   'sql',
   'replica',
   'gateway',
@@ -194,9 +191,9 @@ t.test('no files import each other in a circle, not even types', (t) => {
 t.test('only the interface to the system reads /proc', (t) => {
   const readers = sources.filter((path) => /['`]\/proc\//.test(withoutComments(read(path))));
   t.strictSame(readers.sort(), [
-    'src/native/linux-process.ts',
-    'src/native/linux-system.ts',
-    'src/native/system.ts',
+    'src/runtime/native/linux-process.ts',
+    'src/runtime/native/linux-system.ts',
+    'src/runtime/native/system.ts',
   ]);
   t.end();
 });
@@ -210,7 +207,9 @@ t.test('signals are combined in one place, which keeps their time limits alive',
 
 t.test('pure folders import nothing of Node', (t) => {
   const wrong = sources.filter(
-    (path) => pureFolders.includes(path.split('/')[1] ?? '') && /from 'node:/.test(read(path)),
+    (path) =>
+      pureFolders.some((folder) => path.startsWith(`src/${folder}/`)) &&
+      /from 'node:/.test(read(path)),
   );
   t.strictSame(wrong, []);
   t.end();
@@ -264,7 +263,7 @@ t.test('the architecture page names files that exist, and every module', (t) => 
   const page = read('docs/design/architecture.md');
   const gone = [
     ...page.matchAll(
-      /`((?:src\/)?(?:cluster|frontends|gateway|operations|protocol|raft|replica|runtime|security|server|sessions|sql|storage|vfs)\/[a-z/-]+)`/g,
+      /`((?:src\/)?(?:cluster|frontends|gateway|observe|protocol|raft|replica|runtime|security|server|settings|sql|storage|vfs)\/[a-z/-]+)`/g,
     ),
   ]
     .map(([, path = '']) => `src/${path.replace(/^src\//, '')}`)
@@ -337,7 +336,7 @@ t.test('every source file exports something and every test tests', (t) => {
   const entries = [
     'src/cluster/raft-thread/raft-worker.ts',
     'src/server/embedded-worker.ts',
-    'src/operations/backup/archive-worker.ts',
+    'src/archive/thread/archive-worker.ts',
     'src/cluster/scrub/scrub-worker.ts',
     'src/cli/demo/server-worker.ts',
     'src/sqlite-file/examination-worker.ts',

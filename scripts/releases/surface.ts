@@ -11,8 +11,8 @@ import { errorTable } from '../../src/base/errors.ts';
 import { createProgram } from '../../src/cli/program.ts';
 import type { Route } from '../../src/frontends/http/route.ts';
 import { routeTable, type ServerView } from '../../src/frontends/http/route-table.ts';
-import { metrics } from '../../src/operations/metrics/metrics.ts';
-import { fileKeyOf, settingNames, variableOf } from '../../src/operations/settings/options.ts';
+import { metrics } from '../../src/observe/metrics/metrics.ts';
+import { fileKeyOf, settingNames, variableOf } from '../../src/settings/options.ts';
 import { exportLines } from './exports.ts';
 
 const root = join(import.meta.dirname, '../..');

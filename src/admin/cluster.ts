@@ -3,12 +3,12 @@ import { ClientError } from '../../packages/client/src/errors.ts';
 import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { errorTable } from '../base/errors.ts';
-import { connectTo } from '../native/endpoints.ts';
 import type { Role } from '../protocol/log.ts';
 import { type Founding, type Report, readReport, toWireJson } from '../protocol/report.ts';
 import type { Request } from '../protocol/requests.ts';
 import type { MemberLog, Response, ResponseOf } from '../protocol/responses.ts';
 import { clientRoleNumber } from '../protocol/roles.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 
 /** A server in the cluster's configuration. */
 export type Member = ResponseOf<'servers'>['servers'][number];

@@ -6,11 +6,11 @@ import { ClientError } from '../../packages/client/src/errors.ts';
 import { type Dial, openSocket } from '../../packages/client/src/socket.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
-import { connectTo } from '../native/endpoints.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
 import { type Request, requests } from '../protocol/requests.ts';
 import { Writer } from '../protocol/words.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 import { type DumpedFile, DumpInput } from './dump-input.ts';
 
 /** A database that is being streamed from a server. */

@@ -1,5 +1,5 @@
 import { parseAddress } from '../base/address.ts';
-import { connectTo } from '../native/endpoints.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 
 /**
  * Reports whether a process is listening at `address`. The kernel accepts connections even for a

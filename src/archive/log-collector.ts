@@ -1,9 +1,9 @@
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
-import { isDelta, weightOf } from '../pages/sql-state-format.ts';
 import { addTime, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import type { CommittedRange } from '../raft/committed-log.ts';
+import { isDelta, weightOf } from '../vfs/checkpoint/sql-state-format.ts';
 import type { BufferSizes } from './buffer-sizes.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import { JumpDetector } from './clock-jumps.ts';

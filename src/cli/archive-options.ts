@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander';
 import type { ArchivePlace } from '../archive/place.ts';
-import { backupSettings } from '../operations/settings/backup-settings.ts';
-import { variableOf } from '../operations/settings/options.ts';
-import { integer } from '../operations/settings/setting-kinds.ts';
+import { backupSettings } from '../settings/backup-settings.ts';
+import { variableOf } from '../settings/options.ts';
+import { integer } from '../settings/setting-kinds.ts';
 import { say, type Terminal } from './output/terminal.ts';
 import { parsePath, parserOf } from './shared-options.ts';
 

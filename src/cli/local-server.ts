@@ -2,16 +2,11 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { openSocket } from '../../packages/client/src/socket.ts';
 import { Failure, UsageError } from '../base/errors.ts';
-import {
-  type Answer,
-  askControl,
-  NotRunningError,
-  type Question,
-} from '../operations/observe/control.ts';
-import type { Operations } from '../operations/observe/operations.ts';
-import type { Status } from '../operations/observe/status.ts';
-import { type Config, loadConfig } from '../operations/settings/config.ts';
-import { settings, variableOf } from '../operations/settings/options.ts';
+import { type Answer, askControl, NotRunningError, type Question } from '../observe/control.ts';
+import type { Operations } from '../observe/operations.ts';
+import type { Status } from '../observe/status.ts';
+import { type Config, loadConfig } from '../settings/config.ts';
+import { settings, variableOf } from '../settings/options.ts';
 import type { Terminal } from './output/terminal.ts';
 import { parsePath } from './shared-options.ts';
 

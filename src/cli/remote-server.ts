@@ -6,8 +6,8 @@ import { connectionError, type Dial, openSocket } from '../../packages/client/sr
 import { basicAuthorization } from '../../packages/client/src/subscription.ts';
 import { Failure } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
-import type { Answer } from '../operations/observe/control.ts';
-import type { Operations } from '../operations/observe/operations.ts';
+import type { Answer } from '../observe/control.ts';
+import type { Operations } from '../observe/operations.ts';
 
 /** The HTTP request that stands in for a method of `Operations`. */
 interface Call {

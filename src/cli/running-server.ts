@@ -1,9 +1,9 @@
 import { type Command, Option } from 'commander';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { Failure, UsageError } from '../base/errors.ts';
-import type { Answer } from '../operations/observe/control.ts';
-import type { Operations } from '../operations/observe/operations.ts';
-import { settings, variableOf } from '../operations/settings/options.ts';
+import type { Answer } from '../observe/control.ts';
+import type { Operations } from '../observe/operations.ts';
+import { settings, variableOf } from '../settings/options.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { askRemoteServer, type RemoteQuestion } from './remote-server.ts';

@@ -1,12 +1,12 @@
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import type { ServerId } from '../base/ids.ts';
-import { connectTo } from '../native/endpoints.ts';
-import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
-import { overviewOf } from '../operations/observe/overview.ts';
-import type { Status } from '../operations/observe/status.ts';
+import type { ClusterOverview } from '../observe/cluster-overview.ts';
+import { overviewOf } from '../observe/overview.ts';
+import type { Status } from '../observe/status.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 import type { Terminal } from './output/terminal.ts';
 import { firstReply, type RunningServerOptions, selectedServers } from './running-server.ts';
 

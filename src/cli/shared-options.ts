@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Dial } from '../../packages/client/src/socket.ts';
-import { settings, variableOf } from '../operations/settings/options.ts';
+import { settings, variableOf } from '../settings/options.ts';
 import {
   addresses,
   choice,
@@ -8,8 +8,8 @@ import {
   paths,
   type SettingKind,
   time,
-} from '../operations/settings/setting-kinds.ts';
-import type { TlsSettings } from '../operations/settings/tls-files.ts';
+} from '../settings/setting-kinds.ts';
+import type { TlsSettings } from '../settings/tls-files.ts';
 
 /** The options of the commands that connect to a cluster. */
 export interface ServersOptions extends TlsSettings {

@@ -9,8 +9,8 @@ import type { Dial } from '../../packages/client/src/socket.ts';
 import { rollBack } from '../../packages/client/src/transaction-probe.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
 import type { RowPrinter } from '../formats/row-printers.ts';
-import { connectTo } from '../native/endpoints.ts';
 import type { Value } from '../protocol/values.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 
 export interface SentStatement<Text extends SqlText = SqlText> {
   readonly sql: Text;

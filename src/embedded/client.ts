@@ -3,7 +3,7 @@
  * use dqlited's native addon for connecting to abstract Unix sockets (`@NAME`) on Node.js 20.
  */
 import { useAbstractDial } from '../../packages/client/src/socket.ts';
-import { connectTo } from '../native/endpoints.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 
 export * from '../../packages/client/src/index.ts';
 

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import type { ConnectOptions, Database } from '../../packages/client/src/index.ts';
 import { type Endpoint, parseAddress } from '../base/address.ts';
-import { threadSocket } from '../native/thread-socket.ts';
+import { threadSocket } from '../runtime/native/thread-socket.ts';
 import { connect } from './client.ts';
 import type { LogLine } from './log-line.ts';
 import type { FromServer, ServerEntrance, ToServer } from './messages.ts';

@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { TlsOptions } from '../../packages/client/src/index.ts';
-import type { TestNetworkData } from '../native/test-network.ts';
+import type { TestNetworkData } from '../runtime/native/test-network.ts';
 import type { LogLine } from './log-line.ts';
 
 /** The `workerData` of a server's thread. */

@@ -130,7 +130,7 @@ export type DeltaReport = {
 
 /**
  * A health problem that a server reports, with its cause and the next step for the operator. The
- * possible problems are listed in src/operations/observe/condition-table.ts.
+ * possible problems are listed in src/observe/condition-table.ts.
  */
 export interface ReportedCondition {
   readonly name: string;

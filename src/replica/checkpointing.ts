@@ -1,9 +1,9 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { HeldCheckpoint, NewPlaces, PinnedState } from '../pages/checkpoint-port.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
+import type { HeldCheckpoint, NewPlaces, PinnedState } from '../vfs/checkpoint/checkpoint-port.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';

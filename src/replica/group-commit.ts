@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Instant } from '../base/ids.ts';
-import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
+import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Batches } from './proposer.ts';
 import type { Replica } from './replica.ts';

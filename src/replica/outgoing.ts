@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
-import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
+import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { largestEntryPages } from '../vfs/page-store.ts';
 import { deltaCommand } from './delta-command.ts';

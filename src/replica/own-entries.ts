@@ -1,10 +1,10 @@
 import { assert } from '../base/assert.ts';
 import { counted } from '../base/trace.ts';
-import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import { addTime } from '../protocol/commands.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Ticket } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
+import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Catalog } from './catalog.ts';
 import { FullDisks } from './full-disks.ts';

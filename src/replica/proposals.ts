@@ -1,9 +1,9 @@
 import { assert } from '../base/assert.ts';
 import { SharedArena } from '../base/shared-arena.ts';
-import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Allocate } from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { Ticket } from '../raft/events.ts';
+import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import { GroupCommit, type GroupCommitDependencies, type NextEntry } from './group-commit.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Replica } from './replica.ts';

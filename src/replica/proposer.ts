@@ -1,6 +1,6 @@
 import type { Term } from '../base/ids.ts';
-import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
+import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 
 /** Submits the state machine's commands to Raft. */
 export interface Proposer {

@@ -1,8 +1,6 @@
 import { WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
-import { decodePartHead, type PagesInLog } from '../pages/part-in-log.ts';
-import { isDelta } from '../pages/sql-state-format.ts';
 import { type CommandOf, decodeCommand, expandedBytesOf } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -10,6 +8,8 @@ import { type DeltaCodec, expandDelta } from '../protocol/page-delta.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
+import { decodePartHead, type PagesInLog } from '../vfs/checkpoint/part-in-log.ts';
+import { isDelta } from '../vfs/checkpoint/sql-state-format.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { MergedChanges } from '../vfs/versions/merged-changes.ts';
 import type { Catalog } from './catalog.ts';

@@ -1,8 +1,8 @@
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Snapshot } from '../raft/types.ts';
+import type { HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Catalog } from './catalog.ts';
 import type { Checkpointing } from './checkpointing.ts';

@@ -1,11 +1,11 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
-import { StateSnapshot } from '../pages/checkpoint-port.ts';
-import type { PageSlice } from '../pages/page-slice.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { snapshotBytes } from '../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../raft/types.ts';
+import { StateSnapshot } from '../vfs/checkpoint/checkpoint-port.ts';
+import type { PageSlice } from '../vfs/checkpoint/page-slice.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Image } from '../vfs/versions/image.ts';
 import type { Checkpointing, VersionOf } from './checkpointing.ts';

@@ -1,9 +1,9 @@
 import { assert } from '../base/assert.ts';
 import type { Index, ServerId, Term } from '../base/ids.ts';
-import type { CheckpointedMachine, HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied, Transition } from '../raft/events.ts';
 import type { Snapshot, SnapshotData } from '../raft/types.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';

@@ -1,8 +1,8 @@
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { pollSnapshot } from '../admin/backup.ts';
-import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
-import { lossConditions } from '../operations/observe/archive-conditions.ts';
-import type { Condition } from '../operations/observe/condition-table.ts';
+import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
+import { lossConditions } from '../observe/archive-conditions.ts';
+import type { Condition } from '../observe/condition-table.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Server } from '../protocol/log.ts';
 

@@ -2,7 +2,7 @@ import { Connection } from '../../packages/client/src/connection.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { isUnknownRequest } from '../admin/cluster.ts';
 import type { Shared } from '../gateway/sessions/shared.ts';
-import { StatementSums } from '../operations/observe/statement-report.ts';
+import { StatementSums } from '../observe/statement-report.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type {
   MemberStatement,

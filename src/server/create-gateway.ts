@@ -1,11 +1,11 @@
 import { Gateway } from '../gateway/gateway.ts';
 import type { ClusterView } from '../gateway/ports/cluster-view.ts';
 import type { SessionLimits } from '../gateway/ports/limits.ts';
-import type { SlowStatements } from '../operations/observe/slow-statements.ts';
-import { rateLimited } from '../operations/observe/warnings.ts';
-import { clientPacingBytes } from '../operations/settings/config.ts';
+import type { SlowStatements } from '../observe/slow-statements.ts';
+import { rateLimited } from '../observe/warnings.ts';
 import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
+import { clientPacingBytes } from '../settings/config.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';

@@ -1,9 +1,9 @@
 import { SharedMemoryAccount } from '../cluster/raft-thread/shared-memory-account.ts';
-import { loadNativeAddon } from '../native/addon.ts';
-import { type Config, memoryBudget } from '../operations/settings/config.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { firstSnapshot } from '../raft/snapshots.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { availableMemoryBytes } from '../runtime/process/memory.ts';
+import { type Config, memoryBudget } from '../settings/config.ts';
 import { removeCheckpoint } from '../storage/checkpoint/remove-checkpoint.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';

@@ -1,6 +1,6 @@
-import type { ServerLog } from '../operations/observe/server-log.ts';
-import type { Config } from '../operations/settings/config.ts';
+import type { ServerLog } from '../observe/server-log.ts';
 import type { Transition } from '../raft/events.ts';
+import type { Config } from '../settings/config.ts';
 
 /** A server's configuration, and its callbacks into the process that hosts it. */
 export interface DaemonDependencies {

@@ -5,17 +5,17 @@ import { peerLimits } from '../cluster/peers/peer-limits.ts';
 import type { PeerTlsOptions } from '../cluster/peers/peer-tls.ts';
 import type { RaftThreadOptions } from '../cluster/raft-thread/raft-thread.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
-import { traceOptions } from '../operations/observe/trace-writer.ts';
+import { traceOptions } from '../observe/trace-writer.ts';
+import { type QuickTiming, raftOptions } from '../raft/options.ts';
+import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
+import type { ClientAccess } from '../security/access/client-access.ts';
+import type { ServerTls } from '../security/tls/server-tls.ts';
 import {
   type Config,
   electionTimeoutMs,
   hasQuickFailover,
   memoryBudget,
-} from '../operations/settings/config.ts';
-import { type QuickTiming, raftOptions } from '../raft/options.ts';
-import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
-import type { ClientAccess } from '../security/access/client-access.ts';
-import type { ServerTls } from '../security/tls/server-tls.ts';
+} from '../settings/config.ts';
 import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';

@@ -1,6 +1,6 @@
 import type { ServerId } from '../base/ids.ts';
 import { withRoles } from '../cluster/forming/next-step.ts';
-import type { Config } from '../operations/settings/config.ts';
+import type { Config } from '../settings/config.ts';
 import { bootstrap, isFresh } from '../storage/directory/bootstrap.ts';
 import { createFolder } from '../storage/disk/create-folder.ts';
 import { openDiskFor } from '../storage/disk/open-disk.ts';

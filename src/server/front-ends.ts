@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
+import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { introductionIn } from '../cluster/peers/introduction.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
@@ -8,9 +9,8 @@ import { acceptHttp, type HttpPortDependencies } from '../frontends/dqlite/http-
 import type { HttpServer } from '../frontends/http/http-server.ts';
 import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
 import type { Gateway } from '../gateway/gateway.ts';
-import type { Subscriptions } from '../live/subscriptions.ts';
-import { loadNativeAddon } from '../native/addon.ts';
-import { serveControl } from '../operations/observe/control.ts';
+import { serveControl } from '../observe/control.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientReading } from '../runtime/sockets/client-reading.ts';
 import { probeSockets } from '../runtime/sockets/probes.ts';

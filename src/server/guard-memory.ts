@@ -1,12 +1,12 @@
 import type { MemoryQueue } from '../gateway/waiting/memory-queue.ts';
-import { loadNativeAddon } from '../native/addon.ts';
-import { system } from '../native/system.ts';
-import { rateLimited } from '../operations/observe/warnings.ts';
-import { enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
+import { rateLimited } from '../observe/warnings.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { system } from '../runtime/native/system.ts';
 import { collectGarbage } from '../runtime/process/idle-garbage.ts';
 import { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { takeDemand } from '../runtime/process/shared-headroom.ts';
+import { enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { StartedSql } from './start-sql.ts';

@@ -1,4 +1,4 @@
-import type { LeaseStatus } from '../operations/observe/status.ts';
+import type { LeaseStatus } from '../observe/status.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { LeaseTable } from '../replica/leases.ts';
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Status } from '../operations/observe/status.ts';
+import type { Status } from '../observe/status.ts';
 import { Daemon } from './daemon.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 

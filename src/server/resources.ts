@@ -5,7 +5,7 @@ import { establishIdentity } from '../cluster/members/identity.ts';
 import { checkOwnAddress } from '../cluster/members/own-address.ts';
 import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
-import { connectTo } from '../native/endpoints.ts';
+import { connectTo } from '../runtime/native/endpoints.ts';
 import { ClientAccess } from '../security/access/client-access.ts';
 import type { HttpTls } from '../security/tls/http-tls.ts';
 import { openHttpTls, openTls } from '../security/tls/open-tls.ts';

@@ -1,8 +1,6 @@
 import type { Logger } from '../base/logger.ts';
-import { loadNativeAddon } from '../native/addon.ts';
-import { createLogger } from '../operations/observe/logging.ts';
-import type { Config } from '../operations/settings/config.ts';
-import { smallestMemoryLimit } from '../operations/settings/memory-budget.ts';
+import { createLogger } from '../observe/logging.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
 import { ShutdownWatchdog } from '../runtime/process/ending.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
@@ -16,6 +14,8 @@ import {
 import { killProcess } from '../runtime/process/standard-streams.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
+import type { Config } from '../settings/config.ts';
+import { smallestMemoryLimit } from '../settings/memory-budget.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { garbageBytes } from './daemon-options.ts';
 import { RestartingDaemon } from './renewing-daemon.ts';

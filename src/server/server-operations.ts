@@ -1,41 +1,28 @@
 import { logsFromLeader, membersFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
+import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
+import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
-import type { Subscriptions } from '../live/subscriptions.ts';
-import { system } from '../native/system.ts';
-import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
-import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
-import type { Condition } from '../operations/observe/condition-table.ts';
-import { type Health, healthOf } from '../operations/observe/health.ts';
-import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
-import type { Load } from '../operations/observe/load.ts';
-import { LoadHistory, type LoadSample } from '../operations/observe/load-history.ts';
-import type {
-  ClientStatus,
-  DatabaseStatus,
-  Killed,
-  Operations,
-} from '../operations/observe/operations.ts';
-import { overviewOf } from '../operations/observe/overview.ts';
-import {
-  type CertificateEnds,
-  isLockedOut,
-  ownConditions,
-} from '../operations/observe/own-conditions.ts';
-import { RecentOverview } from '../operations/observe/recent-overview.ts';
-import type { LogEntry } from '../operations/observe/server-log.ts';
-import { sharedSettings } from '../operations/observe/shared-settings.ts';
-import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
-import type { ArchiveContents, Status } from '../operations/observe/status.ts';
-import {
-  reasonForNoLeader,
-  serverStatuses,
-  toleratedFailures,
-} from '../operations/observe/status-report.ts';
+import type { ClusterOverview } from '../observe/cluster-overview.ts';
+import type { Condition } from '../observe/condition-table.ts';
+import { type Health, healthOf } from '../observe/health.ts';
+import type { LiveSettings, SettingStatus } from '../observe/live-settings.ts';
+import type { Load } from '../observe/load.ts';
+import { LoadHistory, type LoadSample } from '../observe/load-history.ts';
+import type { ClientStatus, DatabaseStatus, Killed, Operations } from '../observe/operations.ts';
+import { overviewOf } from '../observe/overview.ts';
+import { type CertificateEnds, isLockedOut, ownConditions } from '../observe/own-conditions.ts';
+import { RecentOverview } from '../observe/recent-overview.ts';
+import type { LogEntry } from '../observe/server-log.ts';
+import { sharedSettings } from '../observe/shared-settings.ts';
+import type { SlowStatements, SlowText } from '../observe/slow-statements.ts';
+import type { ArchiveContents, Status } from '../observe/status.ts';
+import { reasonForNoLeader, serverStatuses, toleratedFailures } from '../observe/status-report.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
+import { system } from '../runtime/native/system.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
@@ -213,7 +200,7 @@ export class ServerOperations implements Operations {
 
   /** Imports the metrics code lazily, to keep it from delaying startup. */
   async loadMetrics() {
-    const { metricsText } = await import('../operations/metrics/metrics.ts');
+    const { metricsText } = await import('../observe/metrics/metrics.ts');
     const { ProcessMeter } = await import('../runtime/process/process-sample.ts');
     return { metricsText, ProcessMeter };
   }

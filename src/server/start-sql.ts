@@ -1,13 +1,13 @@
 import { availableParallelism } from 'node:os';
-import { system } from '../native/system.ts';
-import { rateLimited } from '../operations/observe/warnings.ts';
-import { type Config, enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
-import { defaultSqlThreads } from '../operations/settings/options.ts';
+import { rateLimited } from '../observe/warnings.ts';
+import { system } from '../runtime/native/system.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { type SharedHeadroom, sharedHeadroom } from '../runtime/process/shared-headroom.ts';
 import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
 import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
+import { type Config, enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
+import { defaultSqlThreads } from '../settings/options.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { ThreadPool } from '../sql/thread/thread-pool.ts';

@@ -1,8 +1,8 @@
 import type { Index } from '../base/ids.ts';
-import type { CheckpointStore, HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { Persist } from '../raft/events.ts';
 import type { ArrivingContent, Loaded, OwnSnapshot, RaftStore } from '../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/types.ts';
+import type { CheckpointStore, HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
 import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';

@@ -2,7 +2,7 @@ import { closeSync } from 'node:fs';
 import type { EmbeddedServer, ServerSettings } from '../embedded/index.ts';
 import type { TestControls } from '../embedded/messages.ts';
 import { startThread } from '../embedded/start-server.ts';
-import { system } from '../native/system.ts';
+import { system } from '../runtime/native/system.ts';
 
 /** A server in a `TestCluster`. */
 export class TestServer {

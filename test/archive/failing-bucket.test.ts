@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { ArchiveStatus } from '../../src/operations/observe/status.ts';
+import type { ArchiveStatus } from '../../src/observe/status.ts';
 import { Load } from '../multi-server/load.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node } from '../support/test-cluster.ts';

@@ -1,10 +1,10 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
+import { verifyArchive } from '../../src/admin/offline/verification.ts';
 import { DatabaseFiles } from '../../src/archive/database-files.ts';
 import { restore } from '../../src/archive/restore.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
-import { verifyArchive } from '../../src/operations/offline/verification.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';

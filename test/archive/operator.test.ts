@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { checkpointName } from '../../src/storage/directory/file-names.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';

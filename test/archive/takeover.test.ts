@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Status } from '../../src/operations/observe/status.ts';
+import type { Status } from '../../src/observe/status.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';
 import { Load } from '../multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

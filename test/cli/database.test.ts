@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { listDatabases } from '../../src/admin/database-list.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

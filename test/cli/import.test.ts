@@ -6,7 +6,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { findDamage } from '../../src/sqlite-file/find-damage.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { dqlited as inThisProcess } from '../support/command-line.ts';

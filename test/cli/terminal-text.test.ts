@@ -68,7 +68,7 @@ t.test('no command prints control characters from names or values on a terminal'
 t.test('the log on a terminal has no control characters from its fields', async (t) => {
   const directory = await temporaryDirectory(t);
   const program = join(directory, 'log.mjs');
-  const module = join(import.meta.dirname, '../../src/operations/observe/logging.ts');
+  const module = join(import.meta.dirname, '../../src/observe/logging.ts');
   writeFileSync(
     program,
     `import { createLogger } from ${JSON.stringify(module)};

@@ -2,7 +2,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Database } from '../../packages/client/src/database.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { freePort, type ServerProcess } from '../support/server-process.ts';

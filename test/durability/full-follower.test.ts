@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { daemonCommand, daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import {

@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { askControl } from '../../src/operations/observe/control.ts';
-import type { Status } from '../../src/operations/observe/status.ts';
+import { askControl } from '../../src/observe/control.ts';
+import type { Status } from '../../src/observe/status.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { lastingPort } from '../support/server-process.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../src/base/clock.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import type { Trace, TracePart } from '../../src/base/trace.ts';
-import { noPiece } from '../../src/feed/pieces.ts';
+import { noPiece } from '../../src/changes/feed/pieces.ts';
 import { Gateway, type GatewayDependencies } from '../../src/gateway/gateway.ts';
 import { anybody, type Identity } from '../../src/gateway/ports/access.ts';
 import type { ClusterView, Leader } from '../../src/gateway/ports/cluster-view.ts';

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { explain } from '../../src/explain/explain.ts';
-import { readSchema } from '../../src/explain/schema.ts';
+import { explain } from '../../src/observe/explain/explain.ts';
+import { readSchema } from '../../src/observe/explain/schema.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import { needyStatements, servedStatements, shopSchema } from '../explain/shop.ts';
+import { needyStatements, servedStatements, shopSchema } from '../observe/explain/shop.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 

@@ -6,7 +6,7 @@ import {
   StatementStatistics,
   type StatementTable,
 } from '../../src/gateway/statements/statement-statistics.ts';
-import { StatementSums } from '../../src/operations/observe/statement-report.ts';
+import { StatementSums } from '../../src/observe/statement-report.ts';
 import { durationBucket, noTotals } from '../../src/protocol/statement-statistics.ts';
 import { fingerprintOf } from '../../src/sql/normalize/fingerprint.ts';
 import { numberSetting } from '../support/settings.ts';

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { ciOnly } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { blocksOf } from '../docs/page.ts';
-import { launcherFor, printed42 } from '../run/launcher.ts';
+import { launcherFor, printed42 } from '../sqlite-bridge/launcher.ts';
 import { dqlited } from '../support/command-line.ts';
 import { javaWithLibraries } from './tools.ts';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { convertToC } from '../../src/operations/offline/conversion.ts';
+import { convertToC } from '../../src/admin/offline/conversion.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, type ServerCommand, startServer } from '../support/server-process.ts';
 import { SqlConnection } from '../support/sql-connection.ts';

@@ -3,7 +3,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { root } from '../docs/page.ts';
-import { required } from '../run/application.ts';
+import { required } from '../sqlite-bridge/application.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { nodePackages, prismaPackages, pythonProgram, type Tool } from './tools.ts';

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Test } from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';
-import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
+import { inspectDataDirectory } from '../../src/admin/offline/inspection.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { errorLines } from '../support/daemon.ts';
 import { nightlyOnly } from '../support/settings.ts';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
-import type { Status } from '../../src/operations/observe/status.ts';
+import { askControl } from '../../src/observe/control.ts';
+import type { Status } from '../../src/observe/status.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { until } from '../support/until.ts';
 import { type Member, MixedCluster } from './mixed-cluster.ts';

@@ -5,7 +5,7 @@ import type { Test } from 'tap';
 import { Database } from '../../packages/client/src/database.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { convertToC } from '../../src/operations/offline/conversion.ts';
+import { convertToC } from '../../src/admin/offline/conversion.ts';
 import type { Role } from '../../src/protocol/log.ts';
 import { cNodeCommand } from '../interop/c-node.ts';
 import { daemonCommand } from '../support/daemon.ts';

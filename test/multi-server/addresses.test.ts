@@ -2,7 +2,7 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, launchServer } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';

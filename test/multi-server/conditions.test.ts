@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { ALL_IS_WELL, clusterText } from '../../src/cli/output/cluster-text.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { breakArchive } from '../archive/break-archive.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -1,8 +1,8 @@
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { shopRows, shopSchema } from '../explain/shop.ts';
 import { browserProgram } from '../interop/tools.ts';
+import { shopRows, shopSchema } from '../observe/explain/shop.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
 t.setTimeout(600_000);

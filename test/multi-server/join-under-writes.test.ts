@@ -1,6 +1,6 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 

@@ -8,7 +8,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
+import { inspectDataDirectory } from '../../src/admin/offline/inspection.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { launchServer } from '../support/server-process.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { askControl } from '../../src/operations/observe/control.ts';
-import type { Status } from '../../src/operations/observe/status.ts';
+import { askControl } from '../../src/observe/control.ts';
+import type { Status } from '../../src/observe/status.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type ServerProcess, startServer } from '../support/server-process.ts';
 import { noDiskHandover } from '../support/test-cluster.ts';

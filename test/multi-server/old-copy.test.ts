@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { ALL_IS_WELL } from '../../src/cli/output/cluster-text.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, startServer } from '../support/server-process.ts';

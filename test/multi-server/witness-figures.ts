@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { connect } from '../../packages/client/src/index.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { directoryUntilExit, startDaemon } from '../support/daemon.ts';
 import { lastingPort, type ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/until.ts';

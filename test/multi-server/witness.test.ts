@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';

@@ -2,7 +2,7 @@
 // they write. The machine has no route to anywhere, so they cannot report usage or check for updates.
 import t from 'tap';
 import { nodePackages } from '../interop/tools.ts';
-import { required } from '../run/application.ts';
+import { required } from '../sqlite-bridge/application.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { isolatedNetworks } from '../support/networks.ts';
 import { until } from '../support/until.ts';

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { loadNativeAddon } from '../../src/native/addon.ts';
+import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { sqlStateFormat } from '../../src/pages/sql-state-format.ts';
 import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import type { Entry } from '../../src/raft/types.ts';
+import { sqlStateFormat } from '../../src/vfs/checkpoint/sql-state-format.ts';
 
 const pages = [{ number: 1, content: Buffer.alloc(pageBytes, 1) }];
 

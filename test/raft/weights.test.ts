@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { packEntries } from '../../src/cluster/raft-thread/packed-entries.ts';
-import { sqlStateFormat } from '../../src/pages/sql-state-format.ts';
 import { encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import { Log } from '../../src/raft/log.ts';
+import { sqlStateFormat } from '../../src/vfs/checkpoint/sql-state-format.ts';
 import { entry } from '../storage/store-support.ts';
 
 /** A delta of 12 pages. */

@@ -1,9 +1,9 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { encoded } from '../../src/pages/unencoded-part.ts';
 import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
+import { encoded } from '../../src/vfs/checkpoint/unencoded-part.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { fallbacks } from '../../src/runtime/process/fallbacks.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { numberSetting } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

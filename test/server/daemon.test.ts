@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/operations/observe/control.ts';
+import { askControl } from '../../src/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';

@@ -5,7 +5,7 @@ import { NodeEnd, type RemoteNodeDependencies } from '../../src/cluster/raft-thr
 import { services } from '../../src/cluster/raft-thread/services.ts';
 import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import { ThreadRequests } from '../../src/cluster/raft-thread/thread-requests.ts';
-import { Channel } from '../../src/threads/channel.ts';
+import { Channel } from '../../src/runtime/rpc/channel.ts';
 import type { HostClock } from './host-clock.ts';
 import type { RaftProcess } from './network.ts';
 import { type PortOptions, SimulatedPort } from './simulated-port.ts';

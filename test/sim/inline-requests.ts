@@ -1,8 +1,8 @@
 import type { Term } from '../../src/base/ids.ts';
 import type { RaftQuestion, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
 import type { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
-import { encoded, type UnencodedPart } from '../../src/pages/unencoded-part.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
+import { encoded, type UnencodedPart } from '../../src/vfs/checkpoint/unencoded-part.ts';
 import type { RaftProcess } from './network.ts';
 
 /** Submits requests to a Raft instance on the same thread. */

@@ -1,8 +1,8 @@
-import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import { describeTransition } from '../../src/raft/describe.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { RaftStore, StateMachine } from '../../src/raft/ports.ts';
 import type { ServerId, SnapshotData } from '../../src/raft/types.ts';
+import type { CheckpointedMachine } from '../../src/vfs/checkpoint/checkpoint-port.ts';
 import type { HostClock } from './host-clock.ts';
 import type { Surroundings } from './surroundings.ts';
 

@@ -1,7 +1,7 @@
 import type { ServerId, Term } from '../../src/base/ids.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
-import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
+import type { CheckpointedMachine } from '../../src/vfs/checkpoint/checkpoint-port.ts';
 import type { Chain } from './chain.ts';
 
 /** What a process offers its clients: a state machine, and any layers in front of it. */

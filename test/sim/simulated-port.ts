@@ -1,6 +1,6 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
-import type { Port } from '../../src/threads/channel.ts';
+import type { Port } from '../../src/runtime/rpc/channel.ts';
 import type { HostClock } from './host-clock.ts';
 
 /** How long messages wait before a thread handles them, in milliseconds. */

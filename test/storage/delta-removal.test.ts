@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { isDelta } from '../../src/pages/sql-state-format.ts';
+import { isDelta } from '../../src/vfs/checkpoint/sql-state-format.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, content, entry, metaAt, storeOn, vote } from './store-support.ts';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { loadNativeAddon } from '../../src/native/addon.ts';
+import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
 import { durableInSteps } from '../../src/storage/disk/disk.ts';
 import { NativeDisk } from '../../src/storage/disk/native-disk.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';

@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { loadNativeAddon } from '../../src/native/addon.ts';
+import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
 import { removeInSteps } from '../../src/storage/disk/free-in-steps.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { realDirectory } from '../conformance/disk.ts';

@@ -1,11 +1,15 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/pages/part-in-log.ts';
 import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts';
 import { Log } from '../../src/raft/log.ts';
 import type { Index } from '../../src/raft/types.ts';
 import { type LogAccess, LogFile } from '../../src/vfs/backing/log-file.ts';
 import { LogRuns } from '../../src/vfs/backing/log-runs.ts';
+import {
+  decodePartHead,
+  headBytesOf,
+  mostPagesInLog,
+} from '../../src/vfs/checkpoint/part-in-log.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { logOn } from './log-on.ts';

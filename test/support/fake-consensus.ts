@@ -1,11 +1,11 @@
 import { DqliteError, type ErrorName } from '../../src/base/errors.ts';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
-import { encoded, type UnencodedPart } from '../../src/pages/unencoded-part.ts';
 import type { Configuration, EntryName } from '../../src/protocol/log.ts';
 import type { Applied, Change, Ticket, Transition } from '../../src/raft/events.ts';
 import type { StateMachine } from '../../src/raft/ports.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
+import { encoded, type UnencodedPart } from '../../src/vfs/checkpoint/unencoded-part.ts';
 
 export const selfId = 1n as ServerId;
 export const selfAddress = '127.0.0.1:9001';

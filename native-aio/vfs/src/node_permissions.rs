@@ -2,7 +2,7 @@
 //! Only code that runs in the process before Node.js does can take our startup hook out again.
 
 const FLAGS: [&[u8]; 2] = [b"--permission", b"--experimental-permission"];
-/// See src/run/environment.ts.
+/// See src/sqlite-bridge/environment.ts.
 const HOOK: &str = "/dqlited-node.cjs";
 
 /// Must be called before the process has other threads.

@@ -1,4 +1,4 @@
-import type { Operations } from '../../../src/operations/observe/operations.ts';
+import type { Operations } from '../../../src/observe/operations.ts';
 
 /** The type of a value after JSON serialization. Integers beyond 2^53 arrive as strings. */
 export type Json<T> = T extends bigint

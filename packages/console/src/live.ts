@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { ratesBetween } from '../../../src/operations/observe/load-rates.ts';
+import { ratesBetween } from '../../../src/observe/load-rates.ts';
 import { getJson, type Load, type Moment, noAnswer, RequestFailed, type Status } from './api.ts';
 import { knownConditions, withClusterView } from './follower-view.ts';
 

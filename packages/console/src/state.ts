@@ -1,7 +1,4 @@
-import {
-  type ConditionName,
-  conditionTable,
-} from '../../../src/operations/observe/condition-table.ts';
+import { type ConditionName, conditionTable } from '../../../src/observe/condition-table.ts';
 import type { Member } from './api.ts';
 import { capital, counted } from './format.ts';
 import type { Live } from './live.ts';

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import type { Verification } from '../../admin/offline/verification.ts';
 import { findArchives } from '../../archive/find-archive.ts';
 import { holderOf } from '../../archive/holder.ts';
 import { numberOf, textOf } from '../../archive/names.ts';
@@ -7,7 +8,6 @@ import { reasonFor } from '../../archive/timeline.ts';
 import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import type { Verification } from '../../operations/offline/verification.ts';
 import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -46,7 +46,7 @@ Example:
   dqlited backup verify --from s3://bucket/path`,
     );
   withArchive(verify).action(async (options: VerifyOptions) => {
-    const { verifyArchive } = await import('../../operations/offline/verification.ts');
+    const { verifyArchive } = await import('../../admin/offline/verification.ts');
     const { findDamage } = await import('../../sqlite-file/find-damage.ts');
     const { all = false, cluster, timeline } = options;
     const place = placeOf(options, terminal);

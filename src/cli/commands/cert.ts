@@ -5,7 +5,6 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { parseAddress } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { wildcardHosts } from '../../operations/settings/setting-kinds.ts';
 import type { CertificateDescription } from '../../security/certificates/description.ts';
 import {
   clientNamed,
@@ -14,6 +13,7 @@ import {
   serverOn,
 } from '../../security/certificates/holder.ts';
 import type { RotationStep } from '../../security/certificates/rotation.ts';
+import { wildcardHosts } from '../../settings/setting-kinds.ts';
 import { fieldList } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, withJson } from '../shared-options.ts';

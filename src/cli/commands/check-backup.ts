@@ -3,7 +3,7 @@ import { openPlace, readKey } from '../../archive/place.ts';
 import { checkStore } from '../../archive/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { backupSettings } from '../../operations/settings/backup-settings.ts';
+import { backupSettings } from '../../settings/backup-settings.ts';
 import { type AccessOptions, placeOf, placeOption, withAccess } from '../archive-options.ts';
 import { fieldList } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
+import type { AppendTimes, DiskReport } from '../../admin/offline/disk-check.ts';
 import { toJson } from '../../base/json.ts';
-import type { AppendTimes, DiskReport } from '../../operations/offline/disk-check.ts';
-import { time } from '../../operations/settings/setting-kinds.ts';
+import { time } from '../../settings/setting-kinds.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf, withJson } from '../shared-options.ts';
@@ -45,7 +45,7 @@ Example:
   dqlited check disk /var/lib/dqlited --json`,
     );
   withJson(command).action(async (directory: string, options: CheckDiskOptions) => {
-    const { checkDirectory } = await import('../../operations/offline/disk-check.ts');
+    const { checkDirectory } = await import('../../admin/offline/disk-check.ts');
     const report = await checkDirectory(directory, options.seconds);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
   });

@@ -5,8 +5,8 @@ import { Cluster, describeServer, type Member, setWeight } from '../../admin/clu
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
-import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
 import type { Role } from '../../protocol/log.ts';
+import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
 import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
 import { type MemberDetails, memberTable } from '../output/cluster-output.ts';

@@ -21,7 +21,7 @@ Example:
   dqlited convert /var/lib/dqlited --to c`,
     )
     .action(async (directory: string, options: ConfirmOptions) => {
-      const { convertToC, hasChangeFeeds } = await import('../../operations/offline/conversion.ts');
+      const { convertToC, hasChangeFeeds } = await import('../../admin/offline/conversion.ts');
       if (await hasChangeFeeds(directory)) {
         const warning = `This deletes the change feeds that are stored in ${directory}.`;
         await confirm(terminal, options, { warning, declined: 'nothing was changed' });

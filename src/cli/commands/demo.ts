@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Failure } from '../../base/errors.ts';
-import { time } from '../../operations/settings/setting-kinds.ts';
+import { time } from '../../settings/setting-kinds.ts';
 import { DemoCluster } from '../demo/cluster.ts';
 import { Display } from '../demo/display.ts';
 import { DATABASE, DemoLoad, type Outcome } from '../demo/load.ts';

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
+import type { DirectoryReport } from '../../admin/offline/inspection.ts';
 import { Failure } from '../../base/errors.ts';
 import { type Json, toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
-import type { DirectoryReport } from '../../operations/offline/inspection.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
@@ -22,7 +22,7 @@ Example:
   dqlited doctor /var/lib/dqlited`,
     );
   withJson(command).action(async (directory: string, options: { json?: boolean }) => {
-    const { inspectDataDirectory } = await import('../../operations/offline/inspection.ts');
+    const { inspectDataDirectory } = await import('../../admin/offline/inspection.ts');
     const report = await inspectDataDirectory(directory);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {

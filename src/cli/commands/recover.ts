@@ -1,8 +1,8 @@
 import { type Command, InvalidArgumentError } from 'commander';
+import type { Recovery } from '../../admin/offline/recovery.ts';
 import type { ServerId } from '../../base/ids.ts';
-import type { Recovery } from '../../operations/offline/recovery.ts';
-import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
 import type { Role, Server } from '../../protocol/log.ts';
+import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -57,7 +57,7 @@ Examples:
   dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --member 2=10.0.0.2:9001=standby`,
     )
     .action(async (directory: string, options: RecoverOptions) => {
-      const { recoverDataDirectory } = await import('../../operations/offline/recovery.ts');
+      const { recoverDataDirectory } = await import('../../admin/offline/recovery.ts');
       const dryRun = options.dryRun === true;
       const { newArchive } = options;
       const asks = !dryRun && wouldAsk(terminal, options);

@@ -1,10 +1,10 @@
 import { type Command, Option } from 'commander';
+import type { RestoreRequest } from '../../admin/offline/restoration.ts';
 import type { Restored } from '../../archive/restore.ts';
 import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
 import { isLocal } from '../../base/address.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
-import type { RestoreRequest } from '../../operations/offline/restoration.ts';
-import { settings, variableOf } from '../../operations/settings/options.ts';
+import { settings, variableOf } from '../../settings/options.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
 import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../confirm.ts';
@@ -93,7 +93,7 @@ async function restoreOne(
   options: RestoreOptions,
 ): Promise<Restored> {
   await confirmReplacingFiles(terminal, options, [path]);
-  const { restoreToFile } = await import('../../operations/offline/restoration.ts');
+  const { restoreToFile } = await import('../../admin/offline/restoration.ts');
   const request = requestOf(options, terminal);
   return endingOnInterrupt(() => restoreToFile(request, database, path));
 }
@@ -104,7 +104,7 @@ async function restoreAll(
   path: string,
   options: RestoreOptions,
 ): Promise<void> {
-  const { restoreToDirectory } = await import('../../operations/offline/restoration.ts');
+  const { restoreToDirectory } = await import('../../admin/offline/restoration.ts');
   const { address } = options;
   const request = requestOf(options, terminal);
   const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
@@ -131,7 +131,7 @@ async function restoreAs(
 ): Promise<void> {
   const declined = 'nothing was restored: choose another name with --as';
   await confirmReplacingDatabase(terminal, options, name, declined);
-  const { withRestoredFile } = await import('../../operations/offline/restoration.ts');
+  const { withRestoredFile } = await import('../../admin/offline/restoration.ts');
   const restored = await endingOnInterrupt(() =>
     withRestoredFile(requestOf(options, terminal), database, async (path) => {
       // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.

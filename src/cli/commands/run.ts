@@ -1,10 +1,10 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ServerList } from '../../../packages/client/src/leader.ts';
 import { UsageError } from '../../base/errors.ts';
-import { findSqliteExtension } from '../../native/sqlite-extension.ts';
-import { duration, size } from '../../operations/settings/setting-kinds.ts';
 import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
-import { MappedFile } from '../../run/mapped-file.ts';
+import { findSqliteExtension } from '../../runtime/native/sqlite-extension.ts';
+import { duration, size } from '../../settings/setting-kinds.ts';
+import { MappedFile } from '../../sqlite-bridge/mapped-file.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, parserOf, type ServersOptions, withServers } from '../shared-options.ts';
@@ -100,8 +100,8 @@ async function run(
   if (options.lease !== undefined && options.exclusive !== true)
     throw new UsageError('--lease needs --exclusive');
   const start = options.exclusive
-    ? (await import('../../run/run-exclusively.ts')).runExclusively
-    : (await import('../../run/run-program.ts')).runProgram;
+    ? (await import('../../sqlite-bridge/run-exclusively.ts')).runExclusively
+    : (await import('../../sqlite-bridge/run-program.ts')).runProgram;
   const code = await start({
     program,
     args,

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import type { ClientStatus, Killed } from '../../operations/observe/operations.ts';
+import type { ClientStatus, Killed } from '../../observe/operations.ts';
 import { duration } from '../duration.ts';
 import { mergedItems, serverTable } from '../output/server-table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';

@@ -6,7 +6,7 @@ import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { type RowFormat, rowFormats } from '../../formats/row-printers.ts';
-import { choice } from '../../operations/settings/setting-kinds.ts';
+import { choice } from '../../settings/setting-kinds.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';

@@ -1,19 +1,19 @@
 import { type Command, Option } from 'commander';
-import { loadConfig } from '../../operations/settings/config.ts';
+import { loadConfig } from '../../settings/config.ts';
 import {
   flagOf,
   type SettingName,
   settingNames,
   settingOf,
   variableOf,
-} from '../../operations/settings/options.ts';
-import { defaultOf } from '../../operations/settings/options-docs.ts';
-import { settingGroups } from '../../operations/settings/setting-row.ts';
+} from '../../settings/options.ts';
+import { defaultOf } from '../../settings/options-docs.ts';
+import { settingGroups } from '../../settings/setting-row.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 
 /**
  * Adds `dqlited start`. Its options are generated from the settings table in
- * src/operations/settings/options.ts.
+ * src/settings/options.ts.
  */
 export function addStartCommand(program: Command, terminal: Terminal, version: string): void {
   const command = program

@@ -1,7 +1,6 @@
 import { type Command, Option } from 'commander';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { integer } from '../../operations/settings/setting-kinds.ts';
 import {
   type StatementQuery,
   type StatementReport,
@@ -9,6 +8,7 @@ import {
   statementSorts,
   type Unanswered,
 } from '../../protocol/statement-statistics.ts';
+import { integer } from '../../settings/setting-kinds.ts';
 import { duration } from '../duration.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';

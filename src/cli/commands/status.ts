@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
-import type { AsideStatus } from '../../operations/observe/status.ts';
+import type { AsideStatus } from '../../observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
 import { clusterText } from '../output/cluster-text.ts';

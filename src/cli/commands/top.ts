@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Failure } from '../../base/errors.ts';
-import type { Load } from '../../operations/observe/load.ts';
-import type { Status } from '../../operations/observe/status.ts';
+import type { Load } from '../../observe/load.ts';
+import type { Status } from '../../observe/status.ts';
 import { CTRL_C, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { topLines } from '../output/top-screen.ts';

@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { Failure } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
-import { nextRestart } from '../../operations/observe/next-restart.ts';
+import { nextRestart } from '../../observe/next-restart.ts';
 import { textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { type RunningServerOptions, withRunningServer } from '../running-server.ts';

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Failure } from '../../base/errors.ts';
-import { askControl } from '../../operations/observe/control.ts';
+import { askControl } from '../../observe/control.ts';
 import type { Terminal } from '../output/terminal.ts';
 import type { ServerState } from './view.ts';
 

@@ -1,6 +1,6 @@
 import { escaped } from '../../base/terminal-text.ts';
-import type { ClusterOverview, MemberOverview } from '../../operations/observe/cluster-overview.ts';
-import type { Condition } from '../../operations/observe/condition-table.ts';
+import type { ClusterOverview, MemberOverview } from '../../observe/cluster-overview.ts';
+import type { Condition } from '../../observe/condition-table.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 

@@ -1,8 +1,8 @@
 import { counted } from '../../base/trace.ts';
-import type { Load } from '../../operations/observe/load.ts';
-import { type RequestRates, ratesBetween } from '../../operations/observe/load-rates.ts';
-import type { ClientStatus } from '../../operations/observe/operations.ts';
-import type { Status } from '../../operations/observe/status.ts';
+import type { Load } from '../../observe/load.ts';
+import { type RequestRates, ratesBetween } from '../../observe/load-rates.ts';
+import type { ClientStatus } from '../../observe/operations.ts';
+import type { Status } from '../../observe/status.ts';
 import { sessionsTable } from '../commands/sessions.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';

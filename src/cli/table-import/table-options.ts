@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { choice, integer } from '../../operations/settings/setting-kinds.ts';
+import { choice, integer } from '../../settings/setting-kinds.ts';
 import { parserOf } from '../shared-options.ts';
 import { blobEncodings, type ThousandsMark, tableFormats, thousandsMarks } from './table.ts';
 

@@ -1,11 +1,11 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
-import type { CheckpointedMachine, HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Applied, Change, Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { EntryName, Snapshot, SnapshotData } from '../../raft/types.ts';
 import type { Proposer } from '../../replica/proposer.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 
 /** A request to Raft other than a proposal. */
 export type RaftQuestion =

@@ -5,7 +5,6 @@ import type { Instant, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
-import { sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
@@ -17,6 +16,7 @@ import {
   tracedStore,
   tracedTransport,
 } from '../../raft/traced-ports.ts';
+import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { Dial } from '../peers/peer-dial.ts';
 import type { PeerLimits } from '../peers/peer-limits.ts';

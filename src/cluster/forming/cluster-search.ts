@@ -4,9 +4,9 @@ import { isUnknownRequest, leaderKnownBy, reportOf } from '../../admin/cluster.t
 import { listedServers } from '../../admin/listed-servers.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Config } from '../../operations/settings/config.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { bootstrap, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';

@@ -2,7 +2,7 @@ import { networkInterfaces } from 'node:os';
 import { listedServers, resolveHost, withPort } from '../../admin/listed-servers.ts';
 import { isLocal, parseAddress } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
-import type { Config } from '../../operations/settings/config.ts';
+import type { Config } from '../../settings/config.ts';
 
 /**
  * Returns this server's address. Without --address, it is the entry in --cluster that belongs to

@@ -1,7 +1,7 @@
 import { parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Config } from '../../operations/settings/config.ts';
-import { hasCertificate } from '../../operations/settings/tls-files.ts';
+import type { Config } from '../../settings/config.ts';
+import { hasCertificate } from '../../settings/tls-files.ts';
 import { checkOwnAddress } from './own-address.ts';
 
 /**

@@ -4,7 +4,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
-import type { Config } from '../../operations/settings/config.ts';
+import type { Config } from '../../settings/config.ts';
 import type { PlaceInCluster } from './place-in-cluster.ts';
 import { handOverVote } from './role-handover.ts';
 

@@ -1,8 +1,8 @@
 import { isLocal } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
-import type { Config } from '../../operations/settings/config.ts';
 import type { Server } from '../../protocol/log.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
+import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import {
   bootstrap,

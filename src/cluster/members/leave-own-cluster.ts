@@ -1,6 +1,6 @@
 import { isLocal } from '../../base/address.ts';
-import type { Config } from '../../operations/settings/config.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
+import type { Config } from '../../settings/config.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { holdsWrites, removeLog } from '../../storage/recovery/unused-log.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Config } from '../../operations/settings/config.ts';
+import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { hasLog } from '../../storage/directory/bootstrap.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { parseAddress } from '../../base/address.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
-import { wildcardHosts } from '../../operations/settings/setting-kinds.ts';
+import { wildcardHosts } from '../../settings/setting-kinds.ts';
 
 /**
  * Checks, as far as is possible locally, that clients and other servers can reach this server at

@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { isLocal, parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Config } from '../../operations/settings/config.ts';
-import { tlsFilesOf } from '../../operations/settings/tls-files.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
+import type { Config } from '../../settings/config.ts';
+import { tlsFilesOf } from '../../settings/tls-files.ts';
 import { isRestored } from '../../storage/directory/app-files.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 

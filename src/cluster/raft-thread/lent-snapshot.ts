@@ -1,12 +1,16 @@
-import { type NewPlaces, type PinnedState, StateSnapshot } from '../../pages/checkpoint-port.ts';
-import type { PageSlice } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { SnapshotData } from '../../raft/types.ts';
-import type { Channel } from '../../threads/channel.ts';
-import { borrowData, type LentData, lendData } from '../../threads/lent-data.ts';
-import { Parcel, parcelOfBytes } from '../../threads/parcel.ts';
-import type { Address, Lendable } from '../../threads/remote.ts';
+import type { Channel } from '../../runtime/rpc/channel.ts';
+import { borrowData, type LentData, lendData } from '../../runtime/rpc/lent-data.ts';
+import { Parcel, parcelOfBytes } from '../../runtime/rpc/parcel.ts';
+import type { Address, Lendable } from '../../runtime/rpc/remote.ts';
+import {
+  type NewPlaces,
+  type PinnedState,
+  StateSnapshot,
+} from '../../vfs/checkpoint/checkpoint-port.ts';
+import type { PageSlice } from '../../vfs/checkpoint/page-slice.ts';
 
 /** A snapshot lent to the other thread, which must release it. */
 export type LentSnapshot =

@@ -1,9 +1,9 @@
-import type { CheckpointedMachine, HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import type { Channel } from '../../threads/channel.ts';
-import { borrowData, type LentData } from '../../threads/lent-data.ts';
-import type { Remote } from '../../threads/remote.ts';
+import type { Channel } from '../../runtime/rpc/channel.ts';
+import { borrowData, type LentData } from '../../runtime/rpc/lent-data.ts';
+import type { Remote } from '../../runtime/rpc/remote.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, unpackEntries } from './packed-entries.ts';
 import { type MachineService, type NodeService, services } from './services.ts';

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { ThreadActivity } from '../../native/operating-system.ts';
+import type { ThreadActivity } from '../../runtime/native/operating-system.ts';
 
 export interface MainThreadWatchDependencies {
   readonly clock: Clock;

@@ -1,8 +1,8 @@
 import type { Term } from '../../base/ids.ts';
-import type { CheckpointStore } from '../../pages/checkpoint-port.ts';
 import type { Driver, DriverDependencies } from '../../raft/driver.ts';
 import type { Ticket } from '../../raft/events.ts';
-import type { Channel } from '../../threads/channel.ts';
+import type { Channel } from '../../runtime/rpc/channel.ts';
+import type { CheckpointStore } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { RaftQuestion } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { RemoteMachine } from './remote-machine.ts';

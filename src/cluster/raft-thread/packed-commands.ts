@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { sharedChunkBytes } from '../../base/shared-arena.ts';
-import { encoded, type UnencodedPart } from '../../pages/unencoded-part.ts';
+import { encoded, type UnencodedPart } from '../../vfs/checkpoint/unencoded-part.ts';
 
 /**
  * A command in transit to the Raft thread. Its bytes, or the pages that it is encoded from, are in

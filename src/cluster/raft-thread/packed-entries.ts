@@ -1,10 +1,10 @@
 import { assert } from '../../base/assert.ts';
 import type { Index, Term } from '../../base/ids.ts';
-import { weightOf } from '../../pages/sql-state-format.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Applied } from '../../raft/events.ts';
 import type { RestInLog } from '../../raft/released-entry.ts';
-import { Parcel } from '../../threads/parcel.ts';
+import { Parcel } from '../../runtime/rpc/parcel.ts';
+import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 
 /**
  * Consecutive committed entries in transit to another thread. Entries that this server proposed are

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { system } from '../../native/system.ts';
+import { system } from '../../runtime/native/system.ts';
 import { hasFallenBack } from '../../runtime/process/fallbacks.ts';
 import { readIntoSlabs } from '../../runtime/sockets/static-reads.ts';
 

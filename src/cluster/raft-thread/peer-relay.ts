@@ -4,9 +4,9 @@
  */
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
-import type { Channel } from '../../threads/channel.ts';
-import { type Parcel, parcelOfBytes } from '../../threads/parcel.ts';
-import type { Address, Lendable } from '../../threads/remote.ts';
+import type { Channel } from '../../runtime/rpc/channel.ts';
+import { type Parcel, parcelOfBytes } from '../../runtime/rpc/parcel.ts';
+import type { Address, Lendable } from '../../runtime/rpc/remote.ts';
 
 /** A connection that stays on the main thread. Releasing it closes it. */
 export interface RelayedSocket extends Lendable {

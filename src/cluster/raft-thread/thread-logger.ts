@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logger.ts';
-import type { Remote } from '../../threads/remote.ts';
+import type { Remote } from '../../runtime/rpc/remote.ts';
 
 type Fields = Record<string, unknown>;
 

@@ -1,9 +1,9 @@
 import type { Term } from '../../base/ids.ts';
-import type { UnencodedPart } from '../../pages/unencoded-part.ts';
 import type { Ticket } from '../../raft/events.ts';
 import type { Batches } from '../../replica/proposer.ts';
-import type { Channel } from '../../threads/channel.ts';
-import type { Remote } from '../../threads/remote.ts';
+import type { Channel } from '../../runtime/rpc/channel.ts';
+import type { Remote } from '../../runtime/rpc/remote.ts';
+import type { UnencodedPart } from '../../vfs/checkpoint/unencoded-part.ts';
 import type { RaftQuestion, RaftRequests } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { type NodeService, services } from './services.ts';

@@ -1,6 +1,6 @@
+import type { Parcel } from '../../runtime/rpc/parcel.ts';
+import { service } from '../../runtime/rpc/remote.ts';
 import type { Damage } from '../../storage/scrub/damage.ts';
-import type { Parcel } from '../../threads/parcel.ts';
-import { service } from '../../threads/remote.ts';
 
 /** The interface of the thread that scans the data directory. */
 export const scrubService = service<{

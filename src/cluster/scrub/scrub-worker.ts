@@ -1,12 +1,12 @@
 import { setTimeout } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
-import { system } from '../../native/system.ts';
+import { system } from '../../runtime/native/system.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { Channel } from '../../runtime/rpc/channel.ts';
+import { Parcel } from '../../runtime/rpc/parcel.ts';
 import { scrubDirectory } from '../../storage/scrub/scrub-directory.ts';
 import { SlowDisk } from '../../storage/scrub/slow-disk.ts';
-import { Channel } from '../../threads/channel.ts';
-import { Parcel } from '../../threads/parcel.ts';
 import { scrubService } from './scrub-service.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { ScrubStatus } from '../../operations/observe/status.ts';
-import { Channel } from '../../threads/channel.ts';
+import type { ScrubStatus } from '../../observe/status.ts';
+import { Channel } from '../../runtime/rpc/channel.ts';
 import type { Repairs } from './repairs.ts';
 import { scrubService } from './scrub-service.ts';
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Audit } from '../../operations/observe/audit.ts';
+import type { Audit } from '../../observe/audit.ts';
 import { releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';

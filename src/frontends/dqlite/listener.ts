@@ -3,8 +3,8 @@ import { parseAddress } from '../../base/address.ts';
 import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
-import { listenOn } from '../../native/endpoints.ts';
-import { rateLimited } from '../../operations/observe/warnings.ts';
+import { rateLimited } from '../../observe/warnings.ts';
+import { listenOn } from '../../runtime/native/endpoints.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 
 /**

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { networkOf } from '../../base/address.ts';
 import { DqliteError } from '../../base/errors.ts';
-import type { Audit } from '../../operations/observe/audit.ts';
+import type { Audit } from '../../observe/audit.ts';
 import type { Reading } from '../../runtime/sockets/reading.ts';
 import { type HandshakeSlot, HandshakeSlots } from '../../security/tls/handshake-places.ts';
 import { isFromServer, noCertificate } from '../../security/tls/peer-protocol.ts';

@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
-import type { Audit } from '../../operations/observe/audit.ts';
-import type { Operations } from '../../operations/observe/operations.ts';
+import type { Audit } from '../../observe/audit.ts';
+import type { Operations } from '../../observe/operations.ts';
 import {
   ADMISSION_PATH,
   type AdmissionRequest,

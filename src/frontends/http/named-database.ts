@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { DqliteError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
-import type { SessionTarget } from '../../sessions/idle-sessions.ts';
+import type { SessionTarget } from '../forwarding/idle-sessions.ts';
 import type { Names } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
 import { hostNameOf } from './origin.ts';

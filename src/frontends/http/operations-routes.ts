@@ -1,7 +1,7 @@
 import { type Identity, readerOf, sees } from '../../gateway/ports/access.ts';
-import { expositionType } from '../../operations/metrics/exposition.ts';
-import { type Health, withoutSql } from '../../operations/observe/health.ts';
-import type { Operations } from '../../operations/observe/operations.ts';
+import { type Health, withoutSql } from '../../observe/health.ts';
+import { expositionType } from '../../observe/metrics/exposition.ts';
+import type { Operations } from '../../observe/operations.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';

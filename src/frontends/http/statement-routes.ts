@@ -1,5 +1,5 @@
 import { type Identity, readerOf, sees } from '../../gateway/ports/access.ts';
-import type { Operations } from '../../operations/observe/operations.ts';
+import type { Operations } from '../../observe/operations.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import {
   type StatementQuery,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { posix } from 'node:path';
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 
 /** The usual mount point and the memory limit files of each cgroup version. */
 const versions = {

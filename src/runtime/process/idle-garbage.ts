@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { measureMemory } from 'node:vm';
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 
 /** The interval at which a thread checks whether it is idle. */
 const checkIntervalMs = 5000;

@@ -1,6 +1,6 @@
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 
 /** Statistics on the main thread's event loop delay. */
 export interface DelaySample {

@@ -1,4 +1,4 @@
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 import type { LargeHeapTurn } from './large-heap-turn.ts';
 import { memoryMarks } from './memory-guard.ts';
 

@@ -1,6 +1,6 @@
 import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 
 /** How much output a thread buffers for a slow reader. Beyond that, the oldest lines are dropped. */
 const MAX_BUFFERED_BYTES = 1024 ** 2;

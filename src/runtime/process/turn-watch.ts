@@ -1,8 +1,8 @@
 import { PerformanceObserver } from 'node:perf_hooks';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
-import type { ThreadTimes } from '../../native/operating-system.ts';
-import { system } from '../../native/system.ts';
+import type { ThreadTimes } from '../native/operating-system.ts';
+import { system } from '../native/system.ts';
 import { nodeClock } from './node-clock.ts';
 
 /**

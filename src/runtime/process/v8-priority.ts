@@ -1,4 +1,4 @@
-import { system } from '../../native/system.ts';
+import { system } from '../native/system.ts';
 
 /**
  * The number of V8 threads, which Node.js starts before any others: one for delayed tasks, and four

@@ -1,5 +1,5 @@
 import type { TLSSocket } from 'node:tls';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../native/addon.ts';
 import { readInBatch } from './batch-reads.ts';
 import type { StartReading } from './reading.ts';
 import { SocketBatch } from './socket-batch.ts';

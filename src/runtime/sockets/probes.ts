@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../native/addon.ts';
 import { fallBack, hasFallenBack, type PrivateInterface } from '../process/fallbacks.ts';
 import { clientReading } from './client-reading.ts';
 import { canWriteDirectly, SocketWriter } from './direct-writes.ts';

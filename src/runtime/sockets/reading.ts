@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../native/addon.ts';
 
 /** Encrypts and decrypts the records of one TLS connection, using the OpenSSL in Node.js. */
 export type TlsRecords = InstanceType<NativeAddon['TlsRecords']>;

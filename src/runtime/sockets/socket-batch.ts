@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../native/addon.ts';
 import { hasFallenBack } from '../process/fallbacks.ts';
 import { descriptorOf } from './socket-handle.ts';
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../native/addon.ts';
 import { hasFallenBack } from '../process/fallbacks.ts';
 import { Inbox } from './inbox.ts';
 import type { Reading, TlsRecords } from './reading.ts';

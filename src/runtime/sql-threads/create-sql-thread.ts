@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
-import { system } from '../../native/system.ts';
 import type { Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../../vfs/files/temporary-space.ts';
+import { system } from '../native/system.ts';
 import type { SqlThreadData, SqlWorkerMessage } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 

@@ -1,6 +1,5 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
-import { system } from '../../native/system.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
 import { transferListOf } from '../../sql/thread/running-statement.ts';
@@ -11,6 +10,7 @@ import { logReading } from '../../storage/log/log-access.ts';
 import type { PageStoreLimits } from '../../vfs/page-store.ts';
 import { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { threadStore } from '../../vfs/versions/database-view.ts';
+import { system } from '../native/system.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { LargeHeapTurn } from '../process/large-heap-turn.ts';
 import { headroomWaiter, type SharedHeadroom } from '../process/shared-headroom.ts';

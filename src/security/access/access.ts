@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
-import type { Audit } from '../../operations/observe/audit.ts';
+import type { Audit } from '../../observe/audit.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { type AccessEntries, parseAccessFile } from './access-file.ts';
 import type { Lockout } from './lockout.ts';

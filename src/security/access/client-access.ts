@@ -13,7 +13,7 @@ import {
   serverRights,
 } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
-import { Audit } from '../../operations/observe/audit.ts';
+import { Audit } from '../../observe/audit.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Access, AccessDependencies } from './access.ts';
 import { Lockout } from './lockout.ts';

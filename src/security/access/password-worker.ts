@@ -1,5 +1,5 @@
 import { parentPort } from 'node:worker_threads';
-import { system } from '../../native/system.ts';
+import { system } from '../../runtime/native/system.ts';
 import { isPassword, parsePasswordHash } from './password-hash.ts';
 
 /** A request to verify a password against its hash. */

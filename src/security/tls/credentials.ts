@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
-import type { TlsFiles } from '../../operations/settings/tls-files.ts';
+import type { TlsFiles } from '../../settings/tls-files.ts';
 import { reachesAuthority } from './trust-path.ts';
 
 /** The contents of `TlsFiles`, as plain data that can be sent to another thread. */

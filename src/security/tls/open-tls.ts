@@ -1,7 +1,7 @@
 import type { Logger } from '../../base/logger.ts';
-import type { Settings } from '../../operations/settings/options.ts';
-import type { TlsSettings } from '../../operations/settings/tls-files.ts';
-import { tlsFilesOf } from '../../operations/settings/tls-files.ts';
+import type { Settings } from '../../settings/options.ts';
+import type { TlsSettings } from '../../settings/tls-files.ts';
+import { tlsFilesOf } from '../../settings/tls-files.ts';
 import type { HttpTls } from './http-tls.ts';
 import type { ServerTls, ServerTlsOptions } from './server-tls.ts';
 

@@ -4,8 +4,8 @@ import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
+import type { TlsFiles } from '../../settings/tls-files.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {
   authoritiesOf,

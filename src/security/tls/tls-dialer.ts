@@ -1,7 +1,7 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { dialWithTls, type TlsDialSettings } from '../../../packages/client/src/tls.ts';
 import { refusesTls } from '../../../packages/client/src/tls-errors.ts';
-import { connectTo } from '../../native/endpoints.ts';
+import { connectTo } from '../../runtime/native/endpoints.ts';
 import type { TlsCredentials } from './credentials.ts';
 
 export interface TlsDialerOptions extends TlsDialSettings {

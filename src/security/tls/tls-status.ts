@@ -1,4 +1,4 @@
-import type { TlsFiles } from '../../operations/settings/tls-files.ts';
+import type { TlsFiles } from '../../settings/tls-files.ts';
 
 /** The state of a server's certificate, as shown in its status. */
 export type TlsStatus = {

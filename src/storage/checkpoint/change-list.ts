@@ -1,4 +1,4 @@
-import { bytesOfSlice, type PageSlice } from '../../pages/page-slice.ts';
+import { bytesOfSlice, type PageSlice } from '../../vfs/checkpoint/page-slice.ts';
 import { checkpointBlockBytes } from './format.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 

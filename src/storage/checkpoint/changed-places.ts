@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
-import type { NewPlaces } from '../../pages/checkpoint-port.ts';
+import type { NewPlaces } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
 

@@ -1,6 +1,6 @@
-import type { CheckpointedDatabase, HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import { headOf, headOfDatabase, snapshotBytes } from '../../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../../raft/types.ts';
+import type { CheckpointedDatabase, HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import type { StoredDatabase } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';

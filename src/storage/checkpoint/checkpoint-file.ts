@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import { system } from '../../native/system.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
+import { system } from '../../runtime/native/system.ts';
 import { crc } from '../disk/crc.ts';
 import {
   createDurably,

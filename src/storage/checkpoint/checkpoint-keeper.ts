@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { nextTurn } from '../../base/next-turn.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { type PinnedState, StateSnapshot } from '../../pages/checkpoint-port.ts';
-import type { PageSlice } from '../../pages/page-slice.ts';
 import { snapshotBytes } from '../../protocol/snapshot-content.ts';
 import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
+import { type PinnedState, StateSnapshot } from '../../vfs/checkpoint/checkpoint-port.ts';
+import type { PageSlice } from '../../vfs/checkpoint/page-slice.ts';
 import { checkpointName } from '../directory/file-names.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
 import type { Repaired, StoredPage } from '../scrub/damage.ts';

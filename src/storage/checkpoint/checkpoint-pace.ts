@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import { weightOf } from '../../pages/sql-state-format.ts';
 import type { Entry } from '../../raft/types.ts';
+import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 
 /**
  * The minimum wait between a checkpoint and the next early one, as a multiple of the time that the

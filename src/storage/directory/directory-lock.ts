@@ -1,8 +1,8 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
-import { lockFile } from '../../native/file-lock.ts';
-import { system } from '../../native/system.ts';
+import { lockFile } from '../../runtime/native/file-lock.ts';
+import { system } from '../../runtime/native/system.ts';
 import { touch } from '../disk/node-disk.ts';
 import { isLockedBySocket, lockBySocket } from './socket-lock.ts';
 

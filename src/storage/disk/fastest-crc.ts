@@ -1,4 +1,4 @@
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../../runtime/native/addon.ts';
 import { crc } from './crc.ts';
 
 /** Below this size, computing the checksum in JavaScript is faster than calling the addon. */

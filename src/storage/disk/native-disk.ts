@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { join } from 'node:path';
 import { getSystemErrorMap, getSystemErrorName } from 'node:util';
-import type { NativeAddon } from '../../native/addon.ts';
+import type { NativeAddon } from '../../runtime/native/addon.ts';
 import { DiskFullError } from '../errors.ts';
 import { needsFlush } from './device-cache.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from './disk.ts';

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { loadNativeAddon, type NativeAddon } from '../../native/addon.ts';
+import { loadNativeAddon, type NativeAddon } from '../../runtime/native/addon.ts';
 import { blockBytes, type Disk } from './disk.ts';
 import { NativeDisk } from './native-disk.ts';
 import { NodeDisk, touch } from './node-disk.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { Index } from '../../base/ids.ts';
-import { isDelta } from '../../pages/sql-state-format.ts';
 import type { Entry } from '../../raft/types.ts';
+import { isDelta } from '../../vfs/checkpoint/sql-state-format.ts';
 import { type Disk, removeIfPresent, writeWhole } from '../disk/disk.ts';
 
 /** An empty file that exists whenever a segment may contain a delta. */

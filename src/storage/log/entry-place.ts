@@ -1,6 +1,6 @@
-import { headBytesOf } from '../../pages/part-in-log.ts';
 import type { CommandStub } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
+import { headBytesOf } from '../../vfs/checkpoint/part-in-log.ts';
 import { batchHeadersBytes } from './segment.ts';
 import type { Batch } from './segment-reader.ts';
 

@@ -1,6 +1,6 @@
-import { isPart, sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
+import { isPart, sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import { type EntryPlace, partAt } from '../log/entry-place.ts';
 
 /** Controls how much of the log's payload is kept in memory at startup. */

@@ -1,9 +1,9 @@
-import { decodePartHead } from '../../pages/part-in-log.ts';
-import { sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { knownFormats } from '../../protocol/report.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry, Index } from '../../raft/types.ts';
+import { decodePartHead } from '../../vfs/checkpoint/part-in-log.ts';
+import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { ReadableFile } from '../disk/disk.ts';
 import { type EntryPlace, partAt, visitPlaces } from '../log/entry-place.ts';
 import {

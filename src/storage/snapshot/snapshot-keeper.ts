@@ -1,9 +1,9 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { isDelta, weightOf } from '../../pages/sql-state-format.ts';
 import type { ArrivingContent, OwnSnapshot } from '../../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
+import { isDelta, weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import type { CheckpointPace } from '../checkpoint/checkpoint-pace.ts';
 import type { Space } from '../disk/space.ts';

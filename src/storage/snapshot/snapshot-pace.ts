@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
-import { weightOf } from '../../pages/sql-state-format.ts';
 import type { Entry } from '../../raft/types.ts';
+import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import { entryHeaderBytes } from '../log/segment.ts';
 
 /**

@@ -1,5 +1,5 @@
-import type { PagesInLog } from '../../pages/part-in-log.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import type { PagesInLog } from '../checkpoint/part-in-log.ts';
 import { LogReader, type LogReading, type LogRuns } from './log-runs.ts';
 import type { TransactionFile } from './transaction-source.ts';
 

@@ -1,5 +1,5 @@
-import { mostPagesInLog } from '../../pages/part-in-log.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import { mostPagesInLog } from '../checkpoint/part-in-log.ts';
 
 /*
  * At startup, the pages of large transactions are not loaded, but are read from the Raft log on

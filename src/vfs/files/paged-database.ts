@@ -1,4 +1,4 @@
-import type { UnencodedPart } from '../../pages/unencoded-part.ts';
+import type { UnencodedPart } from '../checkpoint/unencoded-part.ts';
 import type { PageCapacity, PageStore, PageStoreLimits } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from '../versions/version.ts';

@@ -1,10 +1,10 @@
-import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { CheckpointSource, type PageFile } from '../backing/checkpoint-source.ts';
 import type { LogAccess } from '../backing/log-file.ts';
 import { LostPageError, PageFault, type PageSource, PageSources } from '../backing/page-source.ts';
 import { noSource } from '../backing/slot-table.ts';
 import { type Spill, type SpillFile, TransactionSource } from '../backing/transaction-source.ts';
+import type { PageRun } from '../checkpoint/page-slice.ts';
 import { Eviction } from './eviction.ts';
 import { Frames, frameAt, framesPerSlab, type OnGivenBack, placeOf, slabOf } from './frames.ts';
 import { PageChecksums } from './page-checksums.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import type { PageRun } from '../checkpoint/page-slice.ts';
 
 /*
  * A frame is the memory for one page. Frames are numbered from 1, grouped into slabs of 1 MiB, and

@@ -1,5 +1,5 @@
-import type { PageRun } from '../../pages/page-slice.ts';
 import { SlotTable } from '../backing/slot-table.ts';
+import type { PageRun } from '../checkpoint/page-slice.ts';
 import type { Frames } from './frames.ts';
 
 /**

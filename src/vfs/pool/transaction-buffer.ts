@@ -1,7 +1,7 @@
-import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { ScratchFile } from '../backing/scratch-file.ts';
 import { noSource } from '../backing/slot-table.ts';
+import type { PageRun } from '../checkpoint/page-slice.ts';
 import { Frames, framesPerSlab } from './frames.ts';
 import { framesOfTransaction, PageMemory } from './page-memory.ts';
 

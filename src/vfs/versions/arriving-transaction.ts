@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
-import type { PagesInLog } from '../../pages/part-in-log.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LogFile } from '../backing/log-file.ts';
 import { TransactionSource } from '../backing/transaction-source.ts';
+import type { PagesInLog } from '../checkpoint/part-in-log.ts';
 import type { CapturedPage } from '../files/paged-database.ts';
 import type { BufferPool } from '../pool/buffer-pool.ts';
 import { DraftSpiller } from '../pool/draft-spiller.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import type { PageRun } from '../checkpoint/page-slice.ts';
 import type { PageStore } from '../page-store.ts';
 import { changedPages } from './changed-pages.ts';
 import type { Version } from './version.ts';

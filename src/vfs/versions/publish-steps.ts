@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { CheckpointedDatabase } from '../../pages/checkpoint-port.ts';
 import type { CheckpointSource } from '../backing/checkpoint-source.ts';
 import { slotsPerGroup } from '../backing/slot-table.ts';
+import type { CheckpointedDatabase } from '../checkpoint/checkpoint-port.ts';
 import type { SpeculativeTransaction } from '../files/paged-database.ts';
 import { resultCode } from '../files/sqlite-codes.ts';
 import type { Database } from './database.ts';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { listedServers } from '../../../src/admin/listed-servers.ts';
 import { ownAddress, withNewAddress } from '../../../src/cluster/forming/own-entry.ts';
-import { loadConfig } from '../../../src/operations/settings/config.ts';
+import { loadConfig } from '../../../src/settings/config.ts';
 
 const hosts: Readonly<Record<string, readonly string[]>> = {
   db1: ['10.0.0.1'],

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap';
 import type { Index, Term } from '../../../src/base/ids.ts';
 import { establishIdentity } from '../../../src/cluster/members/identity.ts';
 import { checkOwnAddress } from '../../../src/cluster/members/own-address.ts';
-import { type FlagTexts, loadConfig } from '../../../src/operations/settings/config.ts';
+import { type FlagTexts, loadConfig } from '../../../src/settings/config.ts';
 import { isFresh } from '../../../src/storage/directory/bootstrap.ts';
 import { DataDirectory } from '../../../src/storage/directory/directory.ts';
 import { closedSegmentName } from '../../../src/storage/directory/file-names.ts';

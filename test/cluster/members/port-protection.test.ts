@@ -1,6 +1,6 @@
 import t from 'tap';
 import { protectPort } from '../../../src/cluster/members/port-protection.ts';
-import { loadConfig } from '../../../src/operations/settings/config.ts';
+import { loadConfig } from '../../../src/settings/config.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/server-process.ts';
 

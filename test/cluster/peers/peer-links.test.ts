@@ -10,9 +10,9 @@ import {
   DescriptorSender,
 } from '../../../src/cluster/raft-thread/peer-handover.ts';
 import { borrowSocket, lendSocket } from '../../../src/cluster/raft-thread/peer-relay.ts';
-import { connectTo } from '../../../src/native/endpoints.ts';
 import { encodePeerMessage } from '../../../src/protocol/peer-codec.ts';
-import { connectedChannels } from '../../threads/channels.ts';
+import { connectTo } from '../../../src/runtime/native/endpoints.ts';
+import { connectedChannels } from '../../runtime/rpc/channels.ts';
 import {
   adopt,
   append,

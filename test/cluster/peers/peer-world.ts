@@ -9,7 +9,6 @@ import { type Logger, nullLogger } from '../../../src/base/logger.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { type PeerLimits, peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
 import { Peers, type PeersDependencies } from '../../../src/cluster/peers/peers.ts';
-import { listenOn } from '../../../src/native/endpoints.ts';
 import { Framer } from '../../../src/protocol/framer.ts';
 import { encodePeerMessage } from '../../../src/protocol/peer-codec.ts';
 import { PeerFramer } from '../../../src/protocol/peer-framer.ts';
@@ -18,6 +17,7 @@ import { decodeRequest } from '../../../src/protocol/requests.ts';
 import type { Sender, Transition } from '../../../src/raft/events.ts';
 import type { PeerMessage } from '../../../src/raft/messages.ts';
 import type { Server as Member, SnapshotData, SnapshotMeta } from '../../../src/raft/types.ts';
+import { listenOn } from '../../../src/runtime/native/endpoints.ts';
 
 /** A clock that the test advances. Event loop turns are real, because the sockets are. */
 export class TestClock implements Clock {

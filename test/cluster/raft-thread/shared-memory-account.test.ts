@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { SharedMemoryAccount } from '../../../src/cluster/raft-thread/shared-memory-account.ts';
-import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { until } from '../../support/until.ts';
 
 setFlagsFromString('--expose-gc');

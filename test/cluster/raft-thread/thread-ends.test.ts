@@ -8,8 +8,8 @@ import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
 import { ThreadRequests } from '../../../src/cluster/raft-thread/thread-requests.ts';
 import { addTime, encodePart, pageBytes } from '../../../src/protocol/commands.ts';
 import type { Applied, RequestEvent } from '../../../src/raft/events.ts';
+import { instantChannels } from '../../runtime/rpc/channels.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
-import { instantChannels } from '../../threads/channels.ts';
 
 const term = 1 as Term;
 const mebibyte = 1024 * 1024;

@@ -16,7 +16,7 @@ import { headerValues } from '../../../src/frontends/http/request-head.ts';
 import type { Route } from '../../../src/frontends/http/route.ts';
 import type { UpgradeRoute } from '../../../src/frontends/http/upgrade.ts';
 import { ClientMemory } from '../../../src/gateway/sessions/client-memory.ts';
-import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
 import { handleOf } from '../../../src/runtime/sockets/stream-binding.ts';
 import { ClientAccess } from '../../../src/security/access/client-access.ts';

@@ -38,6 +38,9 @@ const currentModules = [
   'test/support/until.ts',
 ];
 
+/** Where those modules are today, if they have moved. */
+const moved = { 'src/native/endpoints.ts': 'src/runtime/native/endpoints.ts' };
+
 /**
  * Unpacks a release from the git history into a directory that is removed when `t` ends. `compile`
  * points one of its test files at today's build, and returns the script to run.
@@ -72,7 +75,10 @@ export function checkOutTests(t, { commit, version }) {
     for (const [literal, specifier] of source.matchAll(/'(\.[./\w-]+\.ts)'/g)) {
       const target = join(dirname(path), specifier);
       if (isTest && currentModules.some((prefix) => target.startsWith(prefix))) {
-        const current = relative(dirname(join(directory, path)), join(root, target));
+        const current = relative(
+          dirname(join(directory, path)),
+          join(root, moved[target] ?? target),
+        );
         source = source.replace(literal, `'${current}'`);
       } else if (existsSync(join(directory, target))) await compileWithImports(target);
     }

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { system } from '../../../src/native/system.ts';
+import { system } from '../../../src/runtime/native/system.ts';
 import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';
 
 /**

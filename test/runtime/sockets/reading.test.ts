@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
-import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
 import { SocketWriter } from '../../../src/runtime/sockets/direct-writes.ts';
 import type { StartReading } from '../../../src/runtime/sockets/reading.ts';

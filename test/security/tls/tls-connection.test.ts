@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream';
 import { connect, type SecureVersion, type TLSSocket } from 'node:tls';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
-import { loadNativeAddon } from '../../../src/native/addon.ts';
+import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
 import type { Reading, StartReading } from '../../../src/runtime/sockets/reading.ts';
 import { TlsWriter } from '../../../src/runtime/sockets/tls-writes.ts';

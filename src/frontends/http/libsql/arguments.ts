@@ -1,9 +1,9 @@
 import { firstKeyword } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
-import { type Bound, runBound } from '../../../sessions/bound-statement.ts';
-import type { ClientSession } from '../../../sessions/client-session.ts';
-import { parameterNames } from '../../../sessions/parameter-names.ts';
-import type { Ran, RowsReader } from '../../../sessions/wire-session.ts';
+import { type Bound, runBound } from '../../forwarding/bound-statement.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
+import { parameterNames } from '../../forwarding/parameter-names.ts';
+import type { Ran, RowsReader } from '../../forwarding/wire-session.ts';
 import { HttpError } from '../http-error.ts';
 
 /**

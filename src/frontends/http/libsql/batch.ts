@@ -4,10 +4,10 @@ import {
   type Work,
   yieldIfSliceExpired,
 } from '../../../runtime/slices/time-slice.ts';
-import { memoryOf } from '../../../sessions/bound-statement.ts';
-import type { ClientSession } from '../../../sessions/client-session.ts';
-import { TransactionLost } from '../../../sessions/outcomes.ts';
-import { runSteps } from '../../../sessions/run-steps.ts';
+import { memoryOf } from '../../forwarding/bound-statement.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
+import { TransactionLost } from '../../forwarding/outcomes.ts';
+import { runSteps } from '../../forwarding/run-steps.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { type Condition, conditionFrom, type StepOutcome } from './condition.ts';
 import { fieldsOf, listOf } from './input.ts';

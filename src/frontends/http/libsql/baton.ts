@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { holderKey } from '../../../gateway/ports/access.ts';
-import { isFailedCommit } from '../../../sessions/failed-commit.ts';
-import type { SessionTarget } from '../../../sessions/idle-sessions.ts';
-import { haveSameCounts, newState, type SessionState } from '../../../sessions/session-state.ts';
+import { isFailedCommit } from '../../forwarding/failed-commit.ts';
+import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
+import { haveSameCounts, newState, type SessionState } from '../../forwarding/session-state.ts';
 import { sqlText } from '../body/values.ts';
 
 /*

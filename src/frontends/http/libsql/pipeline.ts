@@ -1,9 +1,9 @@
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
 import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
-import { memoryOf } from '../../../sessions/bound-statement.ts';
-import type { ClientSession } from '../../../sessions/client-session.ts';
-import { TransactionLost } from '../../../sessions/outcomes.ts';
-import { runSteps } from '../../../sessions/run-steps.ts';
+import { memoryOf } from '../../forwarding/bound-statement.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
+import { TransactionLost } from '../../forwarding/outcomes.ts';
+import { runSteps } from '../../forwarding/run-steps.ts';
 import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';

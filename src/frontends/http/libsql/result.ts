@@ -1,6 +1,6 @@
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
-import type { Ran, Rows, RowsReader } from '../../../sessions/wire-session.ts';
+import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
 import { stringText, valueText } from './values.ts';
 

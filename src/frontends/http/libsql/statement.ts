@@ -1,6 +1,6 @@
 import type { Value } from '../../../protocol/values.ts';
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
-import { type Bound, noNames } from '../../../sessions/bound-statement.ts';
+import { type Bound, noNames } from '../../forwarding/bound-statement.ts';
 import { checkValueCount, sqlText } from '../body/values.ts';
 import { fieldsOf, listOf, textOf } from './input.ts';
 import type { StoredTexts } from './stored-texts.ts';

@@ -1,6 +1,6 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
-import { partlyCommitted, TransactionLost } from '../../../sessions/outcomes.ts';
+import { partlyCommitted, TransactionLost } from '../../forwarding/outcomes.ts';
 import { locationOf } from '../body/place.ts';
 import { HttpError } from '../http-error.ts';
 import { shortened, toClientError } from '../sql/told-error.ts';

@@ -1,5 +1,5 @@
-import { ClientSession } from '../../../sessions/client-session.ts';
-import type { Sessions } from '../../../sessions/sessions.ts';
+import { ClientSession } from '../../forwarding/client-session.ts';
+import type { Sessions } from '../../forwarding/sessions.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed, withErrorField } from '../http-error.ts';
 import { defaultDatabase } from '../libsql/libsql-routes.ts';

@@ -8,7 +8,7 @@ import {
   rowPrinter,
 } from '../../../formats/row-printers.ts';
 import type { Value } from '../../../protocol/values.ts';
-import type { Ran } from '../../../sessions/wire-session.ts';
+import type { Ran } from '../../forwarding/wire-session.ts';
 import { statisticsText } from '../libsql/result.ts';
 import { base64Text } from '../libsql/values.ts';
 

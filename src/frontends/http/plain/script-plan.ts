@@ -2,7 +2,7 @@ import { type Savepoints, savepointsAfter } from '../../../base/savepoints.ts';
 import { firstKeyword, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../../base/sql-pragmas.ts';
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
-import { mayWrite } from '../../../sessions/statement-effects.ts';
+import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Statements } from './statements.ts';
 
 /** The index of one of the client's statements, or a statement that the server adds. */

@@ -1,6 +1,6 @@
 import type { Value } from '../../../protocol/values.ts';
 import { STEP_WORK, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
-import { type Bound, memoryOf, noNames } from '../../../sessions/bound-statement.ts';
+import { type Bound, memoryOf, noNames } from '../../forwarding/bound-statement.ts';
 import { parseJson } from '../body/json.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
 import { Script } from '../body/script.ts';

@@ -1,7 +1,7 @@
 import type { Index } from '../../../base/ids.ts';
 import { parseTime } from '../../../base/quantities.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
-import type { ClientSession } from '../../../sessions/client-session.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
 

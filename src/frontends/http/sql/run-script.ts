@@ -1,10 +1,10 @@
 import { noParameters } from '../../../protocol/parameters.ts';
 import { utf8Of } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
-import type { ClientSession } from '../../../sessions/client-session.ts';
-import { isRetryableError, partlyCommitted } from '../../../sessions/outcomes.ts';
-import { runSteps } from '../../../sessions/run-steps.ts';
-import { noReader } from '../../../sessions/wire-session.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
+import { isRetryableError, partlyCommitted } from '../../forwarding/outcomes.ts';
+import { runSteps } from '../../forwarding/run-steps.ts';
+import { noReader } from '../../forwarding/wire-session.ts';
 import { Script } from '../body/script.ts';
 import type { HeldMemory } from '../held-memory.ts';
 

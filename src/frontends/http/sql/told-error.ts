@@ -1,6 +1,6 @@
 import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
-import { MissingValue, OutcomeUnknown, TransactionLost } from '../../../sessions/outcomes.ts';
+import { MissingValue, OutcomeUnknown, TransactionLost } from '../../forwarding/outcomes.ts';
 import { HttpError } from '../http-error.ts';
 
 /** An error in the form that clients receive. */

@@ -1,4 +1,4 @@
-import type { ClientSession } from '../../../sessions/client-session.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { evicted } from '../held-memory.ts';
 

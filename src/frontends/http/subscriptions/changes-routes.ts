@@ -1,13 +1,18 @@
 import { DqliteError } from '../../../base/errors.ts';
-import { DamagedDatabaseError } from '../../../changes/pages.ts';
-import { type Cursor, parseCursor } from '../../../feed/cursor.ts';
-import type { Feed } from '../../../feed/feed.ts';
-import type { Feeds } from '../../../feed/feeds.ts';
-import { FeedEnd, FeedReader } from '../../../feed/reader.ts';
-import { namesIn, type Pinnable, tableFilter, unmatchedNames } from '../../../feed/table-filter.ts';
-import { type ValueFormat, valueFormats } from '../../../feed/value-marks.ts';
+import { DamagedDatabaseError } from '../../../changes/diff/pages.ts';
+import { type Cursor, parseCursor } from '../../../changes/feed/cursor.ts';
+import type { Feed } from '../../../changes/feed/feed.ts';
+import type { Feeds } from '../../../changes/feed/feeds.ts';
+import { FeedEnd, FeedReader } from '../../../changes/feed/reader.ts';
+import {
+  namesIn,
+  type Pinnable,
+  tableFilter,
+  unmatchedNames,
+} from '../../../changes/feed/table-filter.ts';
+import { type ValueFormat, valueFormats } from '../../../changes/feed/value-marks.ts';
+import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
 import type { Shared } from '../../../gateway/sessions/shared.ts';
-import type { Subscriptions } from '../../../live/subscriptions.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { shown } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';

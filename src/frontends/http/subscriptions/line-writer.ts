@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import type { Subscriptions } from '../../../live/subscriptions.ts';
+import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
 import { HeldMemory } from '../held-memory.ts';

@@ -1,11 +1,11 @@
 import { parseTime } from '../../../base/quantities.ts';
 import { onlyReads } from '../../../base/sql-kinds.ts';
-import type { LiveQueries } from '../../../live/live-queries.ts';
-import { type ResultFormat, resultFormats } from '../../../live/result-line.ts';
-import type { Subscriptions } from '../../../live/subscriptions.ts';
-import { type Bound, noNames, parametersOf } from '../../../sessions/bound-statement.ts';
-import { ClientSession } from '../../../sessions/client-session.ts';
-import type { Sessions } from '../../../sessions/sessions.ts';
+import type { LiveQueries } from '../../../changes/live/live-queries.ts';
+import { type ResultFormat, resultFormats } from '../../../changes/live/result-line.ts';
+import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
+import { type Bound, noNames, parametersOf } from '../../forwarding/bound-statement.ts';
+import { ClientSession } from '../../forwarding/client-session.ts';
+import type { Sessions } from '../../forwarding/sessions.ts';
 import { sqlText } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { HttpError, malformed } from '../http-error.ts';

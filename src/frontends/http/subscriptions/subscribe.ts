@@ -1,8 +1,12 @@
 import type { ServerResponse } from 'node:http';
 import { DqliteError, errorTable } from '../../../base/errors.ts';
+import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
+import type {
+  Subscription,
+  SubscriptionKind,
+  Subscriptions,
+} from '../../../changes/live/subscriptions.ts';
 import { type Identity, isShutOut, shutOutError } from '../../../gateway/ports/access.ts';
-import { LiveMemoryFull } from '../../../live/live-memory.ts';
-import type { Subscription, SubscriptionKind, Subscriptions } from '../../../live/subscriptions.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
 import type { Exchange } from '../exchange.ts';

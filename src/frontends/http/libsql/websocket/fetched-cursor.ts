@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
-import type { ClientSession } from '../../../../sessions/client-session.ts';
+import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
 import { AnswerSize } from '../../sql/answer-size.ts';

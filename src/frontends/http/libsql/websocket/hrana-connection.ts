@@ -4,8 +4,8 @@ import { type Identity, isShutOut, shutOutError } from '../../../../gateway/port
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { renewable } from '../../../../gateway/ports/grant.ts';
 import { inSlices } from '../../../../runtime/slices/time-slice.ts';
-import type { Bound } from '../../../../sessions/bound-statement.ts';
-import { ClientSession } from '../../../../sessions/client-session.ts';
+import type { Bound } from '../../../forwarding/bound-statement.ts';
+import { ClientSession } from '../../../forwarding/client-session.ts';
 import { parseJson } from '../../body/json.ts';
 import { shown, sqlText } from '../../body/values.ts';
 import type { HeldMemory } from '../../held-memory.ts';

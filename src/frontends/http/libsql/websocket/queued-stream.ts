@@ -1,7 +1,7 @@
 import { clientKey, type Identity, isShutOut } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
-import type { ClientSession } from '../../../../sessions/client-session.ts';
+import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { FetchedCursor } from './fetched-cursor.ts';
 
 /** A stream on a WebSocket. The client may pipeline requests, which run in order. */

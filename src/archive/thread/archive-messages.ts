@@ -1,0 +1,65 @@
+import type { MessagePort } from 'node:worker_threads';
+import type { ArchiveProgress } from '../../archive/archive-writer.ts';
+import type { BufferSizes } from '../../archive/buffer-sizes.ts';
+import type { Heartbeat } from '../../archive/heartbeat.ts';
+import type { ArchivePlace } from '../../archive/place.ts';
+import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
+import type { Instant } from '../../base/ids.ts';
+import type { ArchiveContents } from '../../observe/status.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import { service } from '../../runtime/rpc/remote.ts';
+
+/** The startup data of the archive thread. */
+export interface ArchiveThreadData {
+  readonly place: ArchivePlace;
+  /** The name of the cluster. */
+  readonly cluster: string;
+  readonly self: ArchiveWriterDependencies['self'];
+  readonly knownCreatedMs: number | undefined;
+  readonly verifyIntervalMs: number;
+  readonly verifyBytesPerSecond: number;
+  readonly startedAt: Instant;
+  readonly intervalMs: number;
+  readonly keepMs: number;
+  readonly latencyMs: number;
+  readonly sizes: BufferSizes;
+  /** The growth in buffer memory that forces a garbage collection. If undefined, V8 decides. */
+  readonly garbageBytes: number | undefined;
+  /** The port for reading the log from the Raft thread. */
+  readonly log: MessagePort;
+}
+
+/**
+ * The queries that only the main thread can answer, because it owns the databases and the
+ * connections to other servers.
+ */
+export type Questions = Pick<
+  ArchiveWriterDependencies,
+  | 'newestEntry'
+  | 'membersKnowFormat'
+  | 'digestDatabases'
+  | 'rememberArchive'
+  | 'sendHeartbeat'
+  | 'otherAddresses'
+>;
+
+/** The calls that the archive thread makes to the main thread. */
+interface MainThreadService extends Questions {
+  progress(progress: ArchiveProgress): void;
+  damage(what: string): void;
+  timeline(timeline: number, because: string, isAlarming: boolean): void;
+}
+
+/** The calls that the main thread makes to the archive thread. */
+interface ArchiveService {
+  hear(heartbeat: Heartbeat): boolean;
+  snapshot(request: SnapshotRequest): SnapshotProgress | undefined;
+  contents(): Promise<ArchiveContents>;
+  stop(): Promise<void>;
+}
+
+/** The services that the two threads expose to each other. */
+export const services = {
+  mainThread: service<MainThreadService>('mainThread'),
+  archive: service<ArchiveService>('archive'),
+};

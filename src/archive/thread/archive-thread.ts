@@ -1,0 +1,189 @@
+import { Worker } from 'node:worker_threads';
+import type { ArchiveProgress } from '../../archive/archive-writer.ts';
+import { decodeHeartbeat } from '../../archive/heartbeat.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { lossConditions } from '../../observe/archive-conditions.ts';
+import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import { Channel } from '../../runtime/rpc/channel.ts';
+import { type ArchiveThreadData, type Questions, services } from './archive-messages.ts';
+
+/**
+ * The worker's entry point: the TypeScript file when running from source, and the compiled file
+ * otherwise.
+ */
+const ENTRY = new URL(
+  import.meta.url.endsWith('.ts') ? './archive-worker.ts' : './archive-worker.js',
+  import.meta.url,
+);
+
+/**
+ * The archive's age is the time since the latest point up to which it is known to be complete. The
+ * archive is considered to be lagging once its age exceeds both this limit and ten times
+ * --backup-interval.
+ */
+const lagMs = 60_000;
+const checkMs = 1000;
+/** How long shutdown waits for the rest of the log to be archived. */
+const stopMs = 5000;
+/** A listing of the archive is reused for this multiple of the time that it took. */
+const listingReuseRatio = 30;
+
+/** Runs the archive thread, and warns when the archive lags or has been lost. */
+export class ArchiveThread {
+  readonly #data: ArchiveThreadData;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #worker: Worker;
+  readonly #channel: Channel;
+  readonly #startedAt: number;
+  #progress: ArchiveProgress = {
+    writer: undefined,
+    completeAt: undefined,
+    timeline: undefined,
+    problem: undefined,
+    health: {},
+    hasVanished: false,
+    isSoleWriter: false,
+  };
+  #listing: { readonly contents: Promise<ArchiveContents>; staleAt: number } | undefined;
+  #loggedLosses: readonly string[] = [];
+  #warned = false;
+  #timer: Timer | undefined;
+
+  constructor(data: ArchiveThreadData, questions: Questions, clock: Clock, logger: Logger) {
+    this.#data = data;
+    this.#clock = clock;
+    this.#startedAt = clock.now();
+    this.#logger = logger;
+    this.#worker = new Worker(ENTRY, {
+      name: 'archive',
+      workerData: data,
+      transferList: [data.log],
+    });
+    this.#channel = new Channel(this.#worker, clock);
+    this.#channel.serve(services.mainThread, {
+      ...questions,
+      progress: (progress) => {
+        this.#progress = progress;
+      },
+      damage: (what) => logger.warn({ to: data.place.to, what }, 'the archive is damaged'),
+      timeline(timeline, because, isAlarming) {
+        const fields = { to: data.place.to, timeline, because };
+        logger[isAlarming ? 'warn' : 'info'](fields, 'the archive begins a new timeline');
+      },
+    });
+    this.#worker.on('error', (error) => {
+      logger.error({ err: error }, 'archiving has stopped: restart the server');
+      this.#progress = { ...this.#progress, problem: error.message };
+    });
+    this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
+    this.#watch();
+  }
+
+  get status(): ArchiveStatus {
+    const { completeAt, hasVanished, health, problem, timeline, writer } = this.#progress;
+    const since = this.#clock.now() - (completeAt ?? this.#startedAt);
+    const damage = health.damage?.what;
+    const ageMs =
+      completeAt === undefined || damage !== undefined ? undefined : Math.max(0, Math.ceil(since));
+    const lags = since > Math.max(lagMs, 10 * this.#data.intervalMs);
+    return {
+      to: this.#data.place.to,
+      writer,
+      ageMs,
+      timeline,
+      lags,
+      problem,
+      damage,
+      hasVanished,
+      verifiedAgeMs: ageOf(health.verifiedMs),
+      damagedAgeMs: ageOf(health.damagedMs),
+      hasUnencrypted: health.hasUnencrypted === true,
+      predecessor: health.createdMs === undefined ? undefined : health.predecessor,
+      isSoleWriter: this.#progress.isSoleWriter,
+    };
+  }
+
+  /** Passes on the writer's heartbeat. Returns true if this server accepts it. */
+  async hear(text: string): Promise<boolean> {
+    const heartbeat = decodeHeartbeat(text);
+    if (heartbeat === undefined) return false;
+    return this.#channel
+      .remote(services.archive)
+      .call('hear', heartbeat)
+      .catch(() => false);
+  }
+
+  /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */
+  snapshot(request: SnapshotRequest): Promise<SnapshotProgress | undefined> {
+    if (this.#listing !== undefined && Number.isFinite(this.#listing.staleAt))
+      this.#listing = undefined;
+    return this.#channel.remote(services.archive).call('snapshot', request);
+  }
+
+  /** Lists the archive, or returns a recent listing. */
+  contents(): Promise<ArchiveContents> {
+    const beganAt = this.#clock.now();
+    if (this.#listing !== undefined && beganAt < this.#listing.staleAt)
+      return this.#listing.contents;
+    const contents = this.#channel
+      .remote(services.archive)
+      .call('contents')
+      .then(
+        (found) => {
+          listing.staleAt = beganAt + listingReuseRatio * (this.#clock.now() - beganAt);
+          return found;
+        },
+        (error: Error) => {
+          listing.staleAt = beganAt;
+          return { ranges: [], problem: error.message };
+        },
+      );
+    const listing: { contents: Promise<ArchiveContents>; staleAt: number } = {
+      contents,
+      staleAt: Number.POSITIVE_INFINITY,
+    };
+    this.#listing = listing;
+    return contents;
+  }
+
+  /**
+   * Flushes the rest of the log to the archive, waiting at most `stopMs`, and terminates the
+   * thread.
+   */
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    const limit = this.#clock.after(stopMs, () => void this.#worker.terminate());
+    // Ignore a rejection, which only means that the thread has already exited.
+    await this.#channel
+      .remote(services.archive)
+      .call('stop')
+      .catch(() => {});
+    limit.cancel();
+    await this.#worker.terminate();
+  }
+
+  #watch(): void {
+    const { ageMs, lags, problem, to, writer } = this.status;
+    // Warn immediately if archiving has never worked, which suggests a misconfiguration. Once it
+    // has worked, tolerate short outages of the object store.
+    const mustWarn = lags || (ageMs === undefined && problem !== undefined);
+    if (mustWarn !== this.#warned) {
+      this.#warned = mustWarn;
+      if (mustWarn) this.#logger.warn({ to, ageMs, writer, problem }, 'the archive lags behind');
+      else this.#logger.info({ to, writer }, 'the archive is up to date again');
+    }
+    const losses = lossConditions(this.#data.self.address, this.status);
+    for (const { cause, name, next } of losses) {
+      if (!this.#loggedLosses.includes(name)) this.#logger.warn({ to, next }, cause);
+    }
+    this.#loggedLosses = losses.map(({ name }) => name);
+    this.#timer = this.#clock.after(checkMs, () => this.#watch());
+  }
+}
+
+function ageOf(timeMs: number | undefined): number | undefined {
+  return timeMs === undefined ? undefined : Math.max(0, Date.now() - timeMs);
+}

@@ -1,0 +1,67 @@
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+import { Archive } from '../../archive/archive.ts';
+import { ArchiveWriter } from '../../archive/archive-writer.ts';
+import { restorableRanges } from '../../archive/periods.ts';
+import { openPlace, readKey } from '../../archive/place.ts';
+import { reasonFor } from '../../archive/timeline.ts';
+import { assert } from '../../base/assert.ts';
+import { RemoteLog } from '../../cluster/raft-thread/log-feed.ts';
+import { system } from '../../runtime/native/system.ts';
+import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { collectEarly } from '../../runtime/process/small-heap.ts';
+import { Channel } from '../../runtime/rpc/channel.ts';
+import { type ArchiveThreadData, services } from './archive-messages.ts';
+
+/**
+ * The thread's nice value. Linux priorities are per thread, so requests and Raft take precedence.
+ */
+const priority = 10;
+const progressMs = 500;
+
+/**
+ * Runs the archive thread, which compresses, encrypts and stores the log off the critical path of
+ * requests.
+ */
+async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
+  system.setThreadPriority(priority);
+  collectWhenIdle();
+  if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
+  const store = await openPlace(data.place);
+  const channel = new Channel(port, nodeClock);
+  const main = channel.remote(services.mainThread);
+  const archive = new Archive(store, data.cluster, readKey(data.place.keyFile));
+  const writer = new ArchiveWriter({
+    ...data,
+    newestEntry: () => main.call('newestEntry'),
+    otherAddresses: () => main.call('otherAddresses'),
+    membersKnowFormat: () => main.call('membersKnowFormat'),
+    digestDatabases: () => main.call('digestDatabases'),
+    sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),
+    rememberArchive: (createdMs) => main.call('rememberArchive', createdMs),
+    onTimeline: (timeline, start) =>
+      main.tell('timeline', timeline, reasonFor(start), start.cause !== 'upgrade'),
+    onDamage: (what) => main.tell('damage', what),
+    archive,
+    source: new RemoteLog(data.log),
+    clock: nodeClock,
+    wallClockMs: () => Date.now(),
+  });
+  channel.serve(services.archive, {
+    hear: (heartbeat) => writer.hear(heartbeat),
+    snapshot(request) {
+      const progress = writer.snapshot(request);
+      main.tell('progress', writer.progress);
+      return progress;
+    },
+    contents: async () => ({
+      ranges: await restorableRanges(archive),
+      sizeBytes: await store.sizeOf(archive.cluster),
+    }),
+    stop: () => writer.stop(),
+  });
+  setInterval(() => main.tell('progress', writer.progress), progressMs);
+}
+
+assert(parentPort !== null, 'this file runs as a thread');
+await run(parentPort, workerData as ArchiveThreadData);

@@ -1,0 +1,237 @@
+import type { Index } from '../../base/ids.ts';
+import type { Logger } from '../../base/logger.ts';
+import { rateLimited } from '../../observe/warnings.ts';
+import { settingsDatabase } from '../../protocol/database-settings.ts';
+import { textOfName } from '../../protocol/kinds.ts';
+import type { EntryName } from '../../protocol/log.ts';
+import type { RequestOf } from '../../protocol/requests.ts';
+import type { Commit, CommitSubscriber } from '../../replica/commit-stream.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import type { SchemaQueries } from '../diff/table-definition.ts';
+import { Backfill, type BackfillDependencies } from './backfill.ts';
+import { historyOf } from './cursor.ts';
+import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
+import { Feed } from './feed.ts';
+import { FeedLog } from './feed-log.ts';
+import { FeedFolder, type OpenFeed } from './folder.ts';
+import { FormatChoice } from './format-choice.ts';
+import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
+
+export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | 'others'> {
+  /** The data directory. */
+  readonly directory: string;
+  readonly retention: Retention;
+  readonly machine: SqlStateMachine;
+  readonly schemaQueries: SchemaQueries;
+  /** Returns the cluster name, or undefined if the cluster is unnamed. */
+  readonly cluster: () => Promise<string | undefined>;
+  readonly logger: Logger;
+}
+
+/**
+ * The interval between maintenance runs, which flush new records, expire old ones and check for
+ * gaps.
+ */
+const upkeepMs = 500;
+
+/**
+ * The feeds of all databases on this server. Each server records them independently, from the
+ * commits that it applies.
+ */
+export class Feeds implements CommitSubscriber {
+  readonly backfill: Backfill;
+  readonly choice: FormatChoice;
+  readonly #deps: FeedsDependencies;
+  readonly #folder: FeedFolder;
+  readonly #feeds = new Map<string, Feed>();
+  #cluster: string | undefined;
+  #upkeep: NodeJS.Timeout | undefined;
+
+  /** Loads the stored feeds and subscribes to commits. Call this before Raft loads its log. */
+  static async open(deps: FeedsDependencies): Promise<Feeds> {
+    const onFailure = rateLimited((path: string, err: unknown) =>
+      deps.logger.warn({ err, path }, 'cannot read or write a change feed file'),
+    );
+    const folder = new FeedFolder(deps.directory, onFailure);
+    const storedFeeds = await folder.load();
+    const feeds = new Feeds(deps, folder);
+    for (const stored of storedFeeds) feeds.#add(stored);
+    deps.machine.commits.subscribe(feeds);
+    deps.machine.listen({ followingEnded: () => feeds.#pause() });
+    return feeds;
+  }
+
+  private constructor(deps: FeedsDependencies, folder: FeedFolder) {
+    this.#deps = deps;
+    this.#folder = folder;
+    const onUpgrade = (): void => {
+      folder.format = 2;
+      void this.#save();
+    };
+    this.choice = new FormatChoice(
+      { dial: deps.dial, others: deps.others, onUpgrade },
+      folder.format,
+    );
+    this.backfill = new Backfill({
+      dial: deps.dial,
+      others: deps.others,
+      folder: this.#folder,
+      historyOf: (database) => this.historyOf(database),
+      onFormat2: () => this.choice.upgrade(),
+      onFilled: () => void this.#save(),
+    });
+  }
+
+  /** Returns the feed of a database, even if the feed has ended. */
+  of(database: string): Feed | undefined {
+    return this.#feeds.get(database);
+  }
+
+  /**
+   * Returns the hash that identifies this database and cluster in cursors. See `historyOf` in
+   * cursor.ts.
+   */
+  async historyOf(database: string): Promise<string> {
+    this.#cluster ??= await this.#deps.cluster();
+    return historyOf(this.#cluster, database);
+  }
+
+  /** Serves a backfill request from another server that has a gap in its feed. */
+  async piece(question: RequestOf<'changes'>): Promise<Piece> {
+    const { filename, format, history, index } = question;
+    const isUpgraded = this.choice.format === 2;
+    if (filename === '') return noPiece(isUpgraded ? 'upgraded' : 'ready');
+    // The requesting server reads only record format 1 (it may have been downgraded to release
+    // 0.2.0), while this server writes format 2. Respond as if this server did not have the
+    // records.
+    if (isUpgraded && format === requestFormats[1]) return noPiece('lacking');
+    if (this.#deps.machine.appliedIndex < index) return noPiece('behind');
+    // The two servers disagree on the hash of the cluster and database names. This may be
+    // temporary, because a new member can receive its snapshot before it learns the cluster name,
+    // so tell the requester to retry rather than give up on the range.
+    if (history !== (await this.historyOf(filename))) return noPiece('behind');
+    const feed = this.#feeds.get(filename);
+    return feed === undefined ? noPiece('lacking') : pieceOf(feed, question);
+  }
+
+  needsEachEntry(name: string): boolean {
+    return this.#feeds.get(name)?.isOn === true;
+  }
+
+  committed(commit: Commit): void {
+    const { replicas } = this.#deps.machine;
+    const { name } = commit.database;
+    const feed = this.#feeds.get(name);
+    if (name === settingsDatabase) for (const one of replicas.keys()) this.#switch(one, commit);
+    else if (feed?.isOn !== true) this.#switch(name, commit);
+    else if (replicas.get(name)?.replicated === true) feed.record(commit);
+    else feed.recordDrop(commit);
+  }
+
+  replaced({ index }: EntryName): void {
+    const { replicas, settings } = this.#deps.machine;
+    for (const [name, feed] of this.#feeds) {
+      if (feed.isOn && !settings.of(name).changes) feed.end();
+    }
+    for (const [name, { database }] of replicas) {
+      if (!settings.of(name).changes) continue;
+      const known = this.#feeds.get(name);
+      const goesOn = known !== undefined && (known.isOn || known.state === 'stored');
+      (goesOn ? known : this.#addEmpty(name)).resume(index, database);
+    }
+  }
+
+  async beforeSnapshot(index: Index): Promise<void> {
+    await Promise.all(
+      Array.from(this.#feeds.values(), ({ recorder }) => recorder.catchUpTo(index)),
+    );
+    await this.#save();
+  }
+
+  /** Resolves once all file writes have finished. Call this after Raft has stopped. */
+  async stop(): Promise<void> {
+    clearInterval(this.#upkeep);
+    await Promise.all([this.backfill.stop(), this.choice.settled()]);
+    for (const { recorder } of this.#feeds.values()) await recorder.stop();
+    await this.#save();
+  }
+
+  /** Enables or disables a database's feed if this commit changed the setting. */
+  #switch(name: string, commit: Commit): void {
+    const { replicas, settings } = this.#deps.machine;
+    const feed = this.#feeds.get(name);
+    if (settings.of(name).changes === (feed?.isOn === true)) return;
+    const database = replicas.get(name)?.database;
+    if (feed?.isOn === true) feed.end();
+    else if (database !== undefined) this.#addEmpty(name).switchOn(commit, database);
+  }
+
+  /**
+   * Pauses recording while a snapshot is restored. The recorders would otherwise keep each
+   * database's old pages in memory alongside the new ones.
+   */
+  #pause(): void {
+    if (!this.#deps.machine.restoring) return;
+    for (const { recorder } of this.#feeds.values()) recorder.pause();
+  }
+
+  /**
+   * Creates an empty feed. It replaces any earlier feed of the database, whose cursors become
+   * invalid.
+   */
+  #addEmpty(database: string): Feed {
+    void this.#feeds.get(database)?.log.remove();
+    return this.#add({ database, floor: 0, wasDropped: false, segments: [] });
+  }
+
+  #add(stored: OpenFeed): Feed {
+    const { logger, machine, retention, schemaQueries } = this.#deps;
+    const database = textOfName(stored.database);
+    const feed = new Feed({
+      log: new FeedLog(this.#folder, segmentLimits(retention), stored),
+      machine,
+      schemaQueries,
+      choice: this.choice,
+      maxFallbackBytes: maxFallbackBytes(retention),
+      onFailure: rateLimited((index: number, err: unknown) =>
+        logger.error({ err, database, index }, 'cannot compute the changes of a commit'),
+      ),
+    });
+    this.#feeds.set(stored.database, feed);
+    this.#upkeep ??= setInterval(() => this.#runMaintenance(), upkeepMs).unref();
+    return feed;
+  }
+
+  #runMaintenance(): void {
+    const { machine, retention } = this.#deps;
+    const feeds = [...this.#feeds.values()];
+    for (const { log } of feeds) for (const segment of log.segments) segment.write();
+    // Wait until the databases have been restored, because until then we cannot tell which feeds
+    // are enabled.
+    if (!machine.follows && machine.leadingTerm === undefined) return;
+    if (feeds.some(({ isOn }) => isOn)) this.choice.keepAsking();
+    const logs = feeds.filter(({ state }) => state !== 'resuming').map(({ log }) => log);
+    expire(logs, retention, Date.now());
+    for (const feed of feeds) if (this.#isObsolete(feed)) this.#forget(feed);
+    this.backfill.fillAll(feeds.filter(({ state }) => state === 'on').map(({ log }) => log));
+  }
+
+  /**
+   * Returns true if a feed can be deleted. The feed of a dropped database is kept until it expires,
+   * so that a returning reader learns of the drop.
+   */
+  #isObsolete({ audience, hasEnded, log }: Feed): boolean {
+    if (!hasEnded || audience.size > 0) return false;
+    const exists = this.#deps.machine.replicas.get(log.database)?.replicated === true;
+    return !log.wasDropped || exists || log.oldest === undefined;
+  }
+
+  #forget({ log }: Feed): void {
+    this.#feeds.delete(log.database);
+    void log.remove();
+  }
+
+  #save(): Promise<void> {
+    return this.#folder.save(() => Array.from(this.#feeds.values(), ({ log }) => log));
+  }
+}

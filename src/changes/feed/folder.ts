@@ -1,0 +1,137 @@
+import { readdir, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { changesFolderName } from '../../storage/directory/file-names.ts';
+import { createFolder } from '../../storage/disk/create-folder.ts';
+import { NodeDisk } from '../../storage/disk/node-disk.ts';
+import { indexName, readIndex, type StoredFeed, writeIndex } from './folder-index.ts';
+import { DamagedFeedError, type StoredFormat } from './record.ts';
+import { Segment, type SegmentFolder, type SegmentState } from './segment.ts';
+
+/** A feed whose segments are open. */
+export interface OpenFeed extends StoredFeed {
+  readonly segments: readonly Segment[];
+}
+
+/**
+ * The maximum number of feed files written concurrently. Thousands of feeds must not exhaust the
+ * file descriptors or the Node.js thread pool.
+ */
+const queueCount = 3;
+
+/**
+ * The directory that holds a server's feeds (see folder-index.ts). It does not exist until a
+ * database has had a feed.
+ */
+export class FeedFolder implements SegmentFolder {
+  readonly onFailure: SegmentFolder['onFailure'];
+  /**
+   * The record format that index.json declares. Undefined while the directory has no feeds and no
+   * format has been chosen.
+   */
+  format: StoredFormat | undefined;
+  readonly #directory: string;
+  readonly #path: string;
+  readonly #queues: Promise<void>[] = [];
+  #lastFile = 0;
+  #hasFeeds = false;
+  #saved: Promise<void> = Promise.resolve();
+
+  /** @param directory the data directory */
+  constructor(directory: string, onFailure: SegmentFolder['onFailure']) {
+    this.#directory = directory;
+    this.#path = join(directory, changesFolderName);
+    this.onFailure = onFailure;
+  }
+
+  pathOf(file: number): string {
+    return join(this.#path, String(file));
+  }
+
+  create(): Promise<void> {
+    return createFolder(this.#path, 0o700);
+  }
+
+  inOrder(file: number, work: () => Promise<void>): Promise<void> {
+    const done = (this.#queues[file % queueCount] ?? Promise.resolve()).then(work);
+    this.#queues[file % queueCount] = done;
+    return done;
+  }
+
+  /**
+   * Creates an empty segment that covers the log indexes after `from`, up to and including `to`.
+   */
+  newSegment({ from, mark, to }: Pick<SegmentState, 'from' | 'mark' | 'to'>): Segment {
+    const empty = { bytes: 0, lastIndex: from, lastMark: mark, lastTimeMs: 0 };
+    return new Segment(this, { file: ++this.#lastFile, from, to, mark, ...empty });
+  }
+
+  /**
+   * Reads the index and deletes the files that it does not reference. Segments with missing or
+   * truncated files are skipped.
+   */
+  async load(): Promise<OpenFeed[]> {
+    const stored = await readIndex(this.#path).catch((error: unknown) => {
+      if (!(error instanceof DamagedFeedError)) throw error;
+      this.onFailure(join(this.#path, indexName), error);
+      return undefined;
+    });
+    const unused = new Set(await readdir(this.#path).catch(() => []));
+    const feeds: OpenFeed[] = [];
+    for (const feed of stored?.feeds ?? []) {
+      const segments: Segment[] = [];
+      for (const state of feed.segments) {
+        this.#lastFile = Math.max(this.#lastFile, state.file);
+        if (!(await this.#hasFileOf(state))) continue;
+        segments.push(new Segment(this, state));
+        if (state.bytes > 0) unused.delete(String(state.file));
+      }
+      feeds.push({ ...feed, segments });
+    }
+    if (stored !== undefined) unused.delete(indexName);
+    for (const name of unused) await rm(join(this.#path, name), { recursive: true, force: true });
+    this.#hasFeeds = feeds.length > 0;
+    if (this.#hasFeeds) this.format = stored?.format;
+    return feeds;
+  }
+
+  /**
+   * Waits for earlier saves, and then makes the current state of the feeds durable. Never rejects,
+   * but reports errors to `onFailure`.
+   */
+  save(feeds: () => readonly OpenFeed[]): Promise<void> {
+    this.#saved = this.#saved
+      .then(() => this.#saveNow(feeds()))
+      .catch((error: unknown) => this.onFailure(join(this.#path, indexName), error));
+    return this.#saved;
+  }
+
+  async #saveNow(feeds: readonly OpenFeed[]): Promise<void> {
+    if (feeds.length === 0 && !this.#hasFeeds) return;
+    // Capture the segments' sizes before the fsyncs start. Segments keep growing, and index.json
+    // must not refer to bytes that the fsyncs did not cover.
+    const stored = feeds.map(({ database, floor, segments, wasDropped }) => {
+      return { database, floor, wasDropped, segments: segments.map(({ state }) => state) };
+    });
+    const segments = feeds.flatMap((feed) => feed.segments);
+    await Promise.all(segments.map((segment) => segment.sync()));
+    const lost = new Set(segments.filter(({ isRemoved }) => isRemoved).map(({ file }) => file));
+    for (const feed of stored) feed.segments = feed.segments.filter(({ file }) => !lost.has(file));
+    await this.create();
+    await writeIndex(this.#path, { format: this.format ?? 1, feeds: stored });
+    if (!this.#hasFeeds) await new NodeDisk().syncDirectory(this.#directory);
+    this.#hasFeeds = feeds.length > 0;
+  }
+
+  /**
+   * Checks that a segment's file is complete. A missing file is not an error, since it may have
+   * expired after the index was written.
+   */
+  async #hasFileOf({ bytes, file }: SegmentState): Promise<boolean> {
+    if (bytes === 0) return true;
+    const found = await stat(this.pathOf(file)).catch(() => undefined);
+    if (found === undefined) return false;
+    if (found.size >= bytes) return true;
+    this.onFailure(this.pathOf(file), new DamagedFeedError('the file ends too early'));
+    return false;
+  }
+}

@@ -1,0 +1,79 @@
+import { lengthOf } from '../../formats/cells.ts';
+import { encodeParameters, type Parameters } from '../../protocol/parameters.ts';
+import type { Value } from '../../protocol/values.ts';
+import { Writer } from '../../protocol/words.ts';
+import { inSlices } from '../../runtime/slices/time-slice.ts';
+import type { ClientSession } from './client-session.ts';
+import { encodeLong, LONG_BYTES } from './long-values.ts';
+import { MissingValue } from './outcomes.ts';
+import { parameterNames } from './parameter-names.ts';
+import type { Ran, RowsReader } from './wire-session.ts';
+
+/** A statement together with its parameter values. */
+export interface Bound {
+  readonly sql: string;
+  readonly values: readonly Value[];
+  /**
+   * The values of named parameters. A key may include or omit the name's prefix character, so both
+   * `:id` and `id` work.
+   */
+  readonly named: ReadonlyMap<string, Value>;
+}
+
+/** The value of `Bound.named` for a statement without named values. */
+export const noNames: Bound['named'] = new Map();
+
+const STATEMENT_BYTES = 128;
+const VALUE_BYTES = 64;
+
+/**
+ * Binds the statement's values and runs it.
+ * @throws MissingValue, and the same errors as `ClientSession.run`
+ */
+export function runBound(
+  session: ClientSession,
+  statement: Bound,
+  reader: RowsReader,
+): Promise<Ran> {
+  const { named, sql, values } = statement;
+  if (named.size === 0 && !areLong(values)) {
+    // The bytes are short-lived, so they can use the writers' shared slab, which saves an allocation.
+    return session.run(sql, encodeParameters(values, new Writer()), reader);
+  }
+  return parametersOf(session, statement).then((parameters) =>
+    session.run(sql, parameters, reader),
+  );
+}
+
+/**
+ * Encodes a statement's values in the wire format. The session is used only to look up parameter
+ * names.
+ * @throws the same errors as `runBound`
+ */
+export async function parametersOf(session: ClientSession, statement: Bound): Promise<Parameters> {
+  const { named, sql, values } = statement;
+  const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
+  return areLong(bound) ? inSlices(encodeLong(bound)) : encodeParameters(bound);
+}
+
+function areLong(values: readonly Value[]): boolean {
+  return values.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
+}
+
+/** Estimates the memory used by a statement parsed from JSON, excluding its strings. */
+export function memoryOf({ named, values }: Bound): number {
+  let bytes = STATEMENT_BYTES;
+  for (const value of named.size === 0 ? values : [...values, ...named.values()]) {
+    bytes += VALUE_BYTES + (value.type === 'blob' ? value.value.length : 0);
+  }
+  return bytes;
+}
+
+/** Arranges the values in parameter order. A named value takes precedence over a positional one. */
+function inOrder(names: readonly string[], { named, values }: Bound): Value[] {
+  return names.map((name, i) => {
+    const value = named.get(name) ?? named.get(name.slice(1)) ?? values[i];
+    if (value !== undefined) return value;
+    throw new MissingValue(`there is no value for the parameter ${name || i + 1}`);
+  });
+}

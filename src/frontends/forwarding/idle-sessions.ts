@@ -1,0 +1,83 @@
+import { clientKey, type Identity } from '../../gateway/ports/access.ts';
+import type { WireSession } from './wire-session.ts';
+
+/** The database and the client identity for which a session is opened. */
+export interface SessionTarget {
+  readonly database: string;
+  readonly identity: Identity;
+}
+
+/** An idle session is closed at the first periodic check after it has been idle for this long. */
+const IDLE_MS = 10_000;
+const CHECK_MS = 1000;
+/**
+ * The maximum number of idle sessions per client and database. It is generous because opening a
+ * session costs more than running a statement.
+ */
+const KEPT_SESSIONS = 256;
+
+interface Idle {
+  readonly session: WireSession;
+  readonly since: number;
+}
+
+/** Pools idle sessions for the next request from the same client to the same database. */
+export class IdleSessions {
+  /**
+   * The idle sessions, keyed by client and database. In each list, the most recently used session
+   * is last.
+   */
+  readonly #idle = new Map<string, Idle[]>();
+  #timer: NodeJS.Timeout | undefined;
+
+  /** Removes and returns a usable session, if there is one. */
+  take(opening: SessionTarget): WireSession | undefined {
+    const idle = this.#idle.get(keyOf(opening));
+    for (;;) {
+      const last = idle?.pop();
+      if (last === undefined || last.session.usable) return last?.session;
+    }
+  }
+
+  /** Returns a session to the pool, or closes it if its state could leak to the next client. */
+  giveBack(opening: SessionTarget, session: WireSession): void {
+    if (!session.reusable) {
+      session.close();
+      return;
+    }
+    const key = keyOf(opening);
+    const idle = this.#idle.get(key) ?? [];
+    this.#idle.set(key, idle);
+    idle.push({ session, since: performance.now() });
+    if (idle.length > KEPT_SESSIONS) idle.shift()?.session.close();
+    this.#timer ??= setInterval(() => this.#closeUnused(), CHECK_MS).unref();
+  }
+
+  /** Closes all idle sessions, because they may be connected to the wrong server by now. */
+  forget(): void {
+    for (const idle of this.#idle.values()) {
+      for (const { session } of idle.splice(0)) session.close();
+    }
+  }
+
+  #closeUnused(): void {
+    const limit = performance.now() - IDLE_MS;
+    for (const [key, idle] of this.#idle) {
+      while ((idle[0]?.since ?? limit) < limit) idle.shift()?.session.close();
+      if (idle.length === 0) this.#idle.delete(key);
+    }
+    if (this.#idle.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+}
+
+/** The last result of `keyOf`. A new string would have to be hashed again for each lookup. */
+let latest: (SessionTarget & { readonly key: string }) | undefined;
+
+function keyOf({ database, identity }: SessionTarget): string {
+  if (latest?.identity === identity && latest.database === database) return latest.key;
+  // NUL is a safe separator, since it cannot occur in a name.
+  latest = { database, identity, key: `${clientKey(identity)}\0${database}` };
+  return latest.key;
+}

@@ -1,0 +1,88 @@
+import { UNKNOWN_WORK, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
+import type { ClientSession } from './client-session.ts';
+import { TransactionLost } from './outcomes.ts';
+import type { SessionState } from './session-state.ts';
+
+/** How many times the steps are retried after a leader change. */
+const MAX_RESTARTS = 5;
+
+/** After this many conflicts, a transaction takes the write lock. */
+const CONFLICTS_BEFORE_LOCK = 2;
+
+/**
+ * The number of steps that run before the first yield to the event loop. Typical requests have no
+ * more steps than this, so they never yield.
+ */
+const STEPS_AT_ONCE = 4;
+
+/** A sequence of steps that can be rewound and replayed. */
+export interface Steps {
+  readonly count: number;
+  /** Runs one step. */
+  run(step: number): Promise<void>;
+  /** Called before each step from which a replay may start. */
+  mark?(): void;
+  /**
+   * Discards the results of this step and all later ones, so that they can be replayed. Returns
+   * false if the client has already seen some of them.
+   */
+  rewind(step: number): boolean;
+}
+
+/**
+ * A point from which the steps can be replayed: the most recent step before which the session had
+ * no open transaction.
+ */
+interface Start {
+  readonly step: number;
+  readonly commits: number;
+  readonly state: SessionState;
+}
+
+/**
+ * Runs the steps in order. If a transaction started by one of the steps is lost in a leader change
+ * or conflicts with another transaction, none of it has been committed, so it is replayed with its
+ * original settings and counters. After two conflicts, the replay takes the write lock.
+ * @throws TransactionLost, or whatever `run` throws
+ */
+export async function runSteps(session: ClientSession, steps: Steps): Promise<void> {
+  let start: Start | undefined;
+  let restarts = 0;
+  /** Counts the conflicts of the transaction that begins at `start`. */
+  let conflicts = 0;
+  /** The number of leading steps that a server has already executed once. */
+  let executed = 0;
+  const goesBack = (): boolean => {
+    if (start?.commits !== session.commits || !steps.rewind(start.step)) return false;
+    session.resetTo(start.state, conflicts >= CONFLICTS_BEFORE_LOCK);
+    return true;
+  };
+  for (let step = 0; step < steps.count; step++) {
+    const pause = step < STEPS_AT_ONCE ? undefined : yieldIfSliceExpired(UNKNOWN_WORK);
+    if (pause !== undefined) await pause;
+    const state = session.portableState;
+    if (state !== undefined) {
+      if (step !== start?.step) conflicts = 0;
+      start = { step, commits: session.commits, state };
+      steps.mark?.();
+    }
+    // A step in a batch records its error instead of throwing it, so detect a conflict by checking
+    // whether the session's conflict counter increases.
+    const conflictsBefore = session.conflicts;
+    let failure: { readonly error: unknown } | undefined;
+    session.isReplaying = step < executed;
+    try {
+      await steps.run(step);
+    } catch (error) {
+      failure = { error };
+    }
+    session.isReplaying = false;
+    if (!(failure?.error instanceof TransactionLost)) executed = Math.max(executed, step + 1);
+    const mayRunAgain =
+      failure?.error instanceof TransactionLost
+        ? ++restarts <= MAX_RESTARTS
+        : session.conflicts > conflictsBefore && ++conflicts <= CONFLICTS_BEFORE_LOCK;
+    if (mayRunAgain && start !== undefined && goesBack()) step = start.step - 1;
+    else if (failure !== undefined) throw failure.error;
+  }
+}

@@ -1,0 +1,44 @@
+import { parentPort, workerData } from 'node:worker_threads';
+import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
+import { system } from '../../runtime/native/system.ts';
+import { loadEngine } from '../../runtime/sql-threads/engine-loader.ts';
+import { statementPriority } from '../../runtime/sql-threads/statement-priority.ts';
+import type { EngineLimits } from '../../sql/engines/limits.ts';
+import { explain } from './explain.ts';
+import type { Explanation } from './explanation.ts';
+import type { Schema } from './schema.ts';
+
+// The thread that explains one statement, in a SQLite instance of its own.
+
+/** The `workerData` of the thread. */
+export interface ExplainJob {
+  readonly schema: Schema;
+  readonly sql: string;
+  /** The size to which SQLite's memory may grow. */
+  readonly heapBytes: number;
+  readonly limits: Partial<Pick<EngineLimits, 'doubleQuotedStrings' | 'statementBytes'>>;
+}
+
+/** The only message that the thread sends. */
+export type ExplainOutcome =
+  { readonly explanation: Explanation } | { readonly problem: string; readonly isUsage: boolean };
+
+function outcomeOf({ heapBytes, limits, schema, sql }: ExplainJob): ExplainOutcome {
+  let lacksMemory = false;
+  const mayGrow = (_: number, sizeBytes: number): boolean => {
+    lacksMemory = sizeBytes > heapBytes;
+    return !lacksMemory;
+  };
+  try {
+    const engine = loadEngine('sqlite-wasm', { ...limits, mayGrow })();
+    return { explanation: explain(engine, schema, sql) };
+  } catch (error) {
+    if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };
+    const isUsage = error instanceof UsageError;
+    if (!(isUsage || error instanceof Failure || error instanceof DqliteError)) throw error;
+    return { problem: error.message, isUsage };
+  }
+}
+
+system.setThreadPriority(statementPriority);
+parentPort?.postMessage(outcomeOf(workerData as ExplainJob));

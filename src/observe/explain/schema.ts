@@ -1,0 +1,90 @@
+import { internalHint } from '../../base/sql-hints.ts';
+import type { Value } from '../../protocol/values.ts';
+import { folded, type Token, tokensOf } from './tokens.ts';
+
+/** A row of `sqlite_schema`. */
+export interface SchemaObject {
+  readonly type: string;
+  readonly name: string;
+  readonly table: string;
+  readonly sql: string;
+}
+
+/** Everything in a database that determines query plans. It contains none of the rows. */
+export interface Schema {
+  readonly objects: readonly SchemaObject[];
+  /** The rows of `sqlite_stat1`: table, index (empty if there is none) and statistics. */
+  readonly statistics: readonly (readonly string[])[];
+}
+
+/** Runs a query on the database, and calls `onRow` with each row. */
+export type Query = (sql: string, onRow: (row: readonly Value[]) => void) => Promise<unknown>;
+
+/** Reads a database's schema. This is all that explaining a statement asks of the database. */
+export async function readSchema(query: Query): Promise<Schema> {
+  const rowsOf = async (sql: string): Promise<string[][]> => {
+    const rows: string[][] = [];
+    await query(internalHint + sql, (row) => {
+      rows.push(row.map((value) => (value.type === 'null' ? '' : String(value.value))));
+    });
+    return rows;
+  };
+  const rows = await rowsOf(
+    'SELECT type, name, tbl_name, sql FROM main.sqlite_master WHERE sql IS NOT NULL ORDER BY rowid',
+  );
+  const objects = rows.map(([type = '', name = '', table = '', sql = '']) => ({
+    type,
+    name,
+    table,
+    sql,
+  }));
+  const isAnalyzed = objects.some(({ name }) => name === 'sqlite_stat1');
+  const statistics = isAnalyzed ? await rowsOf('SELECT tbl, idx, stat FROM main.sqlite_stat1') : [];
+  return { objects, statistics };
+}
+
+/**
+ * Returns the objects that a statement may depend on, so that the cost of explaining it does not
+ * grow with the rest of the schema. Anything whose name occurs counts, which errs toward too many.
+ * @param writes whether triggers and foreign keys matter
+ */
+export function objectsFor(
+  statement: readonly Token[],
+  { objects }: Schema,
+  writes: boolean,
+): SchemaObject[] {
+  const usable = objects.filter(({ type }) => writes || type !== 'trigger');
+  // This table exists only as a side effect of others.
+  if (statement.some(({ name }) => name === 'sqlite_sequence')) return usable;
+  const byName = new Map<string, SchemaObject[]>();
+  for (const object of usable) {
+    const parents = writes && object.type === 'table' ? parentsOf(object) : [];
+    for (const name of [folded(object.name), folded(object.table), ...parents]) {
+      const list = byName.get(name) ?? [];
+      list.push(object);
+      byName.set(name, list);
+    }
+  }
+  const found = new Set<SchemaObject>();
+  const names = new Set(statement.map(({ name }) => name));
+  for (const name of names) {
+    for (const object of byName.get(name ?? '') ?? []) {
+      if (found.has(object)) continue;
+      found.add(object);
+      const tokens = tokensOf(object.sql);
+      for (const [at, token] of tokens.entries()) {
+        if (writes || tokens[at - 1]?.word !== 'REFERENCES') names.add(token.name);
+      }
+      // Only its virtual table marks a shadow table as one, which must not be given an index.
+      if (object.type === 'table') names.add(folded(object.name).replace(/_[^_]*$/, ''));
+    }
+  }
+  return usable.filter((object) => found.has(object));
+}
+
+function parentsOf({ sql }: SchemaObject): string[] {
+  const tokens = tokensOf(sql);
+  return tokens.flatMap(({ name }, i) =>
+    tokens[i - 1]?.word === 'REFERENCES' ? (name ?? []) : [],
+  );
+}

@@ -1,0 +1,50 @@
+import type { SlowStatement } from '../gateway/ports/slow-statement.ts';
+
+/** The statistics of one SQL statement that has been slow at least once. */
+export type SlowText = {
+  readonly database: string;
+  /** The start of the SQL, without parameter values. */
+  readonly sql: string;
+  readonly count: number;
+  /** The total duration of its slow executions. */
+  readonly totalMs: number;
+  readonly longestMs: number;
+  /** Milliseconds since the epoch. */
+  readonly lastAt: number;
+  readonly last: SlowStatement;
+};
+
+/** The number of distinct statements to keep. */
+const KEPT = 100;
+
+/**
+ * Keeps a server's recent slow statements, so that operators can see them without reading the log.
+ */
+export class SlowStatements {
+  /** In LRU order, with the most recently slow statement last. */
+  readonly #texts = new Map<string, SlowText>();
+
+  add(statement: SlowStatement): void {
+    const { database, durationMs, sql } = statement;
+    if (sql === undefined) return;
+    const key = `${database}\n${sql}`;
+    const before = this.#texts.get(key);
+    this.#texts.delete(key);
+    this.#texts.set(key, {
+      database,
+      sql,
+      count: (before?.count ?? 0) + 1,
+      totalMs: (before?.totalMs ?? 0) + durationMs,
+      longestMs: Math.max(before?.longestMs ?? 0, durationMs),
+      lastAt: Date.now(),
+      last: statement,
+    });
+    const [oldest] = this.#texts.keys();
+    if (this.#texts.size > KEPT && oldest !== undefined) this.#texts.delete(oldest);
+  }
+
+  /** Returns the slow statements, by descending total time. */
+  list(): SlowText[] {
+    return [...this.#texts.values()].sort((a, b) => b.totalMs - a.totalMs);
+  }
+}

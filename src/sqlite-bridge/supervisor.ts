@@ -1,0 +1,158 @@
+// The control socket of the supervisor, whose other end is native-aio/vfs/supervisor/control.rs. Each
+// line is a word and its argument.
+//
+// To the supervisor: `signal NUMBER` and `deadline MS`.
+// From it: `started PID`, `failed ERRNO`, `killed`, `leftovers`, `read FILE_INDEX`, and `notify TEXT`
+// and `report TEXT`, which pass on the program's datagrams with NUL in place of each line break.
+
+import { execFileSync, spawn } from 'node:child_process';
+import type { Socket } from 'node:net';
+import { constants, uptime } from 'node:os';
+import { createInterface } from 'node:readline';
+import { getSystemErrorMap } from 'node:util';
+import { findSupervisor } from '../runtime/native/sqlite-extension.ts';
+import type { Environment } from './environment.ts';
+
+export interface SupervisorOptions {
+  readonly program: string;
+  readonly args: readonly string[];
+  readonly environment: Environment;
+  /** The number of descriptors that the program inherits after the standard streams. */
+  readonly socketCount: number;
+  /** The first deadline. See `killAt`. */
+  readonly killAtMs: number | undefined;
+  readonly warn: (message: string) => void;
+  /** Receives the program's messages for systemd. */
+  readonly onNotify: (assignments: string[]) => void;
+  /** Receives the extension's messages. See native-aio/vfs/src/report.rs. */
+  readonly onReport: (lines: string[]) => void;
+  /** Called with the index of a mapped file whose placeholder has been read. */
+  readonly onRead: (file: number) => void;
+}
+
+export interface Ending {
+  /** The exit code, as a shell would report it. */
+  readonly code: number;
+  /** False if the program could not be executed. */
+  readonly hasRun: boolean;
+  /** True if the deadline has ended the program. */
+  readonly wasKilled: boolean;
+}
+
+/** The exit codes that shells use for a program that cannot be started, or is killed by a signal. */
+const shellCodes = { cannotExecute: 126, notFound: 127, signalBase: 128 } as const;
+const STANDARD_STREAMS = 3;
+/** `uptime` is rounded down to this. */
+const UPTIME_TICK_MS = 10;
+
+/**
+ * One run of the program. Its parent is a small native process, which kills it and all its descendants
+ * if this process dies, or at a deadline even if this process is frozen.
+ */
+export class Supervisor {
+  /** Resolves when the program and all its descendants are gone. Never rejects. */
+  readonly ended: Promise<Ending>;
+  /** The program's process, once it has been started. */
+  processId: number | undefined;
+  readonly #options: SupervisorOptions;
+  readonly #control: Socket;
+  #failure: string | undefined;
+  #isMissing = false;
+  #wasKilled = false;
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+    const { args, environment: env, killAtMs, program, socketCount } = options;
+    const inherited = Array.from({ length: STANDARD_STREAMS + socketCount }, (_, at) => at);
+    const numbers = [inherited.length, wholeMs(killAtMs ?? Number.POSITIVE_INFINITY)].map(String);
+    const child = spawn(findSupervisor(), [...numbers, program, ...args], {
+      env,
+      stdio: [...inherited, 'pipe'],
+    });
+    this.#control = child.stdio[inherited.length] as Socket;
+    createInterface({ input: this.#control })
+      .on('line', (line) => this.#receive(line))
+      .on('error', () => {});
+    this.#control.on('error', () => {});
+    child.on('error', ({ message }) => {
+      this.#failure = message;
+    });
+    this.ended = new Promise((resolve) =>
+      child.on('close', (code, signal) => resolve(this.#ending(code, signal))),
+    );
+  }
+
+  /** Sends a signal to the program, but not to its descendants. */
+  signal(name: NodeJS.Signals): void {
+    this.#control.write(`signal ${constants.signals[name]}\n`);
+  }
+
+  /** Sets or moves the time, as in `bootTimeMs`, at which the program and its descendants are killed. */
+  killAt(atMs: number): void {
+    this.#control.write(`deadline ${wholeMs(atMs)}\n`);
+  }
+
+  #receive(line: string): void {
+    const { onNotify, onRead, onReport, warn } = this.#options;
+    const [word = ''] = line.split(' ', 1);
+    const text = line.slice(word.length + 1);
+    if (word === 'started') this.processId = Number(text);
+    else if (word === 'killed') this.#wasKilled = true;
+    else if (word === 'notify') onNotify(text.split('\0'));
+    else if (word === 'report') onReport(text.split('\0'));
+    else if (word === 'read') onRead(Number(text));
+    else if (word === 'leftovers') {
+      warn(
+        'the program has exited, so the processes that it left behind are being stopped. A server must stay in the foreground',
+      );
+    } else if (word === 'failed') {
+      this.#isMissing = Number(text) === constants.errno.ENOENT;
+      const description = getSystemErrorMap().get(-Number(text))?.[1] ?? `error ${text}`;
+      this.#failure = this.#isMissing ? 'command not found' : description;
+    }
+  }
+
+  #ending(code: number | null, signal: NodeJS.Signals | null): Ending {
+    const { program, warn } = this.#options;
+    if (this.#failure !== undefined) {
+      warn(`cannot run "${program}": ${this.#failure}`);
+      const { cannotExecute, notFound } = shellCodes;
+      return { code: this.#isMissing ? notFound : cannotExecute, hasRun: false, wasKilled: false };
+    }
+    if (signal === null) return { code: code ?? 0, hasRun: true, wasKilled: this.#wasKilled };
+    // The kernel kills the program along with its supervisor, unless the program has changed its user.
+    try {
+      if (this.processId !== undefined) process.kill(this.processId, 'SIGKILL');
+    } catch {
+      // It is already gone.
+    }
+    return {
+      code: shellCodes.signalBase + constants.signals[signal],
+      hasRun: true,
+      wasKilled: false,
+    };
+  }
+}
+
+function wholeMs(ms: number): number {
+  return Math.min(Math.max(Math.floor(ms), 0), Number.MAX_SAFE_INTEGER);
+}
+
+let uptimeOffsetMs: number | undefined;
+
+/**
+ * Returns the time on CLOCK_BOOTTIME, which keeps counting while the machine is suspended. The result
+ * may be slightly behind, but is never ahead.
+ */
+export function bootTimeMs(): number {
+  uptimeOffsetMs ??= measureUptimeOffset();
+  return Math.floor(uptime() * 1000) + uptimeOffsetMs;
+}
+
+/** Some containers count their uptime from their own start. */
+function measureUptimeOffset(): number {
+  const before = uptime() * 1000;
+  const actual = Number(execFileSync(findSupervisor(), ['--now'], { encoding: 'utf8' }));
+  const after = uptime() * 1000 + UPTIME_TICK_MS;
+  return actual >= before - 1 && actual <= after ? 0 : Math.floor(actual - after);
+}

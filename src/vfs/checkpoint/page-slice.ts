@@ -1,0 +1,39 @@
+import { pageBytes } from '../../protocol/commands.ts';
+
+/** A run of contiguous pages in shared memory. */
+export interface PageRun {
+  readonly memory: SharedArrayBuffer;
+  readonly start: number;
+  readonly count: number;
+}
+
+/** A subset of one database's pages. */
+export interface PageSlice {
+  /** The database name, decoded as Latin-1. */
+  readonly name: string;
+  /** The size of the whole database, in pages. */
+  readonly pageCount: number;
+  /**
+   * Whether the database has been created or recreated since the earlier state that it is being
+   * compared with (see `changesSince`). If so, its slices together contain all of its pages.
+   */
+  readonly isNew: boolean;
+  readonly numbers: readonly number[];
+  /**
+   * The page contents, in the order of `numbers`: either a copy owned by the reader, or references
+   * that stay valid until the state is released.
+   */
+  readonly pages: Uint8Array | readonly PageRun[];
+}
+
+/** Returns a slice's pages as a buffer owned by the caller. */
+export function bytesOfSlice({ numbers, pages }: PageSlice): Buffer {
+  if (pages instanceof Uint8Array) return Buffer.from(pages.buffer, pages.byteOffset, pages.length);
+  const bytes = Buffer.allocUnsafeSlow(numbers.length * pageBytes);
+  let at = 0;
+  for (const { count, memory, start } of pages) {
+    bytes.set(new Uint8Array(memory, start, count * pageBytes), at);
+    at += count * pageBytes;
+  }
+  return bytes;
+}

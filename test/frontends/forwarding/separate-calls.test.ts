@@ -1,0 +1,140 @@
+/** Sends the requests of `@libsql/client`, which opens a stream for each call or transaction. */
+import t from 'tap';
+import {
+  ForeignKeyRequests,
+  REQUEST_LIFETIME_MS,
+} from '../../../src/frontends/forwarding/foreign-key-requests.ts';
+import { daemonFor } from '../../support/daemon.ts';
+import { ask, execute, post, statement } from '../../support/libsql.ts';
+import { HranaSocket } from '../../support/web-client.ts';
+
+const { address } = await daemonFor(t);
+const plain = async (database, sql) =>
+  JSON.parse((await ask(`http://${address}/${database}`, sql)).body);
+const count = async (database) => (await plain(database, 'SELECT count(*) AS n FROM c'))[0].n;
+const batch = (...texts) => ({
+  type: 'batch',
+  batch: { steps: texts.map((sql) => ({ stmt: statement(sql) })) },
+});
+const sequence = (...texts) => ({ type: 'sequence', sql: texts.join(';') });
+const parent = 'CREATE TABLE p (id INTEGER PRIMARY KEY)';
+const fill = 'INSERT INTO p VALUES (1), (2), (3)';
+const schema = `${parent}; ${fill}; CREATE TABLE c (p REFERENCES p ON DELETE CASCADE); INSERT INTO c SELECT * FROM p`;
+const outcomeOf = ({ message, result }) =>
+  message ?? result?.step_errors?.find(Boolean)?.message ?? 'ok';
+
+/** Each runs requests on a new stream, closes it, and returns `ok` or the message for each. */
+const transports = {
+  async http(database, requests) {
+    const outcomes = [];
+    let baton = null;
+    for (const request of [...requests, { type: 'close' }]) {
+      const { body } = await post(`http://${address}/${database}/v2/pipeline`, {
+        baton,
+        requests: [request],
+      });
+      const { baton: next, results } = JSON.parse(body);
+      baton = next;
+      outcomes.push(outcomeOf(results[0].error ?? results[0].response));
+    }
+    return outcomes.slice(0, -1);
+  },
+  async ws(database, requests) {
+    const client = await HranaSocket.open(`ws://${address}/${database}`, {}, ['hrana2']);
+    await client.hello();
+    const all = [{ type: 'open_stream' }, ...requests, { type: 'close_stream' }];
+    const responses = await Promise.all(all.map((one) => client.request({ ...one, stream_id: 1 })));
+    client.socket.close();
+    return responses.slice(1, -1).map(outcomeOf);
+  },
+};
+
+for (const [name, send] of Object.entries(transports)) {
+  t.test(`${name}: what is queued behind SQLite's own rollback does not commit`, async (t) => {
+    const database = `rollback-${name}`;
+    await plain(database, schema);
+    const failing = 'INSERT OR ROLLBACK INTO p VALUES (1)';
+    const aborted = /rolled back.*UNIQUE/;
+    for (const form of [batch, sequence]) {
+      for (const [end, outcome] of [
+        ['COMMIT', aborted],
+        ['ROLLBACK', /^ok/],
+      ]) {
+        const requests = [form('BEGIN IMMEDIATE', failing), form('DELETE FROM c'), execute(end)];
+        t.match(await send(database, requests), [/^UNIQUE/, aborted, outcome]);
+        t.equal(await count(database), 3);
+      }
+    }
+    const insert = execute('INSERT INTO c VALUES (1)');
+    await send(database, [batch('BEGIN', failing, 'ROLLBACK'), insert]);
+    await send(database, [execute('BEGIN'), execute(failing), insert]);
+    await send(database, [batch(failing), insert]);
+    t.equal(await count(database), 6, 'other clients continue in autocommit mode');
+  });
+
+  t.test(`${name}: foreign_keys=OFF in a call of its own protects child rows`, async (t) => {
+    const database = `pragma-${name}`;
+    const call = async (sql) => (await send(database, [sequence(sql)]))[0];
+    await plain(database, schema);
+    await call('PRAGMA foreign_keys=OFF');
+    const texts = ['DROP TABLE p', parent, fill];
+    const transactions = ['BEGIN', 'BEGIN CONCURRENT'].map((begin) =>
+      [begin, ...texts, 'COMMIT'].join(';'),
+    );
+    for (const sql of [...texts, ...transactions]) t.equal(await call(sql), 'ok', sql);
+    t.equal(await count(database), 3);
+    t.match(await call('REPLACE INTO c VALUES (9)'), /FOREIGN KEY/);
+    // Another program may share the login, and a stream's own setting wins.
+    for (const sql of ['DELETE FROM p', `PRAGMA foreign_keys=ON; DROP TABLE p; ${parent}`]) {
+      await call(sql);
+      t.equal(await count(database), 0, sql);
+      t.equal(await call(`${fill}; INSERT INTO c SELECT * FROM p`), 'ok');
+    }
+    await call('PRAGMA foreign_keys=ON');
+    await call('PRAGMA foreign_keys=OFF; INSERT INTO p VALUES (4)');
+    await call('DROP TABLE p');
+    t.equal(await count(database), 0, 'a pragma that its stream has used ends with it');
+  });
+}
+
+t.test('a rebuild in separate script requests keeps the child rows', async (t) => {
+  const misspelled = await plain('script', 'DROP TABLE p q');
+  for (const sql of [schema, 'PRAGMA foreign_keys=OFF', 'DROP TABLE p', parent, fill])
+    t.notOk((await plain('script', sql)).code, sql);
+  t.equal(await count('script'), 3);
+  t.strictSame(await plain('script', 'DROP TABLE p q'), misspelled, 'errors keep their position');
+});
+
+t.test(
+  'a rebuild that would lose rows without the remembered pragma does not rely on it',
+  async (t) => {
+    const run = (sql) => plain('backup', sql);
+    for (const sql of [schema, 'PRAGMA foreign_keys=OFF', 'CREATE TABLE old AS SELECT * FROM p'])
+      t.notOk((await run(sql)).code, sql);
+    t.match(await run('DROP TABLE p'), { message: /ran on another connection/ });
+    const refill = `DROP TABLE p; ${parent}; INSERT INTO p SELECT * FROM old`;
+    t.notOk((await run(refill)).code, 'one transaction is safe either way');
+    t.equal(await count('backup'), 3);
+  },
+);
+
+t.test('a remembered pragma does not let children refer to a dropped table', async (t) => {
+  for (const sql of [schema, 'PRAGMA foreign_keys=OFF']) await plain('renamed', sql);
+  const rebuild = `ALTER TABLE p RENAME TO old; ${parent}; INSERT INTO p SELECT * FROM old; DROP TABLE old`;
+  t.match(await plain('renamed', rebuild), { message: /c still refers to it/ });
+});
+
+t.test('a lone BEGIN warns that nothing stays open', async (t) => {
+  t.match(await plain('script', 'BEGIN'), { warning: /no transaction stays open/ });
+});
+
+t.test('a lone pragma covers one login and database, for a limited time', async (t) => {
+  let now = 0;
+  const requests = new ForeignKeyRequests(() => now);
+  const target = (name, database) => ({ database, identity: { proof: 'password', name } });
+  const covers = (...who) => requests.covers(target(...who), 'DROP TABLE p');
+  requests.record(target('ann', 'a'), false);
+  t.strictSame([covers('ann', 'a'), covers('bob', 'a'), covers('ann', 'b')], [true, false, false]);
+  now = REQUEST_LIFETIME_MS;
+  t.notOk(covers('ann', 'a'));
+});

@@ -1,0 +1,233 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import t from 'tap';
+import { candidatesOf } from '../../../src/observe/explain/candidates.ts';
+import { explain } from '../../../src/observe/explain/explain.ts';
+import { type Explanation, planLines } from '../../../src/observe/explain/explanation.ts';
+import { readSchema, type Schema } from '../../../src/observe/explain/schema.ts';
+import { SchemaCopy } from '../../../src/observe/explain/schema-copy.ts';
+import { tokensOf } from '../../../src/observe/explain/tokens.ts';
+import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { sqlite } from '../../support/native-sqlite.ts';
+import { needyStatements, servedStatements, shopRows, shopSchema } from './shop.ts';
+
+t.setTimeout(600_000);
+
+const directory = await temporaryDirectory(t);
+const engine = loadEngine('sqlite-wasm')();
+let files = 0;
+
+/** Creates a database with the `sqlite3` shell. */
+async function databaseOf(script: string): Promise<{ path: string; schema: Schema }> {
+  const path = join(directory, `${files++}.db`);
+  sqlite(path, 'PRAGMA synchronous=OFF', script);
+  const schema = await readSchema(async (sql, onRow) => {
+    for (const row of JSON.parse(sqlite(path, '.mode json', sql) || '[]')) {
+      onRow(Object.values(row).map((value) => ({ type: 'text', value: String(value ?? '') })));
+    }
+  });
+  return { path, schema };
+}
+
+function shell(path: string, script: string): string {
+  return execFileSync('sqlite3', ['-bail', path], { input: script, encoding: 'utf8' });
+}
+
+/** Runs a statement in native SQLite, and returns the counters that the shell prints for it. */
+function workOf(path: string, sql: string, indexes = ''): { wasted: number; steps: number } {
+  const script = `PRAGMA foreign_keys=ON; BEGIN; ${indexes}\n.stats on\n${sql};\n.stats off\nROLLBACK;`;
+  const text = shell(path, script);
+  const counter = (name: string): number =>
+    Number(new RegExp(`^${name}: +(\\d+)`, 'm').exec(text)?.[1]);
+  return {
+    wasted: counter('Fullscan Steps') + counter('Sort Operations') + counter('Autoindex Inserts'),
+    steps: counter('Virtual Machine Steps'),
+  };
+}
+
+const creates = ({ indexes }: Explanation): string => indexes.map(({ sql }) => sql).join(' ');
+
+const shop = await databaseOf(shopSchema + shopRows);
+
+t.test('each suggestion saves work in native SQLite, wherever .expert has one', (t) => {
+  let [byExpert, byBoth] = [0, 0];
+  for (const sql of needyStatements) {
+    const indexes = creates(explain(engine, shop.schema, sql));
+    const [before, after] = [workOf(shop.path, sql), workOf(shop.path, sql, indexes)];
+    // SQLite does not count the scans for min(), max() and foreign keys as such.
+    const isUseful = after.steps < before.steps && after.wasted <= before.wasted;
+    t.ok(isUseful, sql, { indexes, before, after });
+    if (!/^CREATE INDEX/m.test(expertOn(sql))) continue;
+    byExpert++;
+    if (isUseful) byBoth++;
+  }
+  t.comment(`${needyStatements.length} statements; .expert: ${byExpert}; of those, we: ${byBoth}`);
+  t.ok(byExpert >= 40, 'the comparison rests on enough statements');
+  t.ok(byBoth >= 0.9 * byExpert);
+  t.end();
+});
+
+function expertOn(sql: string): string {
+  try {
+    return shell(shop.path, `.expert\n${sql};\n`);
+  } catch {
+    return '';
+  }
+}
+
+t.test('the suggestions remove every scan of a statement that selects few rows', (t) => {
+  const readsAll = /GROUP BY|DISTINCT|OVER|NOT EXISTS|orders"? ORDER BY|products ORDER BY/;
+  for (const sql of needyStatements.filter((one) => !readsAll.test(one))) {
+    t.equal(workOf(shop.path, sql, creates(explain(engine, shop.schema, sql))).wasted, 0, sql);
+  }
+  t.end();
+});
+
+t.test('a statement that is served well gets no suggestion', async (t) => {
+  const analyzed = await databaseOf(`${shopSchema}${shopRows} ANALYZE;`);
+  for (const sql of servedStatements) {
+    t.equal(creates(explain(engine, shop.schema, sql)), '', sql);
+    t.equal(creates(explain(engine, analyzed.schema, sql)), '', `after ANALYZE: ${sql}`);
+  }
+});
+
+t.test('once the suggested indexes exist, no more are suggested', (t) => {
+  for (const sql of needyStatements) {
+    const { indexes, planWithIndexes } = explain(engine, shop.schema, sql);
+    const objects = [...shop.schema.objects, ...indexes.map((one) => ({ ...one, type: 'index' }))];
+    const again = explain(engine, { objects, statistics: [] }, sql);
+    t.same([creates(again), again.plan], ['', planWithIndexes], sql);
+  }
+  t.end();
+});
+
+t.test('an index has equalities first, then the order, and nothing else', (t) => {
+  for (const [sql, key] of [
+    ['SELECT * FROM orders WHERE total > ? AND status = ?', '(status, total)'],
+    ['SELECT * FROM orders WHERE status = ? AND customer_id = ?', '(customer_id, status)'],
+    ['SELECT * FROM orders WHERE coupon = :c ORDER BY total DESC, id DESC', '(coupon, total)'],
+    ['SELECT * FROM orders ORDER BY total DESC, status LIMIT ?', '(total DESC, status)'],
+    [
+      'SELECT * FROM orders WHERE status IN (?, ?) AND coupon = ? ORDER BY total LIMIT ?',
+      '(coupon, total)',
+    ],
+  ] as const) {
+    t.equal(creates(explain(engine, shop.schema, sql)).replace(/^.* ON orders |;$/g, ''), key, sql);
+  }
+  t.end();
+});
+
+t.test('CREATE INDEX runs as printed, whatever the names', async (t) => {
+  const names = [
+    'order',
+    'null',
+    'true',
+    'current_time',
+    'if',
+    'a b',
+    'a"b',
+    "a'; --",
+    'a.b',
+    '1',
+    '',
+    'straße',
+    '表',
+    'a\nb',
+    '\u001b[2J',
+    'x USING INDEX y (z=?)',
+    'sqlite',
+    'x'.repeat(300),
+  ];
+  for (const name of names) {
+    const quoted = `"${name.replaceAll('"', '""')}"`;
+    const { path, schema } = await databaseOf(
+      `CREATE TABLE ${quoted} (other, ${quoted}); INSERT INTO ${quoted} VALUES (1, 1), (2, 2), (3, 3);
+       CREATE TABLE IDX_ORDER_ORDER (a); CREATE TABLE idx (a)`,
+    );
+    const sql = `SELECT * FROM ${quoted} WHERE ${quoted} = 2`;
+    t.equal(workOf(path, sql).wasted, 2);
+    t.equal(
+      workOf(path, sql, creates(explain(engine, schema, sql))).wasted,
+      0,
+      JSON.stringify(name),
+    );
+  }
+});
+
+t.test('the plan follows the statistics from ANALYZE', async (t) => {
+  const tables = `CREATE TABLE t (a, b, c); CREATE INDEX by_a ON t (a); CREATE INDEX by_b ON t (b);
+    INSERT INTO t SELECT`;
+  for (const [values, index] of [
+    ['value, 1', 'by_a'],
+    ['1, value', 'by_b'],
+  ]) {
+    const { schema } = await databaseOf(
+      `${tables} ${values}, 0 FROM generate_series(1, 500); ANALYZE`,
+    );
+    t.match(explain(engine, schema, 'SELECT * FROM t WHERE a = ? AND b = ?').plan, [
+      { detail: `INDEX ${index} ` },
+    ]);
+  }
+});
+
+t.test('the plan includes triggers, and the index may be for one', async (t) => {
+  const { schema } = await databaseOf(`CREATE TABLE t (a); CREATE TABLE totals (name, n);
+    CREATE TRIGGER counts AFTER INSERT ON t BEGIN UPDATE totals SET n = n + 1 WHERE name = new.a; END`);
+  const explanation = explain(engine, schema, 'INSERT INTO t VALUES (?)');
+  t.same(planLines(explanation.plan), ['└─ TRIGGER counts', '   └─ SCAN totals']);
+  t.equal(creates(explanation), 'CREATE INDEX idx_totals_name ON totals (name);');
+});
+
+t.test('virtual tables and the functions that servers add are planned', async (t) => {
+  const { schema } = await databaseOf(`CREATE VIRTUAL TABLE words USING fts5 (body);
+    CREATE VIRTUAL TABLE old USING fts4 (body); CREATE TABLE notes (word_id INTEGER, title); VACUUM`);
+  const sql = `SELECT * FROM words CROSS JOIN notes ON word_id = words.rowid, generate_series(1, 2)
+    WHERE words MATCH ? AND title REGEXP ?`;
+  t.match(creates(explain(engine, schema, sql)), /^CREATE INDEX \w+ ON notes \(word_id\);$/);
+  t.equal(creates(explain(engine, schema, 'SELECT * FROM words_content WHERE c0 = ?')), '');
+  t.throws(() => explain(engine, schema, 'SELECT * FROM old'), /no such module: fts4/);
+  const table = { type: 'table', name: 't', table: 't', sql: 'CREATE TABLE t (a COLLATE own)' };
+  t.throws(
+    () => explain(engine, { objects: [table], statistics: [] }, 'SELECT * FROM t'),
+    /t cannot be used: no such collation sequence: own/,
+  );
+});
+
+t.test('the search does not grow with the columns that an ORM lists', async (t) => {
+  const columns = Array.from({ length: 200 }, (_, i) => `c${i}`);
+  const { schema } = await databaseOf(`CREATE TABLE wide (${columns.join()})`);
+  const sql = `SELECT ${columns.map((name) => `w.${name} AS wide_${name}`).join()} FROM wide w
+    WHERE w.c150 = ? ORDER BY wide_c160`;
+  const [table] = new SchemaCopy(engine, schema, true).tablesOf(sql);
+  t.ok(table && candidatesOf(table, tokensOf(sql), String).terms.length <= 12);
+  t.match(creates(explain(engine, schema, sql)), / ON wide \(c150, c160\);$/);
+});
+
+t.test('no index is suggested that would fail on rows', (t) => {
+  const sql = "SELECT * FROM orders WHERE date(created_at, 'localtime') = ?";
+  t.equal(creates(explain(engine, shop.schema, sql)), '');
+  t.end();
+});
+
+t.test('a note warns that an index on an expression can reject writes', (t) => {
+  const { notes } = explain(
+    engine,
+    shop.schema,
+    "SELECT * FROM customers WHERE profile ->> '$.plan' = 3",
+  );
+  t.match(notes, [/makes a write fail/]);
+  t.end();
+});
+
+t.test('a note says when the value of a parameter matters', (t) => {
+  const notes = (sql: string) => explain(engine, shop.schema, sql).notes;
+  t.match(notes('SELECT * FROM customers WHERE name LIKE ?'), [/fixed prefix/]);
+  t.match(notes('SELECT * FROM customers WHERE profile ->> ? = ?'), [/JSON path/]);
+  t.match(notes('SELECT * FROM customers WHERE json_extract(profile, ?) = ?'), [/JSON path/]);
+  t.match(notes('SELECT * FROM jobs WHERE done = ? ORDER BY run_at'), [
+    /jobs_pending applies only/,
+  ]);
+  t.same(notes('SELECT * FROM orders WHERE total = ?'), []);
+  t.end();
+});

@@ -1,0 +1,212 @@
+import t from 'tap';
+import type { ClusterOverview, MemberOverview } from '../../src/observe/cluster-overview.ts';
+import { nextRestart } from '../../src/observe/next-restart.ts';
+
+const address = (id: number): string => `10.0.0.${id}:9001`;
+
+/** Builds a healthy voter. */
+function member(id: number, more: Partial<MemberOverview> = {}): MemberOverview {
+  return {
+    id: BigInt(id),
+    address: address(id),
+    role: 'voter',
+    version: '1.9.0',
+    answers: true,
+    ...{
+      isEmpty: false,
+      state: 'follower',
+      lag: 0,
+      behindMs: undefined,
+      problem: undefined,
+      cannotReach: [],
+    },
+    ...more,
+  };
+}
+
+const newer = { version: '1.10.0' };
+const cServer = { version: undefined, state: undefined };
+
+const cases: readonly {
+  readonly name: string;
+  readonly members: readonly MemberOverview[];
+  /** By default, server 1 is the leader and one voter may fail. */
+  readonly overview?: Partial<ClusterOverview>;
+  readonly safe: boolean;
+  readonly next: number | undefined;
+  readonly reason: RegExp;
+}[] = [
+  {
+    name: 'before an upgrade a follower is the first',
+    members: [member(1), member(2), member(3)],
+    safe: true,
+    next: 2,
+    reason: /^restart 10\.0\.0\.2:9001 next .*all servers run 1\.9\.0$/,
+  },
+  {
+    name: 'the next one is the follower that is still old',
+    members: [member(1), member(2, newer), member(3)],
+    safe: true,
+    next: 3,
+    reason: /^restart 10\.0\.0\.3:9001 next \(voter\)$/,
+  },
+  {
+    name: 'the leader is the last',
+    members: [member(1), member(2, newer), member(3, newer)],
+    safe: true,
+    next: 1,
+    reason: /the leader, which transfers leadership/,
+  },
+  {
+    name: 'a release is newer than its candidate',
+    members: [member(1), member(2, { version: '2.0.0' }), member(3, { version: '2.0.0-rc.1' })],
+    overview: { leader: { id: 2n, address: address(2) } },
+    safe: true,
+    next: 1,
+    reason: /^restart/,
+  },
+  {
+    name: 'after a release, its candidate is old',
+    members: [member(1, { version: '2.0.0' }), member(2, { version: '2.0.0-rc.1' })],
+    safe: true,
+    next: 2,
+    reason: /^restart/,
+  },
+  {
+    name: 'members that tell no version come after the other old ones',
+    members: [member(1, newer), member(2, cServer), member(3)],
+    safe: true,
+    next: 3,
+    reason: /^restart/,
+  },
+  {
+    name: 'under a leader that tells no version, the follower that tells none is next',
+    members: [
+      member(1, { ...cServer, lag: undefined }),
+      member(2, newer),
+      member(3, { ...cServer, lag: undefined }),
+    ],
+    safe: true,
+    next: 3,
+    reason: /^restart \S+ next \(voter\); it runs an early build of dqlited 0.1.0, or C dqlite$/,
+  },
+  {
+    name: 'the operator learns of a voter whose log nobody knows',
+    members: [1, 2, 3].map((id) => member(id, { ...cServer, lag: undefined })),
+    safe: true,
+    next: 2,
+    reason: /; 10\.0\.0\.3:9001 is reachable, but it is unknown whether it has the whole log$/,
+  },
+  {
+    name: 'a server that does not answer comes first, also when a majority would be left',
+    members: [member(1), member(2), member(3), member(4), member(5, { answers: false })],
+    safe: false,
+    next: 2,
+    reason:
+      /^10\.0\.0\.5:9001 does not answer: start it first, or check the network if it is running$/,
+  },
+  {
+    name: 'without a leader nothing is restarted',
+    members: [member(1), member(2), member(3)],
+    overview: { leader: undefined, survives: undefined },
+    safe: false,
+    next: 1,
+    reason: /^there is no leader/,
+  },
+  {
+    name: 'a server that was just restarted must have the log first',
+    members: [member(1), member(2, { ...newer, lag: 5000 }), member(3)],
+    safe: false,
+    next: 3,
+    reason: /^10\.0\.0\.2:9001 is still 5000 log entries behind/,
+  },
+  {
+    name: 'a member whose log does not follow must be mended first',
+    members: [member(1), member(2, { problem: 'its disk is full' }), member(3)],
+    safe: false,
+    next: 2,
+    reason: /^10\.0\.0\.2:9001 does not follow the log: its disk is/,
+  },
+  {
+    name: 'a C server that leads does not tell how far the others are',
+    members: [member(1, { ...cServer, lag: undefined }), member(2, { lag: undefined }), member(3)],
+    safe: false,
+    next: 1,
+    reason: /^the leader 10\.0\.0\.1:9001 does not say/,
+  },
+  {
+    name: 'a broken network must be mended first',
+    members: [member(1), member(2, { cannotReach: [address(3)] }), member(3)],
+    safe: false,
+    next: 2,
+    reason: /^10\.0\.0\.2:9001 cannot reach 10\.0\.0\.3:9001/,
+  },
+  {
+    name: 'the only voter cannot be restarted without a pause',
+    members: [member(1)],
+    overview: { survives: 0 },
+    safe: false,
+    next: 1,
+    reason: /^without 10\.0\.0\.1:9001 there is no quorum/,
+  },
+  {
+    name: 'a standby can always be restarted',
+    members: [member(1), member(2, { role: 'standby' })],
+    overview: { survives: 0 },
+    safe: true,
+    next: 2,
+    reason: /\(standby\)/,
+  },
+  {
+    name: 'a spare has no log that could follow',
+    members: [member(1), member(2, { role: 'spare', lag: undefined })],
+    overview: { survives: 0 },
+    safe: true,
+    next: 2,
+    reason: /\(spare\)/,
+  },
+  {
+    name: 'a server that waits for its cluster says so',
+    members: [],
+    overview: { leader: undefined, survives: undefined, advice: ['this server waits'] },
+    safe: false,
+    next: undefined,
+    reason: /^this server waits$/,
+  },
+];
+
+for (const { name, members, overview, safe, next, reason } of cases) {
+  t.test(name, (t) => {
+    const leader = { id: 1n, address: address(1) };
+    const whole = { cluster: 'a', leader, members, survives: 1, advice: [], ...overview };
+    const found = nextRestart(whole);
+    t.match(found.reason, reason);
+    t.equal(found.safe, safe);
+    t.equal(found.next?.address, next && address(next));
+    t.end();
+  });
+}
+
+t.test('a downgrade past page deltas waits until no server writes or stores them', (t) => {
+  const advise = (to: string, ...states: Partial<MemberOverview>[]) => {
+    const members = states.map((state, at) => member(at + 1, { version: '0.4.0', ...state }));
+    const leader = { id: 1n, address: address(1) };
+    const { next, reason, safe } = nextRestart(
+      { cluster: 'a', leader, members, survives: 1, advice: [] },
+      to,
+    );
+    return `${safe} ${next?.id} ${reason}`;
+  };
+  const on = { deltas: { isOn: true, areStored: true } };
+  const off = { deltas: { isOn: false, areStored: true } };
+  const clean = { deltas: { isOn: false, areStored: false } };
+  const old = { version: '0.3.0' };
+  t.match(advise('0.3.0', on, clean, on), /^false 3 .* --page-deltas off$/);
+  t.match(advise('0.3.0', off, clean, clean), /^false 2 10.0.0.1:9001 still stores page deltas/);
+  t.match(advise('0.3.0', off, old, clean), /If 10.0.0.2:9001 writes the archive, stop it/);
+  t.match(advise('0.3.0', clean, old, clean), /^true 3 restart .* with 0.3.0/);
+  t.match(advise('0.3.0', clean, old, old), /^true 1 /);
+  t.equal(advise('0.3.0', old, old, old), 'true undefined all servers run 0.3.0');
+  t.match(advise('0.5.0', on, on, on), /^true 2 /);
+  t.end();
+});

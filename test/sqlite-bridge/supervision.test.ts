@@ -1,0 +1,128 @@
+// `dqlited run` as a service manager sees it.
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import type { Connection } from '../../packages/client/src/connection.ts';
+import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
+import { builtDqlited } from '../support/built-program.ts';
+import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
+import { outside } from '../support/outside.ts';
+import { until } from '../support/until.ts';
+
+const daemon = await daemonFor(t);
+const cwd = await temporaryDirectory(t);
+const mapped = ['run', '--servers', daemon.address, '--map', 'app.db=app', '--'];
+const isAlive = (id: number) => existsSync(`/proc/${id}/cwd`);
+
+/** Prints the ids of the program, of a child, and of an orphan in a session of its own. */
+const family = `trap '' TERM; sleep 600 & echo $$ $! $(setsid sleep 600 >/dev/null 2>&1 & echo $!)`;
+
+/** Starts a process group whose program prints the ids of a family of processes. */
+async function startFamily(t: Test, command: string, args: string[]) {
+  const leader = spawn(...outside(command, args), { cwd, detached: true });
+  t.teardown(() => void leader.kill('SIGKILL'));
+  const lines = createInterface({ input: leader.stdout })[Symbol.asyncIterator]();
+  const ids: number[] = (await lines.next()).value.split(' ').map(Number);
+  t.strictSame(ids.map(isAlive), [true, true, true]);
+  const untilGone = () =>
+    until(
+      () => !ids.some(isAlive),
+      () => 'the end of all processes',
+    );
+  return { leader, lines, untilGone };
+}
+
+for (const [whom, sign] of [
+  ['dqlited run', 1],
+  ['its process group', -1],
+] as const) {
+  t.test(`the program and its descendants end when ${whom} is killed`, async (t) => {
+    const command = [...mapped, 'sh', '-c', `${family}; wait`];
+    const { leader, untilGone } = await startFamily(t, program, command);
+    process.kill(sign * leader.pid, 'SIGKILL');
+    await t.resolves(untilGone());
+  });
+}
+
+t.test('processes that the program leaves behind may finish, but not stay', async (t) => {
+  const script = `(sleep 0.1; echo late) & setsid sleep 600 >/dev/null 2>&1 & echo $!; exit 3`;
+  const { code, err, out } = await builtDqlited([...mapped, 'sh', '-c', script], { cwd });
+  t.equal(code, 3);
+  t.match(out, /^late$/m);
+  t.notOk(isAlive(Number(/\d+/.exec(out)[0])));
+  t.match(err, /left behind are being stopped/);
+});
+
+t.test('leader discovery closes its connection if it is aborted in its last request', async (t) => {
+  const aborting = new AbortController();
+  const opened: Connection[] = [];
+  const servers = new (class extends ServerList {
+    override async connect(address: string, signal: AbortSignal) {
+      const connection = await super.connect(address, signal);
+      const send = connection.send.bind(connection);
+      connection.send = (request) =>
+        request.kind === 'cluster' ? aborting.abort() : send(request);
+      opened.push(connection);
+      return connection;
+    }
+  })([daemon.address]);
+  await t.rejects(connectToLeader(servers, aborting.signal));
+  t.strictSame(
+    opened.map(({ closed }) => closed),
+    [true],
+  );
+});
+
+t.test('dqlited run exits with its program, whatever else is pending', async (t) => {
+  const pending = '--import=data:text/javascript,setInterval(()=>{},1000)';
+  const launcher = spawn(process.execPath, [pending, program, ...mapped, 'sh', '-c', 'exit 5'], {
+    cwd,
+  });
+  t.teardown(() => void launcher.kill());
+  t.strictSame(await once(launcher, 'exit'), [5, null]);
+});
+
+t.test('a real-time signal shows in the exit code', async (t) => {
+  t.has(await builtDqlited([...mapped, 'sh', '-c', 'kill -40 $$'], { cwd }), { code: 168 });
+});
+
+t.test('a deadline ends all processes even if the whole process group is frozen', async (t) => {
+  const script = `
+    import { bootTimeMs, Supervisor } from '${new URL('../../src/sqlite-bridge/supervisor.ts', import.meta.url)}';
+    const supervisor = new Supervisor({
+      program: 'sh',
+      args: ['-c', ${JSON.stringify(`${family}; wait`)}],
+      environment: { PATH: '/usr/bin:/bin', DQLITED_RUN: '${cwd}/socket\\n0\\n0\\n0' },
+      socketCount: 0,
+      killAtMs: bootTimeMs() + 600_000,
+    });
+    process.once('SIGUSR2', () => {
+      supervisor.killAt(bootTimeMs() + 300);
+      process.kill(0, 'SIGSTOP');
+    });
+    console.log(JSON.stringify(await supervisor.ended));`;
+  const args = [`--import=${import.meta.resolve('tsx')}`, '--input-type=module', '-e', script];
+  const { leader, lines, untilGone } = await startFamily(t, process.execPath, args);
+  leader.kill('SIGUSR2');
+  await untilGone();
+  process.kill(-leader.pid, 'SIGCONT');
+  t.has(JSON.parse((await lines.next()).value), { code: 137, wasKilled: true });
+  await once(leader, 'exit');
+});
+
+for (const address of [join(cwd, 'manager'), `@dqlited-test-${process.pid}`]) {
+  const kind = address.startsWith('@') ? 'an abstract socket' : 'a path';
+  t.test(`a unit of Type=notify works with ${kind}, a watchdog and sockets`, async (t) => {
+    const manager = [join(import.meta.dirname, 'service-manager.py'), address, program, ...mapped];
+    const { stdout } = await promisify(execFile)(...outside('python3', manager), { cwd });
+    t.strictSame(JSON.parse(stdout), {
+      fromMainProcess: ['READY=1\nSTATUS=serving', 'WATCHDOG=1', 'STOPPING=1'],
+      program: { ownsVariables: true, socket: 'activated' },
+      code: 0,
+    });
+  });
+}
