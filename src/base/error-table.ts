@@ -192,7 +192,7 @@ const ownErrors = {
   leased: {
     wire: 8,
     message: '"DATABASE" is leased to NAME, so other clients may only read it',
-    doc: 'A program under [`dqlited run --exclusive`](../guides/run.md#one-active-instance) is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
+    doc: 'A program under [`dqlited run --exclusive`](run.md#one-active-instance) is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
   },
   leaseEnded: {
     wire: 8,
@@ -308,7 +308,7 @@ const ownErrors = {
   mayNotCommitPages: {
     wire: 8,
     message: 'NAME needs the permission "pages" to write to "DATABASE" through dqlited run',
-    doc: 'Committing raw pages is [a permission of its own](../guides/run.md#permissions). Nothing was stored.',
+    doc: 'Committing raw pages is [a permission of its own](run.md#permissions). Nothing was stored.',
   },
   mayNotChangeCluster: {
     wire: 23,
