@@ -58,6 +58,36 @@ export function findCopy(
   return undefined;
 }
 
+/**
+ * Returns the newest table if it may be a copy of table `name` whose values and columns have all
+ * changed. It must have only keys of the original. Because most tables number their rows from 1, it
+ * must also be named after the original, or have all of its many rows. That is enough to refuse a
+ * drop, but not to spare child rows.
+ */
+export function findConvertedCopy(
+  connection: CoreConnection,
+  name: string,
+  keys: readonly ForeignKey[],
+): string | undefined {
+  const [schema, newest] = runOwn(connection, newerTables, name, 'keyed')[0] ?? [];
+  if (newest === undefined) return undefined;
+  const original = describe(connection, 'main', name, keys[0]?.to ?? []);
+  const table = describe(connection, String(schema), String(newest), original.key);
+  const isComparable = table.key.length > 0 && table.key.length === original.key.length;
+  if (!isComparable || isChild(connection, table, original, keys)) return undefined;
+  const [size = 0, originalSize = 0, shared = 0] = (
+    runOwn(
+      connection,
+      `SELECT count(*), (SELECT count(*) FROM ${original.sql}),
+        total(EXISTS (SELECT 1 FROM ${original.sql} AS o WHERE (${keyOf('o', original)}) = (${keyOf('t', table)})))
+      FROM ${table.sql} AS t`,
+    )[0] ?? []
+  ).map(Number);
+  const isNamesake = table.name.toLowerCase().includes(name.toLowerCase());
+  const isComplete = size === originalSize && size >= SAMPLED_ROWS;
+  return size > 0 && shared === size && (isNamesake || isComplete) ? table.name : undefined;
+}
+
 /** @param key the key to use if the table has these columns. Otherwise its primary key is used */
 function describe(
   connection: CoreConnection,

@@ -10,7 +10,7 @@ import {
 import { atomically, quotedName, runOwn } from './own-sql.ts';
 import { hasScratchRows, savedChildren } from './saved-children.ts';
 import type { CommitCheck, SchemaChange } from './schema-log.ts';
-import { findCopy } from './table-copy.ts';
+import { findConvertedCopy, findCopy } from './table-copy.ts';
 
 /*
  * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
@@ -97,27 +97,33 @@ function planDrop(
   // A program that has turned foreign keys on itself does not assume that they are off.
   const isExplicit = connection.settings.some((one) => pragmaOf(one)?.name === 'foreign_keys');
   const copy = isExplicit ? undefined : findCopy(connection, table, keys);
-  if (copy === undefined || expectsCascade(connection, table, copy))
+  const suspect = isExplicit ? undefined : (copy ?? findConvertedCopy(connection, table, keys));
+  if (suspect === undefined || expectsCascade(connection, table, suspect))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
   const references = referencesByChild(connection, withoutOwn(keys));
   const affected = firstReferrer(references);
-  if (affected === undefined) return { rebuilds: table };
+  if (affected === undefined) return copy === undefined ? {} : { rebuilds: table };
   const ambiguous = foreignKeyError(
-    `${table} has the copy ${copy}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
+    `${table} has the copy ${suspect}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
   );
   if (!inTransaction) throw ambiguous;
   const { schemaLog } = connection;
-  const mayRestore = !schemaLog.disablesForeignKeys;
-  if (mayRestore && hasScratchRows(connection, copy))
-    return { check: lostRowsCheck(connection, table, keys) };
   // Some clients wrap each statement in a transaction, which is no better than having none.
   const isFirstStep = schemaLog.changes.length === 0;
-  const checkOrphans = orphanCheck(connection, table, keys, copy);
-  const check = (): void => {
+  const checkFinished = (): void => {
     if (isFirstStep && findTable(connection, table) === undefined) throw ambiguous;
-    checkOrphans();
-    if (mayRestore) checkNoRowsAdded(connection, table, references);
   };
+  const mayRestore = !schemaLog.disablesForeignKeys;
+  const cascades = copy === undefined || (mayRestore && hasScratchRows(connection, copy));
+  const checkRows = cascades
+    ? lostRowsCheck(connection, table, keys)
+    : orphanCheck(connection, table, keys, copy);
+  const check = (): void => {
+    checkFinished();
+    checkRows();
+    if (!cascades && mayRestore) checkNoRowsAdded(connection, table, references);
+  };
+  if (cascades) return { check };
   return { rebuilds: table, check };
 }
 

@@ -251,12 +251,30 @@ for (const moving of ['none', 'all']) {
     },
   );
 
+  t.test(`so is one beside a copy whose values were all converted: ${moving}`, async (t) => {
+    const harness = new Harness({ moving });
+    const more = "INSERT INTO users SELECT value, 'u' || value FROM generate_series(3, 40)";
+    for (const [name, sql] of Object.entries({
+      namesake: disguised('users_v2', 'users LIMIT 1'),
+      large: `${more}; ${disguised('x', 'users')}`,
+    })) {
+      const client = await harness.open(name);
+      await client.exec(`${blog}; ${sql}`);
+      for (const drop of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
+        t.match(await client.exec(drop), /^failure 787 .*users has the copy/, name);
+        await client.exec('ROLLBACK');
+      }
+      t.equal(await client.query('SELECT count(*) FROM posts'), '2', name);
+    }
+  });
+
   t.test(`outside a transaction, other drops work as in SQLite: ${moving}`, async (t) => {
     const harness = new Harness({ moving });
     for (const name of [
       'children that are saved and restored',
       'a drop after archiving',
       'a drop beside a table with a similar name',
+      'a drop beside an unrelated table',
       'a drop with the hint',
       'a reset of all tables',
     ]) {
