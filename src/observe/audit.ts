@@ -1,6 +1,6 @@
 import type { Logger } from '../base/logger.ts';
 
-/** The events of the audit trail, which are documented in `docs/operations/security.md`. */
+/** The events of the audit trail, which are documented in `docs/reference/security.md`. */
 const auditEvents = [
   'connected',
   'refused',
