@@ -93,6 +93,11 @@ export class Lease {
       isDone = await this.#ask(request, signal).then(Boolean, (error) => !isTransient(error));
       if (!isDone) await rest(RETRY_PAUSE_MS, signal);
     }
+    this.abandon();
+  }
+
+  /** Leaves the claim to expire. */
+  abandon(): void {
     this.#connection?.close();
   }
 

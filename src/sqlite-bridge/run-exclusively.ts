@@ -62,6 +62,8 @@ class Candidacy {
   readonly #lease: Lease;
   /** Why this process has ended the program, if it has. */
   #endedBecause: string | undefined;
+  /** True from the start of the program until all its processes are known to be gone. */
+  #mayBeRunning = false;
 
   constructor(options: ExclusiveOptions, launcher: Launcher, stopping: AbortSignal) {
     this.#options = options;
@@ -88,7 +90,10 @@ class Candidacy {
         board.close();
         LeaseBoard.remove(this.#id, database);
       }
-      await this.#lease.leave(AbortSignal.timeout(LEAVE_MS));
+      if (this.#mayBeRunning) {
+        this.#options.warn('the lease is left to expire, because the program may still be running');
+        this.#lease.abandon();
+      } else await this.#lease.leave(AbortSignal.timeout(LEAVE_MS));
     }
   }
 
@@ -126,6 +131,7 @@ class Candidacy {
     this.#launcher.useLease(this.#boards);
     this.#launcher.outlivesProgram = false;
     const program = this.#launcher.start(lease.validUntilMs);
+    this.#mayBeRunning = true;
     const ended = new AbortController();
     const renewing = lease
       .keep(ended.signal, () => {
@@ -141,7 +147,8 @@ class Candidacy {
       if (lease.validUntilMs - bootTimeMs() > GRACE_FRACTION * leaseMs) return;
       this.#end(program, `the lease cannot be renewed (${lease.problem ?? 'no response in time'})`);
     }, CHECK_MS);
-    const { code, wasKilled } = await program.ended;
+    const { code, isGone, wasKilled } = await program.ended;
+    this.#mayBeRunning = !isGone;
     clearInterval(timer);
     ended.abort();
     await renewing;

@@ -4,6 +4,8 @@
 // To the supervisor: `signal NUMBER` and `deadline MS`.
 // From it: `started PID`, `failed ERRNO`, `killed`, `leftovers`, `read FILE_INDEX`, and `notify TEXT`
 // and `report TEXT`, which pass on the program's datagrams with NUL in place of each line break.
+// From its guard: `died`, if a signal has ended the supervisor.
+// From either: `gone`, once no process of the program is left. We then close our side.
 
 import { execFileSync, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -37,6 +39,8 @@ export interface Ending {
   readonly hasRun: boolean;
   /** True if the deadline has ended the program. */
   readonly wasKilled: boolean;
+  /** False if some of the program's processes may still be running. */
+  readonly isGone: boolean;
 }
 
 /** The exit codes that shells use for a program that cannot be started, or is killed by a signal. */
@@ -47,10 +51,11 @@ const UPTIME_TICK_MS = 10;
 
 /**
  * One run of the program. Its parent is a small native process, which kills it and all its descendants
- * if this process dies, or at a deadline even if this process is frozen.
+ * if this process dies, or at a deadline even if this process is frozen. Our own child is that
+ * process's guard. See native-aio/vfs/supervisor/guard.rs.
  */
 export class Supervisor {
-  /** Resolves when the program and all its descendants are gone. Never rejects. */
+  /** Resolves when the program and its descendants are gone or out of reach. Never rejects. */
   readonly ended: Promise<Ending>;
   /** The program's process, once it has been started. */
   processId: number | undefined;
@@ -59,6 +64,8 @@ export class Supervisor {
   #failure: string | undefined;
   #isMissing = false;
   #wasKilled = false;
+  #hasDied = false;
+  #isGone = false;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
@@ -98,10 +105,14 @@ export class Supervisor {
     const text = line.slice(word.length + 1);
     if (word === 'started') this.processId = Number(text);
     else if (word === 'killed') this.#wasKilled = true;
+    else if (word === 'died') this.#hasDied = true;
     else if (word === 'notify') onNotify(text.split('\0'));
     else if (word === 'report') onReport(text.split('\0'));
     else if (word === 'read') onRead(Number(text));
-    else if (word === 'leftovers') {
+    else if (word === 'gone') {
+      this.#isGone = true;
+      this.#control.end();
+    } else if (word === 'leftovers') {
       warn(
         'the program has exited, so the processes that it left behind are being stopped. A server must stay in the foreground',
       );
@@ -117,19 +128,21 @@ export class Supervisor {
     if (this.#failure !== undefined) {
       warn(`cannot run "${program}": ${this.#failure}`);
       const { cannotExecute, notFound } = shellCodes;
-      return { code: this.#isMissing ? notFound : cannotExecute, hasRun: false, wasKilled: false };
+      const code = this.#isMissing ? notFound : cannotExecute;
+      return { code, hasRun: false, wasKilled: false, isGone: true };
     }
-    if (signal === null) return { code: code ?? 0, hasRun: true, wasKilled: this.#wasKilled };
-    // The kernel kills the program along with its supervisor, unless the program has changed its user.
-    try {
-      if (this.processId !== undefined) process.kill(this.processId, 'SIGKILL');
-    } catch {
-      // It is already gone.
-    }
+    const isGone = this.#isGone;
+    const hasDied = this.#hasDied || signal !== null;
+    if (hasDied && isGone)
+      warn("the program's supervisor was killed, so all the program's processes have been ended");
+    else if (hasDied)
+      warn("the program's supervisor was killed, and some of its processes may still be running");
+    else if (!isGone) warn("some of the program's processes could not be killed");
     return {
-      code: shellCodes.signalBase + constants.signals[signal],
+      code: signal === null ? (code ?? 0) : shellCodes.signalBase + constants.signals[signal],
       hasRun: true,
-      wasKilled: false,
+      wasKilled: this.#wasKilled && !hasDied,
+      isGone,
     };
   }
 }

@@ -1,14 +1,16 @@
 // `dqlited run` as a service manager sees it.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import type { Connection } from '../../packages/client/src/connection.ts';
 import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
 import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { until } from '../support/until.ts';
@@ -17,6 +19,8 @@ const daemon = await daemonFor(t);
 const cwd = await temporaryDirectory(t);
 const mapped = ['run', '--servers', daemon.address, '--map', 'app.db=app', '--'];
 const isAlive = (id: number) => existsSync(`/proc/${id}/cwd`);
+const parentOf = (id: number) =>
+  Number(/^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${id}/status`, 'latin1'))[1]);
 
 /** Prints the ids of the program, of a child, and of an orphan in a session of its own. */
 const family = `trap '' TERM; sleep 600 & echo $$ $! $(setsid sleep 600 >/dev/null 2>&1 & echo $!)`;
@@ -33,7 +37,7 @@ async function startFamily(t: Test, command: string, args: string[]) {
       () => !ids.some(isAlive),
       () => 'the end of all processes',
     );
-  return { leader, lines, untilGone };
+  return { ids, leader, lines, untilGone };
 }
 
 for (const [whom, sign] of [
@@ -47,6 +51,63 @@ for (const [whom, sign] of [
     await t.resolves(untilGone());
   });
 }
+
+/** Starts a family under a lease that outlasts the test, beside a child that is not the program's. */
+async function startHolder(t: Test, database: string) {
+  const flags = ['--exclusive', '--lease', '1h', '--map', `${database}.db=${database}`];
+  const run = [program, 'run', '--servers', daemon.address, ...flags, '--'];
+  const script = `sleep 600 >/dev/null 2>&1 & echo $! >${database}.pid; exec "$@"`;
+  const command = ['-c', script, 'sh', ...run, 'env', '-i', 'sh', '-c', `${family}; wait`];
+  const started = await startFamily(t, 'sh', command);
+  const stranger = Number(readFileSync(join(cwd, `${database}.pid`), 'utf8'));
+  t.teardown(() => {
+    for (const id of [stranger, ...started.ids].filter(isAlive)) process.kill(id, 'SIGKILL');
+  });
+  const supervisor = parentOf(started.ids[0]);
+  const guard = parentOf(supervisor);
+  t.equal(parentOf(guard), started.leader.pid);
+  const write = () => dqlited(['sql', '--servers', daemon.address, database, 'CREATE TABLE t (v)']);
+  return { ...started, guard, stranger, supervisor, write };
+}
+
+for (const whom of ['supervisor', 'guard'] as const) {
+  t.test(`if the ${whom} is killed, all processes end before the lease does`, async (t) => {
+    const holder = await startHolder(t, whom);
+    t.notMatch(readFileSync(`/proc/${holder.guard}/cmdline`, 'latin1'), 'dqlited-supervisor');
+    const err = text(holder.leader.stderr);
+    process.kill(holder[whom], 'SIGKILL');
+    t.strictSame(await once(holder.leader, 'exit'), [137, null]);
+    t.strictSame(holder.ids.filter(isAlive), []);
+    t.ok(isAlive(holder.stranger));
+    t.match(await err, /supervisor was killed, so all the program's processes have been ended/);
+    t.has(await holder.write(), { code: 0 });
+  });
+}
+
+t.test('all processes end if dqlited run and the supervisor are both killed', async (t) => {
+  const { leader, supervisor, untilGone } = await startHolder(t, 'both');
+  process.kill(supervisor, 'SIGSTOP');
+  leader.kill('SIGKILL');
+  process.kill(supervisor, 'SIGKILL');
+  await t.resolves(untilGone());
+});
+
+t.test('the lease is not released while processes may be left', async (t) => {
+  const { guard, leader, supervisor, write } = await startHolder(t, 'left');
+  let err = '';
+  leader.stderr.on('data', (chunk) => {
+    err += chunk;
+  });
+  process.kill(guard, 'SIGSTOP');
+  for (const id of [supervisor, guard]) process.kill(id, 'SIGKILL');
+  t.strictSame(await once(leader, 'exit'), [137, null]);
+  await until(
+    () => /may still be running.*left to expire/s.test(err),
+    () => `a warning in ${err}`,
+  );
+  t.notMatch(err, /have been ended|being stopped/);
+  t.match(await write(), { code: 1, err: `(process ${leader.pid})` });
+});
 
 t.test('processes that the program leaves behind may finish, but not stay', async (t) => {
   const script = `(sleep 0.1; echo late) & setsid sleep 600 >/dev/null 2>&1 & echo $!; exit 3`;
@@ -103,6 +164,8 @@ t.test('a deadline ends all processes even if the whole process group is frozen'
     process.once('SIGUSR2', () => {
       supervisor.killAt(bootTimeMs() + 300);
       process.kill(0, 'SIGSTOP');
+      // A command that comes too late must not cost us the supervisor's last messages.
+      supervisor.signal('SIGTERM');
     });
     console.log(JSON.stringify(await supervisor.ended));`;
   const args = [`--import=${import.meta.resolve('tsx')}`, '--input-type=module', '-e', script];
@@ -110,7 +173,7 @@ t.test('a deadline ends all processes even if the whole process group is frozen'
   leader.kill('SIGUSR2');
   await untilGone();
   process.kill(-leader.pid, 'SIGCONT');
-  t.has(JSON.parse((await lines.next()).value), { code: 137, wasKilled: true });
+  t.has(JSON.parse((await lines.next()).value), { code: 137, isGone: true, wasKilled: true });
   await once(leader, 'exit');
 });
 

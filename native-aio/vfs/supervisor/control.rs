@@ -45,6 +45,12 @@ impl Control {
         self.send(message);
     }
 
+    /// Waits until `dqlited run` has closed its side. If we closed first, its next write would fail, and
+    /// Node.js would discard the messages that it has not read yet.
+    pub fn wait_for_end(&self) {
+        let _ = io::copy(&mut &self.socket, &mut io::sink());
+    }
+
     /// Returns the commands that have arrived.
     pub fn receive(&mut self) -> Vec<Command> {
         match self.socket.read_to_string(&mut self.input) {

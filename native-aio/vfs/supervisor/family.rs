@@ -67,9 +67,15 @@ pub fn signal_all(signal: c_int) -> bool {
     has_signaled
 }
 
+/// Returns true if no descendant is left. A subreaper without children has none, whatever /proc shows.
+pub fn is_empty() -> bool {
+    // SAFETY: the status is optional.
+    unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::WNOHANG) < 0 }
+}
+
 /// Kills the descendants, and returns when they are gone, except for those that we may not signal.
 pub fn kill_all() {
-    loop {
+    while !is_empty() {
         // A process may fork and exit during a round, so only a round in which nothing happens is the last.
         let mut is_changing = signal_all(libc::SIGKILL);
         // SAFETY: the status is optional.

@@ -16,6 +16,7 @@ mod clock;
 mod control;
 mod family;
 mod gate;
+mod guard;
 mod inbox;
 mod placeholder_reads;
 mod program;
@@ -28,13 +29,16 @@ use std::ffi::{c_int, OsString};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::process::parent_id;
 use std::path::Path;
 
 use clock::Timer;
 use control::{Command, Control};
+use guard::Role;
 use inbox::Inbox;
 use placeholder_reads::PlaceholderReads;
 use program::Program;
+use settings::Settings;
 
 /// Processes that outlast the program get this long to finish by themselves, as the end of a pipeline does.
 const LINGER_MS: u64 = 1000;
@@ -52,7 +56,6 @@ fn main() {
     }
     std::process::exit(run(&arguments).unwrap_or_else(|error| {
         eprintln!("dqlited: cannot supervise the program: {error}");
-        family::kill_all();
         OWN_FAILURE
     }));
 }
@@ -64,8 +67,28 @@ fn run(arguments: &[OsString]) -> io::Result<i32> {
     else {
         return Err(io::Error::other("only dqlited run can start the supervisor"));
     };
-    let child_exits = program::block_signals()?;
     let mut control = Control::new(descriptor as RawFd)?;
+    let result = supervise(&mut control, settings, deadline_ms, &arguments[2..]);
+    family::kill_all();
+    if family::is_empty() {
+        control.send_last("gone");
+        control.wait_for_end();
+    }
+    result
+}
+
+fn supervise(
+    control: &mut Control,
+    settings: &'static Settings,
+    deadline_ms: u64,
+    words: &[OsString],
+) -> io::Result<i32> {
+    let launcher = parent_id();
+    let child_exits = program::block_signals()?;
+    let guard = match guard::fork(control)? {
+        Role::Guard(code) => return Ok(code),
+        Role::Supervisor(guard) => guard,
+    };
     let _directory = protect_from_cleanup(&settings.socket);
     let gate = gate::bind(&settings.socket)?;
     let inboxes = [Inbox::bind(&settings.socket, "notify")?, Inbox::bind(&settings.socket, "report")?];
@@ -76,7 +99,7 @@ fn run(arguments: &[OsString]) -> io::Result<i32> {
         control.send_last("killed");
         return Ok(program::KILLED);
     }
-    let mut program = match Program::start(&arguments[2..]) {
+    let mut program = match Program::start(words, launcher) {
         Ok(program) => program,
         Err(error) => {
             control.send_last(&format!("failed {}", error.raw_os_error().unwrap_or(libc::EINVAL)));
@@ -110,7 +133,7 @@ fn run(arguments: &[OsString]) -> io::Result<i32> {
         if !has_descendants {
             return Ok(program.code.unwrap_or(OWN_FAILURE));
         }
-        let mut must_kill = false;
+        let mut must_kill = guard.has_died();
         for command in control.receive() {
             match command {
                 Command::Signal(signal) => program.signal(signal),

@@ -11,7 +11,7 @@ use std::ptr::null_mut;
 use crate::system::{check, own};
 
 /// Shells report death by a signal as this number plus the signal's.
-const SIGNAL_BASE: i32 = 128;
+pub const SIGNAL_BASE: i32 = 128;
 pub const KILLED: i32 = SIGNAL_BASE + libc::SIGKILL;
 
 /// systemd puts the id of a service's main process in these variables, and a program ignores the watchdog
@@ -39,8 +39,8 @@ pub struct Program {
 
 impl Program {
     /// Must be called while this process has a single thread.
-    pub fn start(words: &[OsString]) -> io::Result<Self> {
-        let (launcher, supervisor) = (parent_id().to_string(), std::process::id());
+    pub fn start(words: &[OsString], launcher: u32) -> io::Result<Self> {
+        let (launcher, supervisor) = (launcher.to_string(), std::process::id());
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]);
         // SAFETY: with a single thread, the child of a fork can call any function.
