@@ -114,9 +114,14 @@ for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
       await app.run('ROLLBACK');
     });
 
-    await leaves('repeating such a commit is an error', 'other', async (t) => {
+    await leaves('such a commit fails until it is rolled back', 'other,again', async (t) => {
       await t.rejects(overtaken('BEGIN', insert, 'COMMIT'), { code: 5 });
-      await t.rejects(app.run('COMMIT'), { code: 516 });
+      // Outside a transaction, the code would be 1, and a driver's commit() would do nothing.
+      for (let count = 0; count < 3; count++) await t.rejects(app.run('COMMIT'), { code: 5 });
+      await app.untilWarning(/COMMIT is being repeated, but cannot succeed: roll back/);
+      await app.run(insert).catch((error) => t.equal(error.code, 516));
+      for (let count = 0; count < 2; count++) await t.rejects(app.run('COMMIT'), { code: 5 });
+      await app.run('ROLLBACK', 'BEGIN', "INSERT INTO t VALUES ('again')", 'COMMIT');
     });
 
     await leaves(

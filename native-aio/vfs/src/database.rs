@@ -186,11 +186,13 @@ impl Database {
         if !is_busy(code) {
             return Err(self.doom(code));
         }
-        // Applications expect a busy COMMIT to leave the transaction open, which SQLite does only for the
-        // plain code. Otherwise a driver would report a repeated COMMIT as a success. That repetition can
-        // never succeed, so it gets an error that ends the retries.
-        self.doomed = Some(sqlite::ABORT_ROLLBACK);
-        Err(if may_stay_open { sqlite::BUSY } else { sqlite::ABORT_ROLLBACK })
+        // SQLite leaves the transaction open only for the plain code. After any other it rolls back, and a
+        // driver reports the next COMMIT as a success. So every repetition is busy too, until a ROLLBACK.
+        let code = if may_stay_open { sqlite::BUSY } else { sqlite::ABORT_ROLLBACK };
+        if self.doomed.replace(code) == Some(sqlite::BUSY) {
+            report::warn("a COMMIT is being repeated, but cannot succeed: roll back, and run the whole transaction again");
+        }
+        Err(code)
     }
 
     fn send_changes(&mut self) -> Result {
