@@ -138,5 +138,5 @@ function expected(error: unknown): Error {
 function combined(errors: readonly Error[]): Error {
   const [only] = errors;
   if (only !== undefined && errors.length === 1) return only;
-  return new Failure(errors.map(({ message }) => message).join('; '));
+  return new Failure([...new Set(errors.map(({ message }) => message))].join('; '));
 }

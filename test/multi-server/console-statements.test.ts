@@ -57,14 +57,14 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     await page.keyboard.press('Escape');
     await database.exec(index);
     await page.keyboard.press('Enter');
-    await dialog.getByText('No index is needed').waitFor();
+    await dialog.getByText('No index is suggested').waitFor();
     await page.keyboard.press('Escape');
   });
 
   await t.test('the table and the details fit on a phone', async (t) => {
     await page.setViewportSize({ width: 360, height: 740 });
     await firstRow(scan).click();
-    await dialog.getByText('No index is needed').waitFor();
+    await dialog.getByText('No index is suggested').waitFor();
     t.ok(Number(await page.evaluate('document.documentElement.scrollWidth')) <= 360);
     await page.keyboard.press('Escape');
     await page.setViewportSize({ width: 1280, height: 720 });

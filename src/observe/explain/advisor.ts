@@ -81,13 +81,24 @@ class Search {
       this.#installed.delete(key);
     }
     for (const [key, { table, terms }] of wanted) {
-      if (this.#installed.has(key)) continue;
+      if (this.#installed.has(key) || this.#exists({ table, terms })) continue;
       const name = `dqlited_trial_${++this.#created}`;
       const index = { name, table, terms, extremes: this.#tables.get(table)?.extremes ?? [] };
       if (this.#copy.attempt(createIndexSql(name, index)) === undefined) {
         this.#installed.set(key, index);
       }
     }
+  }
+
+  /**
+   * Returns true if an existing index starts with the same terms. The planner may ignore that index
+   * because of its statistics, and would use the duplicate only until it has some too.
+   */
+  #exists({ table, terms }: Index): boolean {
+    const existing = this.#tables.get(table)?.table.indexes ?? [];
+    return existing.some(
+      (index) => !index.isPartial && terms.every((term, at) => isSameTerm(term, index.terms[at])),
+    );
   }
 
   #try(indexes: readonly Index[]): Trial {
@@ -186,6 +197,15 @@ class Search {
 function isBetter(one: Trial, other: Trial): boolean {
   if (one.waste !== other.waste) return one.waste < other.waste;
   return one.cost.precision > other.cost.precision;
+}
+
+function isSameTerm(one: Term, other: Term | undefined): boolean {
+  const collationOf = ({ collation = 'BINARY' }: Term): string => collation.toUpperCase();
+  return (
+    one.text === other?.text &&
+    collationOf(one) === collationOf(other) &&
+    Boolean(one.isDescending) === Boolean(other.isDescending)
+  );
 }
 
 function keyOf(index: Index): string {

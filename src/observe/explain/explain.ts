@@ -98,7 +98,7 @@ function create(copy: SchemaCopy, indexes: readonly Index[], { objects }: Schema
 
 function summaryOf({ after, before }: Advice, indexCount: number): string {
   if (before.scans + before.sorts === 0) {
-    return 'No index is needed: the plan has no full scan and no sort.';
+    return 'No index is suggested: the plan has no full scan and no sort.';
   }
   if (indexCount === 0) return 'No index was found that would improve this plan.';
   const counted = (count: number, what: string): string[] =>

@@ -155,6 +155,14 @@ t.test('CREATE INDEX runs as printed, whatever the names', async (t) => {
   }
 });
 
+t.test('an index that the planner ignores as unselective is not suggested again', async (t) => {
+  const { schema } = await databaseOf(`CREATE TABLE t (deleted, v); CREATE INDEX d ON t (deleted);
+    INSERT INTO t SELECT 0, value FROM generate_series(1, 3000); ANALYZE`);
+  const explanation = explain(engine, schema, 'SELECT * FROM t WHERE deleted = 0');
+  t.match(explanation.plan, [{ detail: 'SCAN t' }]);
+  t.equal(creates(explanation), '');
+});
+
 t.test('the plan follows the statistics from ANALYZE', async (t) => {
   const tables = `CREATE TABLE t (a, b, c); CREATE INDEX by_a ON t (a); CREATE INDEX by_b ON t (b);
     INSERT INTO t SELECT`;

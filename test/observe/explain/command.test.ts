@@ -51,7 +51,7 @@ t.test('the built program prints the plan, and an index that removes the scan', 
     JSON.parse(real.body).map(({ detail }: { detail: string }) => detail),
     [search],
   );
-  t.match((await command(['explain', 'shop', sql])).out, /No index is needed/);
+  t.match((await command(['explain', 'shop', sql])).out, /No index is suggested/);
 });
 
 t.test('every text that `dqlited statements` prints can be explained', async (t) => {

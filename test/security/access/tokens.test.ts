@@ -92,6 +92,8 @@ t.test('every route answers each kind of token as it should', async (t) => {
       else if (/\/(live|changes)$/.test(path)) wanted = /401,401,401,403,no data,no data/;
       else if (method === 'GET' && /\/(dump|file)$/.test(path))
         wanted = /401,401,401,403,reads,reads/;
+      else if (`${method} ${path}` === 'DELETE /api/statements')
+        wanted = /401,401,401,no data,403,no data/;
       else if (/^\/api\/(explain|statements)$/.test(path))
         wanted = /401,401,401,no data,no data,no data/;
       else if (method !== 'GET' || /log|settings/.test(path)) wanted = /401,401,401,403,403,403/;
