@@ -87,7 +87,15 @@ ${table([['', ...others], ...ratios.filter(hasFigures)]).trimEnd()}`;
 }
 
 /** The measurements that also appear in the README. */
-const headlines = ['insert@1', 'insert@64', 'read@1', 'read@64', 'transfer@64', 'family@16', 'memory'];
+const headlines = [
+  'insert@1',
+  'insert@64',
+  'read@1',
+  'read@64',
+  'transfer@64',
+  'family@16',
+  'memory',
+];
 
 /**
  * Builds the README's table from selected rows of the overview in docs/reference/benchmarks.md, omitting

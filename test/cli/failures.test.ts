@@ -67,10 +67,21 @@ const onServer: Readonly<Record<string, (address: string) => readonly string[]>>
   'database list': (address) => ['-s', address],
   'database drop': (address) => ['-s', address, 'app', '--yes'],
   'database copy': (address) => ['-s', address, 'app', 'copy'],
+  'database release': (address) => ['-s', address, 'app'],
   'database rename': (address) => ['-s', address, 'app', 'new'],
   'database vacuum': (address) => ['-s', address, 'app'],
   'database get': (address) => ['-s', address, 'app'],
   'database set': (address) => ['-s', address, 'app', 'changes', 'on'],
+  explain: (address) => ['-s', address, 'app', 'SELECT 1'],
+  statements: (address) => ['-s', address],
+  status: (address) => ['-s', address],
+  health: (address) => ['-s', address],
+  top: (address) => ['-s', address],
+  sessions: (address) => ['-s', address],
+  settings: (address) => ['-s', address],
+  kill: (address) => ['-s', address, '1'],
+  'cluster upgrade-check': (address) => ['-s', address],
+  'cluster invite': (address) => ['-s', address],
   'cluster list': (address) => ['-s', address],
   'cluster leader': (address) => ['-s', address],
   'cluster describe': (address) => [address],
@@ -86,6 +97,7 @@ const onDirectory: Readonly<Record<string, (directory: string) => readonly strin
   start: (directory) => ['--data-dir', directory],
   status: (directory) => ['--data-dir', directory],
   health: (directory) => ['--data-dir', directory],
+  statements: (directory) => ['--data-dir', directory],
   top: (directory) => ['--data-dir', directory],
   sessions: (directory) => ['--data-dir', directory],
   settings: (directory) => ['--data-dir', directory],
@@ -122,7 +134,7 @@ t.test('the tables in this file name every command', (t) => {
   const program = createProgram({ ...terminal, environment: {} }, '0');
   const names = program.commands.flatMap((command) => namesOf(command));
   const known = [...Object.keys(onServer), ...Object.keys(onDirectory), ...withoutTarget];
-  t.strictSame(names.sort(), known.sort());
+  t.strictSame(names.sort(), [...new Set(known)].sort());
   t.end();
 });
 
