@@ -16,9 +16,9 @@ import { request } from '../test/support/wire.ts';
 
 const { values } = parseArgs({
   options: {
-    starts: { type: 'string', default: '5' },
-    rounds: { type: 'string', default: '20' },
-    reads: { type: 'string', default: '10000' },
+    starts: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '16' },
+    reads: { type: 'string', default: '5000' },
   },
 });
 const rowCount = 10_000;
