@@ -16,6 +16,7 @@ await build({
   bundle: true,
   external: ['kysely'],
   format: 'esm',
+  platform: 'node',
   target: 'node20.19',
   logLevel: 'warning',
 });
