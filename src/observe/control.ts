@@ -109,9 +109,7 @@ function answer(socket: Socket, operations: Operations, logger: Logger): void {
 export class NotRunningError extends Failure {
   constructor(directories: readonly string[]) {
     const paths = directories.map((path) => resolve(path));
-    super(
-      `no server runs on ${paths.join(' or ')}: start one, or name its --data-dir or its address (--servers)`,
-    );
+    super(`no server runs on ${paths.join(' or ')}: start one, or name its --data-dir`);
   }
 }
 

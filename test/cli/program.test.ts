@@ -156,7 +156,7 @@ t.test('status ends with code 1 when no server runs', async (t) => {
 
   t.match(await dqlited(['status', '--data-dir', none]), {
     code: failed,
-    err: `dqlited: no server runs on ${none}: start one, or name its --data-dir or its address (--servers)\n`,
+    err: `dqlited: no server runs on ${none}: start one, or name its --data-dir\n`,
   });
 });
 
