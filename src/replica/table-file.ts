@@ -3,9 +3,15 @@
 // than through SQL, because it has to update them while it is proposing another transaction, and no
 // SQL can run at that point. See https://www.sqlite.org/fileformat2.html
 
+import {
+  cellPointersAt,
+  databaseHeaderBytes,
+  encodeVarint,
+  pageField,
+  pageType,
+} from '../base/btree-format.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
-import { databaseHeaderBytes, interiorPage, leafPage } from '../vfs/table-cells.ts';
 
 export const rootPage = 2;
 
@@ -58,7 +64,7 @@ export function parentsOf(
     const from = Math.floor((parent * children.length) / length);
     const last = Math.floor(((parent + 1) * children.length) / length) - 1;
     const cells = children.slice(from, last).map(({ lastRowid }, at) => {
-      const cell = Buffer.from([0, 0, 0, 0, ...varint(lastRowid)]);
+      const cell = Buffer.from([0, 0, 0, 0, ...encodeVarint(lastRowid)]);
       cell.writeUInt32BE(firstNumber + from + at);
       return cell;
     });
@@ -77,16 +83,18 @@ export function withCells(
   cells: readonly Buffer[],
   lastChild?: number,
 ): Buffer {
-  page[start] = lastChild === undefined ? leafPage : interiorPage;
-  let pointer = lastChild === undefined ? start + 8 : page.writeUInt32BE(lastChild, start + 8);
+  const isLeaf = lastChild === undefined;
+  page[start] = isLeaf ? pageType.leafTable : pageType.interiorTable;
+  if (!isLeaf) page.writeUInt32BE(lastChild, start + pageField.lastChild);
+  let pointer = cellPointersAt(start, isLeaf);
   let content = pageBytes;
   for (const cell of cells) {
     content -= cell.length;
     page.set(cell, content);
     pointer = page.writeUInt16BE(content, pointer);
   }
-  page.writeUInt16BE(cells.length, start + 3);
-  page.writeUInt16BE(content, start + 5);
+  page.writeUInt16BE(cells.length, start + pageField.cellCount);
+  page.writeUInt16BE(content, start + pageField.contentStart);
   return page;
 }
 
@@ -95,10 +103,15 @@ export function withCells(
  * @param columns the row's values. Strings are Latin-1, and integers must be below 128
  */
 export function leafCell(rowid: number, columns: readonly Column[]): Buffer {
-  const types = columns.flatMap((column) => varint(serialType(column)));
+  const types = columns.flatMap((column) => encodeVarint(serialType(column)));
   const body = Buffer.concat(columns.map(bytesOf));
   const headerBytes = 1 + types.length;
-  const head = [...varint(headerBytes + body.length), ...varint(rowid), headerBytes, ...types];
+  const head = [
+    ...encodeVarint(headerBytes + body.length),
+    ...encodeVarint(rowid),
+    headerBytes,
+    ...types,
+  ];
   return Buffer.concat([Buffer.from(head), body]);
 }
 
@@ -112,10 +125,4 @@ function serialType(column: Column): number {
 function bytesOf(column: Column): Uint8Array {
   if (typeof column === 'number') return Buffer.of(column);
   return typeof column === 'string' ? Buffer.from(column, 'latin1') : column;
-}
-
-function varint(value: number): number[] {
-  const bytes = [value & 0x7f];
-  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift(0x80 | (rest & 0x7f));
-  return bytes;
 }

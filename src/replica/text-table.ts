@@ -1,7 +1,8 @@
 // Reads and builds the table of an internal database whose columns are all text.
 
+import type { RecordReader } from '../base/btree-format.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { afterVarint, type ReadPage, visitRecords } from '../vfs/table-cells.ts';
+import { type ReadPage, visitRecords } from '../vfs/table-cells.ts';
 import {
   type Child,
   firstPage,
@@ -17,7 +18,7 @@ export type TextRow = readonly string[];
 
 export function readTextRows(read: ReadPage): TextRow[] {
   const rows: TextRow[] = [];
-  visitRecords(read, rootPage, (page, record) => void rows.push(textsOf(page, record)));
+  visitRecords(read, rootPage, (record) => void rows.push(textsOf(record)));
   return rows;
 }
 
@@ -35,19 +36,9 @@ export function pagesOfTextRows(table: InternalTable, rows: readonly TextRow[]):
 }
 
 /** Returns a record's leading TEXT columns. */
-function textsOf(page: Buffer, record: number): string[] {
+function textsOf(record: RecordReader): string[] {
   const texts: string[] = [];
-  const headerEnd = record + (page[record] ?? 0);
-  for (let at = record + 1, start = headerEnd; at < headerEnd; ) {
-    let type = 0;
-    for (const end = afterVarint(page, at); at < end; at++) {
-      type = type * 128 + ((page[at] ?? 0) & 0x7f);
-    }
-    if (type < 13 || type % 2 === 0) break;
-    const end = start + (type - 13) / 2;
-    texts.push(page.toString('latin1', start, end));
-    start = end;
-  }
+  while (record.next() && record.isText) texts.push(record.latin1());
   return texts;
 }
 

@@ -1,4 +1,4 @@
-import { SqlLexer } from '../base/sql-lexer.ts';
+import type { SqlLexer } from '../base/sql-lexer.ts';
 import { atFirstToken } from '../base/sql-statements.ts';
 
 /** libSQL's `ALTER TABLE [schema.]table ALTER [COLUMN] column TO definition`. */
@@ -42,24 +42,6 @@ export function columnChangeOf(sql: Uint8Array, offset: number): ColumnChange | 
   const definition = Buffer.from(sql.subarray(start, end)).toString();
   const tail = lexer.is(';') ? lexer.end : sql.length;
   return { schema: isQualified ? first : undefined, table, column, newName, definition, tail };
-}
-
-/**
- * Locates a column's definition in a CREATE TABLE statement.
- * @param position the zero-based index of the column
- */
-export function placeOfColumn(
-  create: string,
-  position: number,
-): { readonly start: number; readonly end: number } {
-  const lexer = new SqlLexer(create);
-  while (lexer.next() && !lexer.is('('));
-  for (let skipped = 0; ; skipped++) {
-    lexer.next();
-    const { start } = lexer;
-    const end = endOfDefinition(lexer);
-    if (skipped === position) return { start, end };
-  }
 }
 
 /**

@@ -1,9 +1,11 @@
+import { assert } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { hasKeyword } from '../base/sql-kinds.ts';
 import { SqlLexer } from '../base/sql-lexer.ts';
+import { TableText } from '../base/table-text.ts';
 import { checkForeignKeys } from './alter-column-foreign-keys.ts';
 import { rewriteRows } from './alter-column-rows.ts';
-import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
+import type { ColumnChange } from './alter-column-syntax.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { resizeVectorIndexes } from './functions/vector-index.ts';
 import { atomically, quotedName, runOwn, sqlError } from './own-sql.ts';
@@ -130,7 +132,9 @@ function changedSchema(
   if (position === undefined) throw sqlError(`no such column: ${quotedName(column)}`);
   if (keepsName !== 1n)
     throw sqlError('ALTER COLUMN cannot rename a column: use ALTER TABLE RENAME COLUMN');
-  const { start, end } = placeOfColumn(create, Number(position));
+  const tokens = new TableText(create).columns[Number(position)]?.tokens;
+  const [start, end] = [tokens?.[0]?.start, tokens?.at(-1)?.end];
+  assert(start !== undefined && end !== undefined, 'CREATE TABLE defines every column');
   const countsRows = (text: string): boolean => hasKeyword(text, 'AUTOINCREMENT');
   if (isGenerated !== 0n || countsRows(definition) !== countsRows(create.slice(start, end)))
     throw needsRebuild(column);

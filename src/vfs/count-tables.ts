@@ -1,3 +1,4 @@
+import type { RecordReader } from '../base/btree-format.ts';
 import { type ReadPage, visitRecords } from './table-cells.ts';
 
 /** The root page of sqlite_schema. */
@@ -10,21 +11,14 @@ const schemaRoot = 1;
  */
 export function countTables(read: ReadPage): number {
   let count = 0;
-  visitRecords(read, schemaRoot, (page, record) => {
-    if (isTable(page, record)) count++;
+  visitRecords(read, schemaRoot, (record) => {
+    if (isTable(record)) count++;
   });
   return count;
 }
 
-/** Checks the `type` and `name` columns, which directly follow the record header. */
-function isTable(page: Buffer, record: number): boolean {
-  // A record header for five columns is shorter than 128 bytes, so its size is a one-byte varint.
-  const columns = record + (page[record] ?? 0);
-  const text = page.toString('latin1', columns, columns + 'tablesqlite_'.length);
-  if (!text.startsWith('table')) return false;
-  // Exclude SQLite's internal tables, whose names start with "sqlite_". If a name is shorter than
-  // that prefix, `text` also includes the start of the next column, `tbl_name`, which repeats the
-  // name. That cannot cause a false match, because "sqlite_" cannot be formed by repeating a
-  // shorter string.
-  return text.toLowerCase() !== 'tablesqlite_';
+/** Checks the first two columns, `type` and `name`. */
+function isTable(record: RecordReader): boolean {
+  if (!record.next() || record.latin1() !== 'table' || !record.next()) return false;
+  return record.latin1('sqlite_'.length).toLowerCase() !== 'sqlite_';
 }

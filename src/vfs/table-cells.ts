@@ -1,20 +1,33 @@
-// The page types of a table b-tree: https://www.sqlite.org/fileformat2.html#b_tree_pages
-export const interiorPage = 0x05;
-export const leafPage = 0x0d;
-export const databaseHeaderBytes = 100;
+// Reads tables straight from the pages of a version, which needs no SQL connection and works for
+// any version.
+
+import {
+  cellPointersAt,
+  pageField,
+  pageHeaderAt,
+  pageType,
+  RecordReader,
+  readRowid,
+  varintBytes,
+} from '../base/btree-format.ts';
+
+export const maxRowid = 2n ** 63n - 1n;
+
+/** SQLite treats a deeper b-tree as corrupt. */
+const maxDepth = 20;
 
 /** Returns a page, which is valid until the next call, or undefined if it was never written. */
 export type ReadPage = (page: number) => Uint8Array | undefined;
 
 /**
- * Calls `visit` for each row of a table, in rowid order, with its page and the offset of
- * its record. Overflow pages are not followed, so a long record is incomplete. A corrupt table
- * produces wrong rows rather than an error.
+ * Calls `visit` for each row of a table, in rowid order, with a reader of its record. Overflow pages
+ * are not followed, so a long record is incomplete. A corrupt table produces wrong rows rather than
+ * an error.
  */
 export function visitRecords(
   read: ReadPage,
   root: number,
-  visit: (page: Buffer, record: number) => void,
+  visit: (record: RecordReader) => void,
 ): void {
   // Visit each page once, and remember only pages that exist, so that the file's size bounds the work.
   const visited = new Set<number>();
@@ -24,30 +37,67 @@ export function visitRecords(
     if (bytes === undefined) continue;
     visited.add(number);
     const page = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    const start = number === 1 ? databaseHeaderBytes : 0;
-    if (page[start] === leafPage) {
+    const start = pageHeaderAt(number);
+    if (page[start] === pageType.leafTable) {
       // A cell consists of its payload size, its rowid, and then the record.
-      for (const cell of cellsOf(page, start, 8)) {
-        visit(page, afterVarint(page, afterVarint(page, cell)));
+      for (const cell of cellsOf(page, start, true)) {
+        const rowidAt = cell + varintBytes(page, cell);
+        visit(new RecordReader(page, rowidAt + varintBytes(page, rowidAt)));
       }
-    } else if (page[start] === interiorPage) {
-      pending.push(page.readUInt32BE(start + 8));
-      for (const cell of cellsOf(page, start, 12).reverse()) pending.push(page.readUInt32BE(cell));
+    } else if (page[start] === pageType.interiorTable) {
+      pending.push(page.readUInt32BE(start + pageField.lastChild));
+      for (const cell of cellsOf(page, start, false).reverse())
+        pending.push(page.readUInt32BE(cell));
     }
   }
 }
 
-/** Returns the offsets of a page's cells. */
-function cellsOf(page: Buffer, start: number, headerBytes: number): number[] {
-  const first = start + headerBytes;
-  const length = Math.min(page.readUInt16BE(start + 3), (page.length - first) >> 1);
-  const cells = Array.from({ length }, (_, i) => page.readUInt16BE(first + 2 * i));
-  return cells.filter((cell) => cell + 4 <= page.length);
+/**
+ * Returns the largest rowid in a table, or undefined if it is empty.
+ * @throws RangeError if the table is corrupt
+ */
+export function largestRowid(read: ReadPage, root: number, depth = 0): bigint | undefined {
+  const bytes = read(root) ?? new Uint8Array(0);
+  const page = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const isLeaf = page[0] === pageType.leafTable;
+  if (depth > maxDepth || !(isLeaf || page[0] === pageType.interiorTable)) {
+    throw new RangeError(`page ${root} is not part of a table`);
+  }
+  if (!isLeaf) return largestRowid(read, page.readUInt32BE(pageField.lastChild), depth + 1);
+  const cellCount = page.readUInt16BE(pageField.cellCount);
+  if (cellCount === 0) return undefined;
+  const cell = page.readUInt16BE(cellPointersAt(0, true) + 2 * (cellCount - 1));
+  const rowidAt = cell + varintBytes(page, cell);
+  const length = varintBytes(page, rowidAt);
+  if (rowidAt + length > page.length) throw new RangeError(`page ${root} has a damaged cell`);
+  return BigInt(readRowid(page, rowidAt, length));
 }
 
-/** Returns the offset just past the varint at `at`. */
-export function afterVarint(page: Buffer, at: number): number {
-  let last = at;
-  while (last < at + 8 && (page[last] ?? 0) >= 0x80) last++;
-  return last + 1;
+/**
+ * Returns the largest id that `sqlite_sequence` records for a table, or 0 if it has no entry.
+ * @param root the root page of `sqlite_sequence`
+ * @param name the table's name, which must be short enough not to need an overflow page
+ * @throws RangeError if the entry is not an integer
+ */
+export function sequenceOf(read: ReadPage, root: number, name: Uint8Array): bigint {
+  let largest = 0n;
+  visitRecords(read, root, (record) => {
+    if (!record.next() || !record.isText || record.end - record.start !== name.length) return;
+    if (record.bytes.compare(name, 0, name.length, record.start, record.end) !== 0) return;
+    const value = record.next() ? record.integer() : undefined;
+    if (value === undefined) throw new RangeError('an entry of sqlite_sequence is not an integer');
+    if (value > largest) largest = value;
+  });
+  return largest;
+}
+
+/** Returns the offsets of a page's cells. */
+function cellsOf(page: Buffer, start: number, isLeaf: boolean): number[] {
+  const first = cellPointersAt(start, isLeaf);
+  const length = Math.min(
+    page.readUInt16BE(start + pageField.cellCount),
+    (page.length - first) >> 1,
+  );
+  const cells = Array.from({ length }, (_, i) => page.readUInt16BE(first + 2 * i));
+  return cells.filter((cell) => cell + 4 <= page.length);
 }

@@ -1,4 +1,4 @@
-import type { Token } from './tokens.ts';
+import type { Token } from '../../base/sql-tokens.ts';
 
 /** https://www.sqlite.org/datatype3.html#type_affinity */
 export type Affinity = 'integer' | 'text' | 'blob' | 'real' | 'numeric';

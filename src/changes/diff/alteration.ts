@@ -1,13 +1,13 @@
-import { affinityOf } from './affinity.ts';
-import type { SchemaEntry } from './schema.ts';
+import { foldedName, type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import {
   type ColumnText,
   declaredColumn,
   mentions,
   type Reference,
   TableText,
-} from './table-text.ts';
-import { foldedName, type Token, tokensAfter } from './tokens.ts';
+} from '../../base/table-text.ts';
+import { affinityOf } from './affinity.ts';
+import type { SchemaEntry } from './schema.ts';
 
 /*
  * The pages do not record which statements altered a table, so this file infers them. The inferred

@@ -1,6 +1,14 @@
+import {
+  cellPointersAt,
+  pageField,
+  pageHeaderAt,
+  pageType,
+  readRowid,
+  readVarint,
+  varintBytes,
+} from '../../base/btree-format.ts';
 import type { PageBuffer } from './database-file.ts';
 import { DamagedDatabaseError } from './pages.ts';
-import { readRowid, readVarint, varintBytes } from './varint.ts';
 
 // https://www.sqlite.org/fileformat2.html#b_tree_pages
 //
@@ -8,8 +16,6 @@ import { readRowid, readVarint, varintBytes } from './varint.ts';
 // in interior pages, between the child pointers. A record that is too large for its cell spills
 // into a chain of overflow pages, each of which starts with the number of the next.
 
-const databaseHeaderBytes = 100;
-const pageType = { interiorIndex: 2, interiorTable: 5, leafIndex: 10, leafTable: 13 } as const;
 const pageTypes: readonly number[] = Object.values(pageType);
 
 /** A b-tree page. The cell fields describe the cell that `readCell` last parsed. */
@@ -36,12 +42,12 @@ export class BtreePage {
     this.number = number;
     this.buffer = buffer;
     this.#usableBytes = usableBytes;
-    this.#header = number === 1 ? databaseHeaderBytes : 0;
+    this.#header = pageHeaderAt(number);
     const type = buffer.view.getUint8(this.#header);
     this.isLeaf = type === pageType.leafTable || type === pageType.leafIndex;
     this.hasRowids = type === pageType.leafTable || type === pageType.interiorTable;
-    this.cellCount = buffer.view.getUint16(this.#header + 3);
-    this.#pointers = this.#header + (this.isLeaf ? 8 : 12);
+    this.cellCount = buffer.view.getUint16(this.#header + pageField.cellCount);
+    this.#pointers = cellPointersAt(this.#header, this.isLeaf);
     this.#mostLocalBytes = this.hasRowids ? usableBytes - 35 : this.#share(64);
     if (!pageTypes.includes(type) || this.#pointers + 2 * this.cellCount > usableBytes) {
       throw new DamagedDatabaseError(`page ${number} is no page of a b-tree`);
@@ -52,7 +58,7 @@ export class BtreePage {
    * Returns the left child of cell `index`, or the rightmost child if `index` equals `cellCount`.
    */
   child(index: number): number {
-    const at = index === this.cellCount ? this.#header + 8 : this.#cellAt(index);
+    const at = index === this.cellCount ? this.#header + pageField.lastChild : this.#cellAt(index);
     const child = this.buffer.view.getUint32(at);
     if (child < 2) throw this.#damagedCell();
     return child;

@@ -1,8 +1,8 @@
+import { foldedName } from '../../base/sql-tokens.ts';
 import { type Alteration, alterationOf, newSpellingOf } from './alteration.ts';
 import type { Wait } from './pages.ts';
 import type { SchemaEntry } from './schema.ts';
 import { alteredPair, type TablePair, unalteredPair } from './table-pair.ts';
-import { foldedName } from './tokens.ts';
 
 /**
  * Facts gathered from a commit's pages that help to tell an altered table from one that was dropped

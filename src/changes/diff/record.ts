@@ -1,6 +1,6 @@
+import { RecordReader, serialType } from '../../base/btree-format.ts';
 import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
-import { readVarint, varintBytes } from './varint.ts';
 
 // https://www.sqlite.org/fileformat2.html#record_format
 
@@ -12,61 +12,26 @@ export interface FieldOrder {
   readonly isDescending: boolean;
 }
 
-/** The sizes of the fixed-width serial types. */
-const fixedBytes = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
-const serialType = { int64: 6, float: 7, zero: 8, one: 9, firstBlob: 12 } as const;
-
-/** Reads a record field by field. */
-class Fields {
-  readonly record: Buffer;
-  type = 0;
-  start = 0;
-  end: number;
-  readonly #headerEnd: number;
-  #nextType: number;
-
-  constructor(record: Buffer) {
-    this.record = record;
-    this.#nextType = varintBytes(record, 0);
-    this.#headerEnd = readVarint(record, 0, this.#nextType);
-    this.end = this.#headerEnd;
-  }
-
-  get isText(): boolean {
-    return this.type > serialType.firstBlob && this.type % 2 === 1;
-  }
-
+/** Reads the fields of a complete record, and checks that they lie within it. */
+class Fields extends RecordReader {
   /** The sort rank of the storage class: NULL, then numbers, then text, then blobs. */
   get rank(): number {
     if (this.type < serialType.firstBlob) return this.type === 0 ? 0 : 1;
     return this.isText ? 2 : 3;
   }
 
-  /** Advances to the next field. Returns false after the last one. */
-  next(): boolean {
-    if (this.#nextType >= this.#headerEnd) return false;
-    const length = varintBytes(this.record, this.#nextType);
-    const type = readVarint(this.record, this.#nextType, length);
-    this.#nextType += length;
-    this.type = type;
-    this.start = this.end;
-    this.end +=
-      type < serialType.firstBlob
-        ? (fixedBytes[type] ?? 0)
-        : Math.floor((type - serialType.firstBlob) / 2);
-    if (this.end > this.record.length) throw new DamagedDatabaseError('a record is cut off');
+  override next(): boolean {
+    if (!super.next()) return false;
+    if (this.end > this.bytes.length) throw new DamagedDatabaseError('a record is cut off');
     return true;
   }
 
   value(): SqlValue {
-    const { record, type, start, end } = this;
-    if (this.isText) return textValue(record, start, end);
-    if (type >= serialType.firstBlob) return Buffer.from(record.subarray(start, end));
-    if (type === serialType.zero) return 0n;
-    if (type === serialType.one) return 1n;
-    if (type === serialType.int64) return record.readBigInt64BE(start);
-    if (type === serialType.float) return record.readDoubleBE(start);
-    return end === start ? null : BigInt(record.readIntBE(start, end - start));
+    const { bytes, type, start, end } = this;
+    if (this.isText) return textValue(bytes, start, end);
+    if (type >= serialType.firstBlob) return Buffer.from(bytes.subarray(start, end));
+    if (type === serialType.float) return bytes.readDoubleBE(start);
+    return this.integer() ?? null;
   }
 }
 
@@ -76,7 +41,7 @@ class Fields {
  */
 export function valuesOf(record: Buffer): SqlValue[] {
   const values: SqlValue[] = [];
-  for (const fields = new Fields(record); fields.next(); ) values.push(fields.value());
+  for (const fields = new Fields(record, 0); fields.next(); ) values.push(fields.value());
   return values;
 }
 
@@ -85,8 +50,8 @@ export function valuesOf(record: Buffer): SqlValue[] {
  * first.
  */
 export function compareRecords(a: Buffer, b: Buffer, order: readonly FieldOrder[]): number {
-  const left = new Fields(a);
-  const right = new Fields(b);
+  const left = new Fields(a, 0);
+  const right = new Fields(b, 0);
   for (const { collation, isDescending } of order) {
     if (!left.next() || !right.next()) break;
     const result = left.rank - right.rank || compareFields(left, right, collation);
@@ -105,8 +70,8 @@ function compareFields(left: Fields, right: Fields, collation: string): number {
   const folds = left.isText && collation === 'nocase';
   const [leftBytes, rightBytes] = [lengthOf(left, trims), lengthOf(right, trims)];
   for (let at = 0; at < Math.min(leftBytes, rightBytes); at++) {
-    const a = left.record[left.start + at] ?? 0;
-    const b = right.record[right.start + at] ?? 0;
+    const a = left.bytes[left.start + at] ?? 0;
+    const b = right.bytes[right.start + at] ?? 0;
     const difference = folds ? folded(a) - folded(b) : a - b;
     if (difference !== 0) return difference;
     // NOCASE stops comparing at a NUL byte.
@@ -115,9 +80,9 @@ function compareFields(left: Fields, right: Fields, collation: string): number {
   return leftBytes - rightBytes;
 }
 
-function lengthOf({ record, start, end }: Fields, trims: boolean): number {
+function lengthOf({ bytes, start, end }: Fields, trims: boolean): number {
   let last = end;
-  while (trims && last > start && record[last - 1] === 0x20) last--;
+  while (trims && last > start && bytes[last - 1] === 0x20) last--;
   return last - start;
 }
 

@@ -1,10 +1,10 @@
+import { foldedName, tokensOf } from '../../base/sql-tokens.ts';
+import { mentions } from '../../base/table-text.ts';
 import type { SchemaChange, Scope } from './change.ts';
 import { type Evidence, type KeptTable, keptTables } from './kept-tables.ts';
 import type { Wait } from './pages.ts';
 import type { SchemaEntry } from './schema.ts';
 import { columnChangesOf, type TablePair, unalteredPair } from './table-pair.ts';
-import { mentions } from './table-text.ts';
-import { foldedName, tokensOf } from './tokens.ts';
 
 /**
  * The steps that migrate one schema to another, in an order in which a downstream copy of the

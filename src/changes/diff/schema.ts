@@ -1,3 +1,4 @@
+import { foldedName } from '../../base/sql-tokens.ts';
 import type { SchemaChange, Scope, SqlValue } from './change.ts';
 import { Cursor } from './cursor.ts';
 import type { DatabaseFile } from './database-file.ts';
@@ -10,7 +11,6 @@ import {
   type TableDefinition,
   tableDefinitionOf,
 } from './table-definition.ts';
-import { foldedName } from './tokens.ts';
 
 const types = ['table', 'index', 'view', 'trigger'] as const;
 

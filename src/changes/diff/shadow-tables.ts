@@ -1,5 +1,5 @@
-import { mentions } from './table-text.ts';
-import { foldedName, tokensAfter, tokensOf } from './tokens.ts';
+import { foldedName, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
+import { mentions } from '../../base/table-text.ts';
 
 const ftsSuffixes = ['content', 'docsize', 'segdir', 'segments', 'stat'];
 const rtreeSuffixes = ['node', 'parent', 'rowid'];

@@ -1,9 +1,9 @@
+import { foldedName, itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+import { type DeclaredColumn, declaredColumn, TableText } from '../../base/table-text.ts';
 import { type Affinity, affinityOf } from './affinity.ts';
 import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
 import { type FieldOrder, valuesOf } from './record.ts';
-import { type DeclaredColumn, declaredColumn, isTableConstraint } from './table-text.ts';
-import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from './tokens.ts';
 
 /** A stored column, which is any column except a virtual generated one. */
 export interface Column {
@@ -71,19 +71,16 @@ export function tableDefinitionOf(
   sql: string,
   queries: SchemaQueries,
 ): TableDefinition {
-  const tokens = tokensOf(sql);
-  const body = tokens.findIndex(({ inner }) => inner !== undefined);
-  const options = tokens.slice(body + 1).map(({ word }) => word);
-  const items = itemsOf(tokens[body]?.inner ?? []);
-  const declared = items.filter((item) => !isTableConstraint(item)).map(declaredColumn);
+  const text = new TableText(sql);
+  const declared = text.columns.map(({ tokens }) => declaredColumn(tokens));
   const stored = declared.filter(({ constraints }) => {
     const generation = tokensAfter(constraints, 'AS');
     return generation.length === 0 || generation[1]?.word === 'STORED';
   });
-  const terms = declaredKey(stored, items.filter(isTableConstraint).flat());
+  const terms = declaredKey(stored, text.constraints);
   const key = [...new Set(terms)];
   const only = terms.length === 1 ? stored[key[0] ?? -1] : undefined;
-  const hasRowids = !options.includes('WITHOUT');
+  const { hasRowids } = text;
   const order = hasRowids ? undefined : queries.storedKeyOf(table, sql);
   if (!hasRowids && order === undefined)
     throw new DamagedDatabaseError(`SQLite cannot read the definition of ${table}`);
@@ -94,7 +91,7 @@ export function tableDefinitionOf(
   const withDefaults: string[] = [];
   let defaults: readonly SqlValue[] | undefined;
   const columns = stored.map(({ name, type, constraints }, index): Column => {
-    const isAny = options.includes('STRICT') && isType(type, 'any');
+    const isAny = text.isStrict && isType(type, 'any');
     const affinity = isAny ? 'blob' : affinityOf(type);
     const field = fields.indexOf(index);
     const expression = defaultExpression(sql, constraints);

@@ -1,8 +1,8 @@
+import { foldedName } from '../../base/sql-tokens.ts';
 import { STEP_WORK, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Scope } from '../diff/change.ts';
 import { tableNamesOf } from '../diff/change-finder.ts';
-import { foldedName } from '../diff/tokens.ts';
 
 /** Returns true for the tables that a reader wants. */
 export type TableFilter = (table: string) => boolean;

@@ -1,12 +1,12 @@
-import { foldedName, itemsOf, type Token, tokensOf } from './tokens.ts';
+import { foldedName, itemsOf, type Token, tokensOf } from './sql-tokens.ts';
 
-// ALTER TABLE edits the stored CREATE TABLE statement in place. This file mirrors how SQLite makes
-// those edits.
+// Parses a CREATE TABLE statement that SQLite has accepted. ALTER TABLE edits the stored statement
+// in place, and this file also mirrors how SQLite makes those edits.
 
 const tableConstraint = /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|FOREIGN)$/;
 
 /** Whether an item in the body of a CREATE TABLE is a table constraint rather than a column. */
-export function isTableConstraint(item: readonly Token[]): boolean {
+function isTableConstraint(item: readonly Token[]): boolean {
   return tableConstraint.test(item[0]?.word ?? '');
 }
 
@@ -57,7 +57,10 @@ export class TableText {
   readonly columns: readonly ColumnText[];
   /** All tokens in source order, including those inside parentheses. */
   readonly tokens: readonly Token[];
+  /** The tokens of all table constraints. */
+  readonly constraints: readonly Token[];
   readonly isStrict: boolean;
+  readonly hasRowids: boolean;
 
   constructor(sql: string) {
     const outer = tokensOf(sql);
@@ -65,10 +68,12 @@ export class TableText {
     const commas = body?.inner?.filter(({ word }) => word === ',') ?? [];
     this.sql = sql;
     this.tokens = flattened(outer);
-    this.isStrict = outer.some(
-      ({ start, word }) => word === 'STRICT' && start > (body?.start ?? 0),
-    );
-    this.columns = itemsOf(body?.inner ?? []).flatMap((tokens, at) => {
+    const options = outer.filter(({ start }) => start > (body?.start ?? 0)).map(({ word }) => word);
+    this.isStrict = options.includes('STRICT');
+    this.hasRowids = !options.includes('WITHOUT');
+    const items = itemsOf(body?.inner ?? []);
+    this.constraints = items.filter(isTableConstraint).flat();
+    this.columns = items.flatMap((tokens, at) => {
       const [name] = tokens;
       if (name === undefined || isTableConstraint(tokens)) return [];
       const end = commas[at]?.start ?? (body?.end ?? 0) - 1;

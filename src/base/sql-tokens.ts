@@ -1,4 +1,4 @@
-import { SqlLexer, type TokenKind } from '../../base/sql-lexer.ts';
+import { SqlLexer, type TokenKind } from './sql-lexer.ts';
 
 /** An SQL token, or a parenthesized group of tokens. */
 export interface Token {
