@@ -14,7 +14,7 @@ export const maxClaimedDatabases = 2000;
 export const maxClaimNameLength = 200;
 
 /** How often a holder renews its lease, and a standby repeats its claim. */
-export const leaseHeartbeatMs = 250;
+export const leaseHeartbeatMs = 100;
 
 /** Returns true for a valid `Claim.id`. */
 export function isClaimId(id: string): boolean {

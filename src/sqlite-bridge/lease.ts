@@ -103,14 +103,22 @@ export class Lease {
 
   async #ask(request: LeaseRequest, signal: AbortSignal): Promise<ResponseOf<'lease'>> {
     const { claim, nowMs, servers } = this.#options;
+    let search: AbortController | undefined;
     try {
       if (this.#connection?.closed !== false) {
         const limit = eitherOf(AbortSignal.timeout(MAX_TIMEOUT_MS), signal);
-        this.#connection = await connectToLeader(new WaryServerList(servers, this.#suspect), limit);
+        const wary = new WaryServerList(servers, this.#suspect, HEAD_START_MS);
+        this.#connection = await connectToLeader(wary, limit);
       }
       const sentAtMs = nowMs();
       const deadline = new Deadline(performance.now() + this.#timeoutMs, signal);
-      const response = await askAboutLease(this.#connection, request, deadline);
+      const outcomes = [askAboutLease(this.#connection, request, deadline)];
+      // The timeout has grown, so waiting for it again would delay a handover.
+      if (this.#connection.address === this.#suspect) {
+        search = new AbortController();
+        outcomes.push(failOnceDeposed(this.#suspect, servers, search.signal));
+      }
+      const response = await Promise.race(outcomes);
       if (response.state === 'held')
         this.validUntilMs = sentAtMs + USABLE_FRACTION * claim.durationMs;
       this.#timeoutMs = Math.max(FIRST_TIMEOUT_MS, 0.9 * this.#timeoutMs);
@@ -125,8 +133,24 @@ export class Lease {
       this.#connection?.close();
       this.problem = (error as Error).message;
       throw error;
+    } finally {
+      search?.abort();
     }
   }
+}
+
+/** Rejects as soon as the other servers name a leader other than the one at `address`. */
+async function failOnceDeposed(
+  address: string,
+  servers: ServerList,
+  signal: AbortSignal,
+): Promise<never> {
+  const leader = await connectToLeader(
+    new WaryServerList(servers, address, MAX_TIMEOUT_MS),
+    signal,
+  );
+  leader.close();
+  throw new ClientError('notLeader', `${address} has stopped responding`);
 }
 
 /**
@@ -136,15 +160,17 @@ export class Lease {
 class WaryServerList extends ServerList {
   readonly #servers: ServerList;
   readonly #suspect: string | undefined;
+  readonly #headStartMs: number;
 
-  constructor(servers: ServerList, suspect: string | undefined) {
+  constructor(servers: ServerList, suspect: string | undefined, headStartMs: number) {
     super(servers.addresses);
+    this.#headStartMs = headStartMs;
     this.#servers = servers;
     this.#suspect = suspect;
   }
 
   override async connect(address: string, signal: AbortSignal): Promise<Connection> {
-    if (address === this.#suspect) await pause(HEAD_START_MS, signal);
+    if (address === this.#suspect) await pause(this.#headStartMs, signal);
     return this.#servers.connect(address, signal);
   }
 

@@ -174,13 +174,13 @@ t.test('a new leader continues the countdown of a silent holder', async (t) => {
   for (const returns of [false, true]) {
     const { a, b, harness } = await setUp();
     await a.claim();
-    await harness.advance(800);
+    await harness.advance(400);
     if (returns) await a.renew();
     const next = followerOf(harness);
     await next.advance(3000);
     next.consensus.lead();
     b.harness = next;
-    t.equal(await b.waitMs(), returns ? LEASE_MS : LEASE_MS - 3700);
+    t.equal(await b.waitMs(), returns ? LEASE_MS : LEASE_MS - 3300);
   }
 });
 

@@ -18,7 +18,6 @@ import { type Host, namespacesMissing, SeparateHosts } from './namespaces.ts';
 const SEED = numberSetting('EXCLUSIVE_SEED', 1);
 const ROUNDS = numberSetting('EXCLUSIVE_ROUNDS', { short: 4, full: 4, nightly: 10 });
 const LEASE_MS = 3000;
-const SILENCE_LOGGED_MS = 1000;
 const application = join(import.meta.dirname, 'exclusive-app.py');
 
 t.setTimeout(600_000 + ROUNDS * 60_000);
@@ -181,7 +180,10 @@ t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? fals
     const struckAt = performance.now();
     const cures = [await strikeHolder?.(tenure)];
     try {
-      const laterMs = random.int(0, LEASE_MS);
+      // A leader's failure delays the handover most if it comes before the holder's silence is
+      // logged, or just before the lease expires.
+      const earliestMs = [0, 0, LEASE_MS - 500, random.int(0, LEASE_MS - 500)][random.int(0, 3)];
+      const laterMs = earliestMs + random.int(0, 500);
       await pause(laterMs);
       cures.unshift(
         await strikeLeader?.(hosts.hosts.find((host) => host.address === address) as Host),
@@ -191,10 +193,7 @@ t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? fals
         const ms = Math.round(successor.startedAt - struckAt);
         handoversMs.push(ms);
         const what = `holder ${ofHolder}, leader ${ofLeader ?? 'well'} ${laterMs} ms later`;
-        // A leader that fails before it has logged the holder's silence leaves its successor no
-        // choice but to count the lease anew, so the limit then applies from that second fault.
-        const restartMs = strikeLeader !== undefined && laterMs < SILENCE_LOGGED_MS ? laterMs : 0;
-        t.ok(ms <= restartMs + LEASE_MS + 2000, `${what}: ${ms} ms`, { log: successor.log });
+        t.ok(ms <= LEASE_MS + 2000, `${what}: ${ms} ms`, { log: successor.log });
         await eventually(() => tenures.at(-1)?.instance === successor, 'the successor runs');
       }
       await untilBothWrite();

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { leasesDatabase } from '../../protocol/internal-files.ts';
-import { type Claim, leaseHeartbeatMs, maxClaimedDatabases } from '../../protocol/leases.ts';
+import { type Claim, maxClaimedDatabases } from '../../protocol/leases.ts';
 import { checkReserved } from '../../replica/internal-databases.ts';
 import type { StoredClaim } from '../../replica/lease-file.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
@@ -13,13 +13,17 @@ export interface LeaseKeeperDependencies {
   readonly fence: (database: string, id: string) => void;
 }
 
-const tickMs = 100;
+const tickMs = 50;
 
 /**
- * A client that has not been heard for this long is silent. The leader logs the silence of a holder,
- * so that the next leader does not start the countdown again. A silent standby is passed over.
+ * The leader logs that a holder has not been heard for this long, so that the next leader does not
+ * start the countdown again. A leader that fails sooner delays the handover by up to this much. The
+ * log does not record the value, so no later release may raise it.
  */
-const silenceMs = 3 * leaseHeartbeatMs;
+const silenceMs = 350;
+
+/** A standby that has not been heard for this long is passed over. */
+const absenceMs = 750;
 
 /**
  * Grants, renews and ends leases while this server is the leader. Renewals are not logged. A new
@@ -149,7 +153,7 @@ export class LeaseKeeper {
   #promote(claims: readonly StoredClaim[]): StoredClaim[] {
     const leased = new Set(claims.flatMap((one) => (one.state === 'standby' ? [] : one.databases)));
     return claims.map((claim) => {
-      const isPresent = this.#heardAt.has(claim.id) && this.#silentMs(claim) < silenceMs;
+      const isPresent = this.#heardAt.has(claim.id) && this.#silentMs(claim) < absenceMs;
       if (claim.state !== 'standby' || !isPresent) return claim;
       if (claim.databases.some((database) => leased.has(database))) return claim;
       for (const database of claim.databases) leased.add(database);
