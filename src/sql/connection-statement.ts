@@ -1,5 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
+import { hasHint, keepChildRowsHint, refillHint } from '../base/sql-hints.ts';
 import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
@@ -50,8 +51,6 @@ export class SqliteStatement implements Statement {
   readonly writesTemporaryOnly: boolean;
   readonly inserts: boolean;
   readonly table: string | undefined;
-  /** Whether the statement starts with `keepChildRowsHint`. */
-  keepsChildRows = false;
   readonly #connection: CoreConnection;
   readonly #control: TransactionControl | undefined;
   readonly #schemaChange: SchemaChange | undefined;
@@ -213,7 +212,12 @@ export class SqliteStatement implements Statement {
   }
 
   #stepSchemaChange(change: SchemaChange): boolean {
-    return changeSchema(this.#connection, change, this.keepsChildRows, () => this.#step());
+    const { sql } = this;
+    const hints = {
+      keepsChildRows: hasHint(sql, 0, keepChildRowsHint),
+      isRefilled: hasHint(sql, 0, refillHint),
+    };
+    return changeSchema(this.#connection, change, hints, () => this.#step());
   }
 
   #stepControl(control: TransactionControl): boolean {

@@ -1,7 +1,8 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { hasHint, keepChildRowsHint } from '../base/sql-hints.ts';
+import { refillHint } from '../base/sql-hints.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
+import { dropsTableToRefill } from '../base/sql-refill.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -286,13 +287,14 @@ export class SqliteConnection implements CoreConnection {
     const answer = isPragma ? this.#firstAnswer : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
-    if (answer === undefined && !isVectorIndex) {
-      const statement = new SqliteStatement(this, pointer, isPragma);
-      statement.keepsChildRows = hasHint(sql, offset, keepChildRowsHint);
-      return { statement, tail };
-    }
+    const isRefilled = tail < sql.length && dropsTableToRefill(sql, offset);
+    if (answer === undefined && !isVectorIndex && !isRefilled)
+      return { statement: new SqliteStatement(this, pointer, isPragma), tail };
     this.core.finalize(pointer);
     const text = Buffer.from(sql.subarray(offset, tail));
+    // The hint is part of the text, so that it follows the statement to another thread.
+    if (isRefilled)
+      return { ...this.prepare(Buffer.concat([Buffer.from(refillHint), text])), tail };
     const create = (): void => createVectorIndex(this, text.toString());
     return { statement: new ServerStatement(text, answer ?? create), tail };
   }

@@ -59,17 +59,34 @@ export function findCopy(
 }
 
 /**
- * Returns the newest table if it may be a copy of table `name` whose values and columns have all
- * changed. It must have only keys of the original. Because most tables number their rows from 1, it
- * must also be named after the original, or have all of its many rows. That is enough to refuse a
- * drop, but not to spare child rows.
+ * Returns a table that is enough like a copy of table `name` to refuse a drop, but not to spare
+ * child rows.
+ * @param isRefilled whether the script is known to fill the table again from another
  */
-export function findConvertedCopy(
+export function findDoubtfulCopy(
   connection: CoreConnection,
   name: string,
   keys: readonly ForeignKey[],
+  isRefilled: boolean,
 ): string | undefined {
-  const [schema, newest] = runOwn(connection, newerTables, name, 'keyed')[0] ?? [];
+  const backup = isRefilled ? findCopy(connection, name, keys, 'any') : undefined;
+  return backup ?? findConvertedCopy(connection, name, keys, isRefilled);
+}
+
+/**
+ * Returns the newest table if it may be a copy of table `name` whose values and columns have all
+ * changed. It must have only keys of the original. Because most tables number their rows from 1, there
+ * must be a second sign: the script refills the original, or the table is named after the original,
+ * or has all of its many rows.
+ */
+function findConvertedCopy(
+  connection: CoreConnection,
+  name: string,
+  keys: readonly ForeignKey[],
+  isRefilled: boolean,
+): string | undefined {
+  const [schema, newest] =
+    runOwn(connection, newerTables, name, isRefilled ? 'any' : 'keyed')[0] ?? [];
   if (newest === undefined) return undefined;
   const original = describe(connection, 'main', name, keys[0]?.to ?? []);
   const table = describe(connection, String(schema), String(newest), original.key);
@@ -85,7 +102,9 @@ export function findConvertedCopy(
   ).map(Number);
   const isNamesake = table.name.toLowerCase().includes(name.toLowerCase());
   const isComplete = size === originalSize && size >= SAMPLED_ROWS;
-  return size > 0 && shared === size && (isNamesake || isComplete) ? table.name : undefined;
+  return size > 0 && shared === size && (isRefilled || isNamesake || isComplete)
+    ? table.name
+    : undefined;
 }
 
 /** @param key the key to use if the table has these columns. Otherwise its primary key is used */

@@ -1,3 +1,4 @@
+import type { DqliteError } from '../base/errors.ts';
 import { isSameName, pragmaOf } from '../base/sql-kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 import {
@@ -10,7 +11,7 @@ import {
 import { atomically, quotedName, runOwn } from './own-sql.ts';
 import { hasScratchRows, savedChildren } from './saved-children.ts';
 import type { CommitCheck, SchemaChange } from './schema-log.ts';
-import { findConvertedCopy, findCopy } from './table-copy.ts';
+import { findCopy, findDoubtfulCopy } from './table-copy.ts';
 
 /*
  * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
@@ -27,7 +28,8 @@ import { findConvertedCopy, findCopy } from './table-copy.ts';
  * 2. The commit fails if the outcome contradicts that guess: child rows were lost although the table
  *    was replaced, or were kept although their parents are gone or the migration added child rows.
  * 3. Outside a transaction, nothing can be checked, so the drop of a copied table fails if it would
- *    affect child rows that have no backup.
+ *    affect child rows that have no backup. A copy without a key is what archiving a table leaves
+ *    too, so it counts only if the rest of the script refills the table.
  */
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
@@ -41,6 +43,14 @@ const scratchPrefixes = ['__new_', '_alembic_tmp_'];
 
 type Drop = Extract<SchemaChange, { action: 'drop' }>;
 
+/** What the hints of a DROP TABLE say. */
+export interface DropHints {
+  /** See `keepChildRowsHint`. */
+  readonly keepsChildRows: boolean;
+  /** See `refillHint`. */
+  readonly isRefilled: boolean;
+}
+
 interface DropPlan {
   /** The name of the table, if it must be dropped without foreign key actions. */
   readonly rebuilds?: string;
@@ -49,21 +59,18 @@ interface DropPlan {
 
 /**
  * Calls `step` to run a statement that changes the schema, under the rules above.
- * @param keepsChildRows see `keepChildRowsHint`
  * @throws DqliteError
  */
 export function changeSchema(
   connection: CoreConnection,
   change: SchemaChange,
-  keepsChildRows: boolean,
+  hints: DropHints,
   step: () => boolean,
 ): boolean {
   const inTransaction = !connection.autocommit;
   let plan: DropPlan = {};
   if (change.action === 'drop' && connection.holds('PRAGMA foreign_keys')) {
-    plan = onNewestVersion(connection, () =>
-      planDrop(connection, change, inTransaction, keepsChildRows),
-    );
+    plan = onNewestVersion(connection, () => planDrop(connection, change, inTransaction, hints));
   }
   const { check, rebuilds } = plan;
   const more = rebuilds === undefined ? step() : withoutForeignKeys(connection, step);
@@ -81,7 +88,7 @@ function planDrop(
   connection: CoreConnection,
   drop: Drop,
   inTransaction: boolean,
-  keepsChildRows: boolean,
+  { keepsChildRows, isRefilled }: DropHints,
 ): DropPlan {
   const isShadowed =
     connection.hasTemporary && findTable(connection, drop.table, 'temp') !== undefined;
@@ -97,7 +104,9 @@ function planDrop(
   // A program that has turned foreign keys on itself does not assume that they are off.
   const isExplicit = connection.settings.some((one) => pragmaOf(one)?.name === 'foreign_keys');
   const copy = isExplicit ? undefined : findCopy(connection, table, keys);
-  const suspect = isExplicit ? undefined : (copy ?? findConvertedCopy(connection, table, keys));
+  const suspect = isExplicit
+    ? undefined
+    : (copy ?? findDoubtfulCopy(connection, table, keys, isRefilled));
   if (suspect === undefined || expectsCascade(connection, table, suspect))
     return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
   const references = referencesByChild(connection, withoutOwn(keys));
@@ -107,23 +116,17 @@ function planDrop(
     `${table} has the copy ${suspect}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
   );
   if (!inTransaction) throw ambiguous;
-  const { schemaLog } = connection;
   // Some clients wrap each statement in a transaction, which is no better than having none.
-  const isFirstStep = schemaLog.changes.length === 0;
-  const checkFinished = (): void => {
-    if (isFirstStep && findTable(connection, table) === undefined) throw ambiguous;
-  };
-  const mayRestore = !schemaLog.disablesForeignKeys;
-  const cascades = copy === undefined || (mayRestore && hasScratchRows(connection, copy));
-  const checkRows = cascades
-    ? lostRowsCheck(connection, table, keys)
-    : orphanCheck(connection, table, keys, copy);
+  const isFirstStep = connection.schemaLog.changes.length === 0;
+  const unfinished = isFirstStep || isRefilled ? ambiguous : undefined;
+  const mayRestore = !connection.schemaLog.disablesForeignKeys;
+  if (copy === undefined || (mayRestore && hasScratchRows(connection, copy)))
+    return { check: lostRowsCheck(connection, table, keys, unfinished) };
+  const checkOrphans = orphanCheck(connection, table, keys, copy, unfinished);
   const check = (): void => {
-    checkFinished();
-    checkRows();
-    if (!cascades && mayRestore) checkNoRowsAdded(connection, table, references);
+    checkOrphans();
+    if (mayRestore) checkNoRowsAdded(connection, table, references);
   };
-  if (cascades) return { check };
   return { rebuilds: table, check };
 }
 
@@ -204,12 +207,16 @@ function expectsCascade(connection: CoreConnection, table: string, copy: string)
   );
 }
 
-/** Returns the check that the child rows that a DROP TABLE has spared have their parents again. */
+/**
+ * Returns the check that the child rows that a DROP TABLE has spared have their parents again.
+ * @param unfinished the error to throw if nothing has replaced the table
+ */
 function orphanCheck(
   connection: CoreConnection,
   table: string,
   keys: readonly ForeignKey[],
   copy: string,
+  unfinished?: DqliteError,
 ): CommitCheck {
   const before = countOrphans(connection, keys);
   return () => {
@@ -221,17 +228,23 @@ function orphanCheck(
         `${table} was copied without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`,
       );
     }
+    if (unfinished !== undefined) throw unfinished;
     throw foreignKeyError(
       `${table} was copied to ${copy} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
     );
   };
 }
 
-/** Returns the check that a DROP TABLE that has cascaded was not part of a rebuild after all. */
+/**
+ * Returns the check that a DROP TABLE that has cascaded was not part of a rebuild after all.
+ * @param unfinished the error to throw if child rows are lost and nothing has replaced the table.
+ * Without it, that outcome counts as deliberate
+ */
 function lostRowsCheck(
   connection: CoreConnection,
   table: string,
   keys: readonly ForeignKey[],
+  unfinished?: DqliteError,
 ): CommitCheck {
   const { schemaLog } = connection;
   const before = referencesByChild(connection, withoutOwn(keys));
@@ -241,12 +254,13 @@ function lostRowsCheck(
     const replaced = names
       .map((name) => findTable(connection, name))
       .find((name) => name !== undefined && hasRows(connection, name));
-    if (replaced === undefined) return;
+    if (replaced === undefined && unfinished === undefined) return;
     const later = schemaLog.changes.slice(start);
     const remaining = referencesByChild(connection, foreignKeys(connection, table));
     for (const [child, references] of before) {
       const isGone = findTable(connection, child) === undefined;
       if (discards(later, child, isGone) || (remaining.get(child) ?? 0) >= references) continue;
+      if (replaced === undefined) throw unfinished;
       throw foreignKeyError(
         `${replaced} was rebuilt, but DROP TABLE ${table} deleted or changed rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF before BEGIN. To discard them, delete them first`,
       );

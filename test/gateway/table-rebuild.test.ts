@@ -171,6 +171,10 @@ const migrations = {
     'CREATE TABLE users_archive AS SELECT * FROM users; DROP TABLE users',
     0,
   ],
+  'a table that is archived and emptied': [
+    `CREATE TABLE x AS SELECT * FROM users; DROP TABLE users; ${users('users')}; INSERT INTO x SELECT * FROM users`,
+    0,
+  ],
   'a drop beside a table with a similar name': [
     `${copy('_admin_users', "7, 'Cy'")}; DROP TABLE users`,
     0,
@@ -268,11 +272,36 @@ for (const moving of ['none', 'all']) {
     }
   });
 
+  t.test(`so is one that the rest of its script refills from a backup: ${moving}`, async (t) => {
+    const backup = 'CREATE TABLE x AS SELECT * FROM users';
+    for (const script of [
+      `${backup}; DROP TABLE users; ${copy('users', '* FROM x')}`,
+      `${backup}; DROP TABLE IF EXISTS main.[users]; ${users('users')}; INSERT OR IGNORE INTO main."Users" SELECT * FROM x`,
+      `${backup}; DROP TABLE users; CREATE TABLE IF NOT EXISTS users AS SELECT * FROM x`,
+      `${backup}; ${swap('x')}`,
+      `${backup}; BEGIN; DROP TABLE users; ${users('users')}; COMMIT; INSERT INTO users SELECT * FROM x`,
+      converted,
+    ]) {
+      const client = await new Harness({ moving }).open();
+      await client.exec(blog);
+      t.match(await client.exec(script), /^failure 787 .*users has the copy x/, script);
+      await client.exec('ROLLBACK');
+      t.equal(await client.query('SELECT count(*) FROM posts'), '2', script);
+    }
+  });
+
+  t.test(`a transaction may drop a copied table with its children: ${moving}`, async (t) => {
+    const client = await new Harness({ moving }).open();
+    await client.exec(`${blog}; ${copy('x')}`);
+    t.match(await client.exec('BEGIN; DROP TABLE users; DROP TABLE posts; COMMIT'), /^result/);
+  });
+
   t.test(`outside a transaction, other drops work as in SQLite: ${moving}`, async (t) => {
     const harness = new Harness({ moving });
     for (const name of [
       'children that are saved and restored',
       'a drop after archiving',
+      'a table that is archived and emptied',
       'a drop beside a table with a similar name',
       'a drop beside an unrelated table',
       'a drop with the hint',

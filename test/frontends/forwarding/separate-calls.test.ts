@@ -72,6 +72,15 @@ for (const [name, send] of Object.entries(transports)) {
     t.equal(await count(database), 6, 'other clients continue in autocommit mode');
   });
 
+  t.test(`${name}: a script cannot lose child rows by rebuilding through a backup`, async (t) => {
+    const database = `sequence-${name}`;
+    await plain(database, schema);
+    const steps = ['CREATE TABLE old AS SELECT * FROM p', 'DROP TABLE p', parent];
+    const script = sequence(...steps, 'INSERT INTO p SELECT * FROM old');
+    t.match(await send(database, [script]), [/p has the copy old/]);
+    t.equal(await count(database), 3);
+  });
+
   t.test(`${name}: foreign_keys=OFF in a call of its own protects child rows`, async (t) => {
     const database = `pragma-${name}`;
     const call = async (sql) => (await send(database, [sequence(sql)]))[0];

@@ -1,3 +1,5 @@
+import { refillHint } from '../../../base/sql-hints.ts';
+import { dropsTableToRefill } from '../../../base/sql-refill.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import { utf8Of } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
@@ -23,7 +25,8 @@ export async function runScript(
   let committed = 0;
   const run = async (step: number): Promise<void> => {
     const { commits } = session;
-    await session.run(script.sqlOf(step), noParameters, noReader);
+    const hint = dropsTableToRefill(bytes, script.startOf(step)) ? refillHint : '';
+    await session.run(hint + script.sqlOf(step), noParameters, noReader);
     if (session.commits !== commits) committed = step + 1;
   };
   try {
