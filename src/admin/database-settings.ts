@@ -42,6 +42,6 @@ export function askForSettings(
 
 function unsupportedBy(leader: string): Failure {
   return new SettingsUnknown(
-    `the leader ${leader} does not know settings of databases: upgrade it, or let another server lead`,
+    `the leader ${leader} does not support database settings: upgrade it, or transfer leadership to another server`,
   );
 }

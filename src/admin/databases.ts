@@ -291,12 +291,12 @@ function doesNotExist(name: string): UsageError {
 }
 
 function existsAlready(name: string): UsageError {
-  return new DatabaseExists(`there is a database "${name}" already: drop it first`);
+  return new DatabaseExists(`the database "${name}" already exists: drop it first`);
 }
 
 function bothExist(from: string, to: string, cause: Error): Failure {
   return new Failure(
-    `the rename was interrupted (${cause.message}), and no write is lost: ${to} has a whole copy, and ${from} may exist too, with later writes; compare them, and drop one`,
+    `the rename was interrupted (${cause.message}), but no write was lost: ${to} has a complete copy, and ${from} may exist too, with later writes; compare them, and drop one`,
   );
 }
 

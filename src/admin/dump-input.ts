@@ -115,6 +115,6 @@ export class DumpInput {
   }
 
   unexpected(): ClientError {
-    return new ClientError('protocol', `${this.#address} sent something else than a dump`);
+    return new ClientError('protocol', `${this.#address} sent something other than a dump`);
   }
 }

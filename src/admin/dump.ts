@@ -148,7 +148,7 @@ export class DumpConnection {
     }
     if (isCompared && (await this.#input.word()) !== digest.value) {
       throw new Failure(
-        `the pages that have arrived are not those that ${this.address} has sent: check the network, and try again`,
+        `the pages received differ from those that ${this.address} sent: check the network, and try again`,
       );
     }
   }

@@ -98,7 +98,7 @@ async function didLoadCommit(
     .catch(() => undefined);
   if (found !== undefined) return found;
   throw new Failure(
-    `the commit got no answer (${loss.message}): ${database} has either its old content or the whole new one, look which`,
+    `the commit got no response (${loss.message}): ${database} has either its old contents or all of the new ones, so check which`,
   );
 }
 

@@ -74,7 +74,7 @@ export async function findCredentials(
       awsContainerAuthorizationToken: environment.AWS_CONTAINER_AUTHORIZATION_TOKEN ?? '',
       awsContainerAuthorizationTokenFile: environment.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE ?? '',
     });
-    return ask('the service for containers', provider);
+    return ask('the container credentials service', provider);
   }
   const isDisabled = environment.AWS_EC2_METADATA_DISABLED?.toLowerCase() === 'true';
   const found = isDisabled ? undefined : await fromInstanceMetadata()().catch(() => undefined);
@@ -117,6 +117,6 @@ async function ask(source: string, find: () => Promise<AwsCredentials>): Promise
     return await find();
   } catch (error) {
     const why = (error as Error).message.trim().replaceAll(/\s*\n\s*/g, ' ');
-    throw new Failure(`${source} gives no credentials for S3: ${why}`);
+    throw new Failure(`${source} returned no credentials for S3: ${why}`);
   }
 }

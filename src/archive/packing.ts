@@ -163,7 +163,7 @@ export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Prom
   } catch (error) {
     throw new Damage(
       name,
-      error instanceof RangeError ? 'it is cut off' : (error as Error).message,
+      error instanceof RangeError ? 'it is truncated' : (error as Error).message,
     );
   }
 }
@@ -197,7 +197,7 @@ async function uncompress(frame: Buffer): Promise<Buffer> {
   while (word !== 0) {
     const end = at + 4 + blockLength(word);
     const checksum = header.blockChecksums ? frame.readUInt32LE(end) : undefined;
-    if (end > frame.length) throw new Error('it is cut off');
+    if (end > frame.length) throw new Error('it is truncated');
     blocks.push(decoder.block(word, frame.subarray(at + 4, end), checksum));
     at = end + (header.blockChecksums ? 4 : 0);
     word = frame.readUInt32LE(at);

@@ -130,7 +130,7 @@ export class S3Requests {
       if (method === 'GET') {
         const { Body, ETag } = await client.send(new amazon.GetObjectCommand(object));
         const bytes = await Body?.transformToByteArray().catch(() => undefined);
-        if (bytes === undefined) throw new BrokenDownload(`the download of ${key} breaks off`);
+        if (bytes === undefined) throw new BrokenDownload(`the download of ${key} was interrupted`);
         return { tag: ETag, body: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) };
       }
       if (method === 'DELETE') {
@@ -233,7 +233,8 @@ export class S3Requests {
     const { name } = this.#bucket;
     const status = error.$response?.statusCode;
     if (status === undefined) {
-      const why = error.code ?? (error.name === 'TimeoutError' ? 'it does not answer' : undefined);
+      const why =
+        error.code ?? (error.name === 'TimeoutError' ? 'it is not responding' : undefined);
       const hint = /CERT|VERIFY/.test(why ?? '') ? '; AWS_CA_BUNDLE names a file with its CA' : '';
       return new Failure(
         `the bucket ${name} at ${this.#where()} cannot be reached: ${why ?? error.message}${hint}`,
@@ -245,7 +246,7 @@ export class S3Requests {
       return new Failure(`there is no bucket ${name} at ${this.#where()}: create it`);
     }
     const said = reason === '' ? '' : ` ${reason} ${error.message.replace(/^UnknownError$/, '')}`;
-    const message = `the bucket ${name} refuses a request: ${status}${said}`.trim();
+    const message = `the bucket ${name} rejected a request: ${status}${said}`.trim();
     return new Refusal(message, status, reason);
   }
 

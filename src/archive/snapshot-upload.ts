@@ -293,7 +293,7 @@ export class SnapshotUpload {
     const { chain: first, timeline } = this.#plan;
     if (first === undefined || index === this.#gapEnd) return first;
     const chain = await timeline.chainAt(index);
-    if (chain === undefined) throw new MissingObject(`entry ${index} is missing in the archive`);
+    if (chain === undefined) throw new MissingObject(`entry ${index} is missing from the archive`);
     return chain;
   }
 

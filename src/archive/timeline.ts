@@ -517,7 +517,7 @@ export class Timeline {
 
   async #read(name: string): Promise<Buffer> {
     const object = await this.#store.get(name);
-    if (object === undefined) throw new MissingObject(`${name} is missing in the archive`);
+    if (object === undefined) throw new MissingObject(`${name} is missing from the archive`);
     this.onRead?.(object.bytes);
     return unpack(name, object.bytes, this.#key);
   }

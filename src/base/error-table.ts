@@ -166,7 +166,7 @@ const ownErrors = {
   },
   notADatabase: {
     wire: 26,
-    message: 'the file is not an SQLite database with pages of 4096 bytes and texts in UTF-8',
+    message: 'the file is not an SQLite database with 4096-byte pages and UTF-8 text',
     doc: 'A LOAD request sent a file in an unsupported format. `dqlited import` converts other page sizes.',
   },
   contentTooLarge: {
@@ -176,7 +176,7 @@ const ownErrors = {
   },
   pagesDiffer: {
     wire: 11,
-    message: 'the pages that have arrived are not those that were sent',
+    message: 'the pages received differ from those that were sent',
     doc: 'The digest in a LOAD request does not match the pages received. The database is unchanged.',
   },
   databaseExists: {
@@ -231,7 +231,7 @@ const ownErrors = {
   },
   textWithNul: {
     wire: 1,
-    message: 'a text holds a NUL character, where the protocol would cut it',
+    message: 'a string contains a NUL character, at which the protocol would truncate it',
     doc: 'The SQL, a name or a parameter contains a NUL character. Nothing was executed. To store such a string, bind it as a blob and write `CAST(? AS TEXT)`.',
   },
   badDatabaseName: {
@@ -252,7 +252,7 @@ const ownErrors = {
   },
   databaseNameTooLong: {
     wire: 14,
-    message: 'the name of a database has 504 bytes at most',
+    message: 'a database name cannot be longer than 504 bytes',
     doc: 'An OPEN request used a longer name, which C servers would not be able to store.',
   },
   tlsNeeded: {
@@ -282,7 +282,7 @@ const ownErrors = {
   },
   wrongToken: {
     wire: 23,
-    message: 'the token is refused',
+    message: 'the token was rejected',
     doc: 'The token was not signed by a key in --jwt-key-file, has expired, or has a malformed claim. The message says which.',
   },
   tokenEnded: {
@@ -292,7 +292,7 @@ const ownErrors = {
   },
   tooManyLogins: {
     wire: 5,
-    message: 'too many wrong passwords: try again in some seconds',
+    message: 'too many wrong passwords: try again in a few seconds',
     doc: 'Logins are being throttled after repeated wrong passwords. Users who have logged in recently are exempt.',
   },
   mayNotOpen: {
@@ -322,7 +322,7 @@ const ownErrors = {
   },
   mayNotSpeakRaft: {
     wire: 23,
-    message: 'NAME may not speak as a server',
+    message: 'NAME is not authorized to act as a server',
     doc: 'Requests between servers, such as CONNECT, require `server` rights in the access file. The server closes the connection.',
   },
   tooManyConnections: {
@@ -382,13 +382,13 @@ const ownErrors = {
   },
   tooDeep: {
     wire: 1,
-    message: 'the statement goes too deep',
+    message: 'the statement is nested too deeply',
     doc: 'The message says what is nested too deeply. If SQLite detects this only at run time, it may have rolled back the open transaction.',
   },
   returningTooLarge: {
     wire: 18,
     message:
-      'the rows of RETURNING are too large, and nothing was changed: see --max-returning-size',
+      'the result of RETURNING is too large, and nothing was changed: see --max-returning-size',
     doc: 'The server has to buffer the returned rows until the write is committed. Return fewer rows, or raise the limit.',
   },
   statementTooLong: {
@@ -409,7 +409,7 @@ const ownErrors = {
   tooLargeForMembers: {
     wire: 13,
     message:
-      'the transaction changes more than 480 MiB, and a member of the cluster cannot take that: see "large transactions" in docs/operations/running.md',
+      'the transaction changes more than 480 MiB, and a member of the cluster does not support that: see "large transactions" in docs/operations/running.md',
     doc: 'One of the members is a C server or an older dqlited, or has not reported its version yet. None of the transaction was stored.',
   },
   memoryLimit: {
@@ -446,7 +446,7 @@ const ownErrors = {
   },
   stateMachineStopped: {
     wire: 10,
-    message: 'this server serves no databases any more: its log says why',
+    message: 'this server no longer serves databases: its log says why',
     doc: 'The server failed to apply a committed entry, or its databases have diverged from those of the others. It is still the leader, because no other server can take over yet.',
   },
   statementTimeout: {
@@ -457,7 +457,7 @@ const ownErrors = {
   },
   threadsBusy: {
     wire: 5,
-    message: 'too many long statements run at the same time: see --sql-threads',
+    message: 'too many long statements are running: see --sql-threads',
     doc: 'No SQL thread became free within --statement-timeout. Nothing was executed, so you can retry. `dqlited top` shows what is running.',
   },
   interrupted: {

@@ -54,7 +54,7 @@ export function scalarText(node: unknown): string | undefined {
 
 /** Detects stray characters that YAML would silently accept as part of a name or path. */
 function mistakeIn(text: string): string | undefined {
-  if (text.includes('\ufffd')) return 'this is no UTF-8: save the file as UTF-8';
-  if (/^[“”„‘’]/.test(text)) return 'an editor has put in typographic quotes: write " instead';
+  if (text.includes('\ufffd')) return 'this is not valid UTF-8: save the file as UTF-8';
+  if (/^[“”„‘’]/.test(text)) return 'an editor has inserted typographic quotes: write " instead';
   return undefined;
 }

@@ -159,8 +159,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   #exited(code: number): void {
     this.#hasExited = true;
     this.#leader = undefined;
-    const failure =
-      this.#failure ?? new Error(`the thread of the server has ended with code ${code}`);
+    const failure = this.#failure ?? new Error(`the server thread exited with code ${code}`);
     if (this.#entrance === undefined) this.#settle?.(failure);
     else if (!this.#isStopping || this.#failure !== undefined) this.emit('error', failure);
   }

@@ -12,7 +12,8 @@ export function adviceFor(
   waitsBecause: string | undefined,
   mayRun: (member: MemberOverview) => boolean,
 ): string[] {
-  if (waitsBecause !== undefined) return [`this server waits for its cluster: ${waitsBecause}`];
+  if (waitsBecause !== undefined)
+    return [`this server is waiting for its cluster: ${waitsBecause}`];
   const { leader, members, survives } = overview;
   if (members.length === 0) {
     return [
@@ -63,7 +64,7 @@ function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>):
   return [
     next === undefined
       ? 'only witnesses are reachable, and they serve no clients: start another server, or restart a witness without --witness'
-      : `the witness leads until ${next.address} has caught up: clients are waiting, so check again shortly`,
+      : `the witness is the leader until ${next.address} has caught up: clients are waiting, so check again shortly`,
   ];
 }
 
@@ -83,7 +84,7 @@ function adviceForMajority(missing: readonly MemberOverview[], lacking: number):
 function adviceForSilent({ address, isEmpty }: MemberOverview): string {
   return isEmpty
     ? `${address} has lost its data: it rejoins automatically, so check again shortly`
-    : `${address} does not answer: if it is running, check the network; otherwise start it, or start a new server with this address and the same --cluster`;
+    : `${address} is not responding: if it is running, check the network; otherwise start it, or start a new server with this address and the same --cluster`;
 }
 
 function adviceForWorking({ address, answers, cannotReach, problem }: MemberOverview): string[] {

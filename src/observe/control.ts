@@ -109,7 +109,7 @@ function answer(socket: Socket, operations: Operations, logger: Logger): void {
 export class NotRunningError extends Failure {
   constructor(directories: readonly string[]) {
     const paths = directories.map((path) => resolve(path));
-    super(`no server runs on ${paths.join(' or ')}: start one, or name its --data-dir`);
+    super(`no server is running on ${paths.join(' or ')}: start one, or name its --data-dir`);
   }
 }
 
@@ -136,15 +136,15 @@ export function askControl<Q extends Question>(
       end();
       reject(why instanceof Failure ? why : new Failure(why));
     };
-    const busy = `the server on ${directory} did not answer within ${timeoutMs} ms: it is running a long statement, or has hung; see its log`;
+    const busy = `the server on ${directory} did not respond within ${timeoutMs} ms: it is running a long statement, or has hung; see its log`;
     const timer = setTimeout(() => fail(busy), timeoutMs);
     socket.on('error', (error: NodeJS.ErrnoException) => fail(refusalOf(directory, error)));
     socket.on('close', () => {
       fail(
-        `the server on ${directory} did not answer: it is stopping, too busy, or too old for this command; try again`,
+        `the server on ${directory} did not respond: it is stopping, too busy, or too old for this command; try again`,
       );
     });
-    const foreign = `the program that answers on ${join(directory, SOCKET_NAME)} is not dqlited`;
+    const foreign = `the program listening on ${join(directory, SOCKET_NAME)} is not dqlited`;
     answers.on('error', () => fail(foreign));
     answers.on('data', (reply: unknown) => {
       if (typeof reply !== 'object' || reply === null) return fail(foreign);

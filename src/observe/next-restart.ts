@@ -64,7 +64,7 @@ function restartOf(
   const named = next && { id: next.id, address: next.address };
   const obstacle = obstacleOf(overview, next);
   if (next === undefined || obstacle !== undefined) {
-    return { safe: false, next: named, reason: obstacle ?? 'no member answers' };
+    return { safe: false, next: named, reason: obstacle ?? 'no member is responding' };
   }
   const remarks = remarksOn(overview, next);
   const role =
@@ -126,7 +126,7 @@ function obstacleOf(
   if (members.length === 0) return advice[0] ?? 'this server is not in a cluster';
   const silent = members.find(({ answers }) => !answers);
   if (silent !== undefined)
-    return `${silent.address} does not answer: start it first, or check the network if it is running`;
+    return `${silent.address} is not responding: start it first, or check the network if it is running`;
   if (leader === undefined)
     return 'there is no leader: an election takes a few seconds, so check again';
   for (const { address, cannotReach, lag, problem, role, id, version } of members) {

@@ -138,7 +138,7 @@ function quorumConditions(
   next: string,
 ): Condition[] {
   const voters = members.filter(({ role }) => role === 'voter');
-  const answering = `${voters.filter(({ answers }) => answers).length} of ${voters.length} voters answer`;
+  const answering = `${voters.filter(({ answers }) => answers).length} of ${voters.length} voters are reachable`;
   if (leader === undefined) {
     return [condition('no_leader', { cause: `no leader is reachable, and ${answering}`, next })];
   }

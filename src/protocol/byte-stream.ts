@@ -19,7 +19,7 @@ export class ByteStream {
    */
   async take(size: number): Promise<Buffer> {
     const bytes = await this.takeUpTo(size);
-    if (bytes.length < size) throw new WireError('a snapshot ends too early');
+    if (bytes.length < size) throw new WireError('a snapshot is truncated');
     return bytes;
   }
 

@@ -378,7 +378,8 @@ function receive(core: Core, from: Sender, message: PeerMessage): void {
 
 /** Returns the reason to ignore this message, or undefined if it may be processed. */
 function flaw(core: Core, from: Sender, message: PeerMessage): string | undefined {
-  if (core.contradiction !== undefined) return 'this server has another history than its cluster';
+  if (core.contradiction !== undefined)
+    return 'the history of this server differs from that of its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';
   if (!isCredible(core, message.term)) return 'a term that is too far ahead of ours';
   return undefined;

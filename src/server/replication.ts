@@ -78,7 +78,7 @@ export async function createReplication(
     deltaCodec: deltaCodec(fastestCrc(loadNativeAddon().addon)),
     // Only log the error. The server keeps running, because the cluster may still need its vote and
     // its log.
-    onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),
+    onStopped: (reason) => logger.error({ reason }, 'this server no longer serves databases'),
     retryCheckpoint: () => raft.retryCheckpoint(),
     onDeleted: () => raft.wantSnapshot(),
     wallClockMs: () => Date.now(),

@@ -100,7 +100,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   const manager = serviceManager(options.environment, () => isAlive(), logger);
   // Report readiness while waiting. The other servers of a new cluster may start much later, and
   // the service manager must not block on them.
-  const onWaiting = (because: string): void => manager.ready(`waits for its cluster: ${because}`);
+  const onWaiting = (because: string): void => manager.ready(`waiting for its cluster: ${because}`);
   const starting = RestartingDaemon.start({ config, logger, version, fatal, onWaiting }).catch(
     (error) => explainDenial(error, config.dataDir),
   );

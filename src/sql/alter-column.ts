@@ -102,7 +102,7 @@ function tableOf(connection: CoreConnection, { schema, table }: ColumnChange) {
   if (typeof name !== 'string') throw sqlError(`no such table: ${table}`);
   if (foundIn !== 'main' || type !== 'table' || name.toLowerCase().startsWith('sqlite_')) {
     throw sqlError(
-      `ALTER COLUMN changes only ordinary tables of the main database, and ${table} is none`,
+      `ALTER COLUMN changes only ordinary tables of the main database, and ${table} is not one`,
     );
   }
   const create = runOwn(

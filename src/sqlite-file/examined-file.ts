@@ -215,7 +215,7 @@ export class ExaminedFile {
   #refuseUtf16(): void {
     if (![2, 3].includes(this.#header().readUInt32BE(encodingAt))) return;
     throw new UsageError(
-      `${this.#name} has its texts in UTF-16: load it as SQL, with \`sqlite3 ${this.#name} .dump | dqlited sql NAME\``,
+      `${this.#name} is encoded in UTF-16: load it as SQL, with \`sqlite3 ${this.#name} .dump | dqlited sql NAME\``,
     );
   }
 
@@ -251,6 +251,6 @@ export class ExaminedFile {
   }
 
   #truncatedError(): Failure {
-    return new DamagedFile(this.#name, 'the file is cut off');
+    return new DamagedFile(this.#name, 'the file is truncated');
   }
 }

@@ -12,7 +12,7 @@ export async function findDamage(path: string): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     if (error instanceof DamagedFile) return error.finding;
-    if (error instanceof UsageError) return 'the file is no database';
+    if (error instanceof UsageError) return 'the file is not a database';
     throw error;
   }
 }

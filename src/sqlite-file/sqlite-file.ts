@@ -134,7 +134,7 @@ export async function regularFile(name: string): Promise<string> {
     throw new UsageError(`${name} cannot be read: ${(error as Error).message.split(',')[0]}`);
   }
   throw new UsageError(
-    `${name} is no regular file: name an SQLite file, or add --table NAME for CSV or JSON`,
+    `${name} is not a regular file: name an SQLite file, or add --table NAME for CSV or JSON`,
   );
 }
 
@@ -144,7 +144,7 @@ export async function changeDetector(path: string, name: string): Promise<() => 
   return async () => {
     if (isDeepStrictEqual(await stateOf(path), before)) return;
     throw new Failure(
-      `${name} was changed meanwhile: end the programs that write to it, and try again`,
+      `${name} changed while it was being read: end the programs that write to it, and try again`,
     );
   };
 }

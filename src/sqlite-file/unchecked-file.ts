@@ -26,7 +26,7 @@ export async function uncheckedFile(name: string): Promise<LoadedFile> {
   const [first] = await createReadStream(path, { end: pageBytes - 1 }).toArray();
   if (pageCount < 1 || first.readUInt32BE(PAGE_COUNT_OFFSET) !== pageCount) {
     throw new UsageError(
-      `${name} is cut off, or is not an SQLite database with pages of ${pageBytes} bytes`,
+      `${name} is truncated, or is not an SQLite database with pages of ${pageBytes} bytes`,
     );
   }
   async function* pages(): AsyncGenerator<Buffer> {

@@ -85,7 +85,9 @@ export class TestCluster {
       if (leader !== undefined) return leader;
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
-    throw new Error('no server leads: more than half of the servers must run and reach each other');
+    throw new Error(
+      'there is no leader: more than half of the servers must be running and able to reach each other',
+    );
   }
 
   /** Kills a server immediately, like `kill -9`. */

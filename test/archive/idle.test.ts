@@ -170,7 +170,7 @@ t.test('an idle cluster notices an outage, and a vanished archive, after one res
   site.bucket.weather.failures = 100;
   await site.run(maxRestMs + 20_000);
   for (const server of site.servers) {
-    t.match(server.writer.progress.problem, /does not answer/);
+    t.match(server.writer.progress.problem, /is not responding/);
     t.ok(ageOf(site, server) > 15_000);
   }
   site.bucket.weather.failures = 0;

@@ -156,7 +156,7 @@ t.test('a download that breaks off is begun again', async (t) => {
   const store = await openPlace(bucket.place);
   t.strictSame((await store.get('a')).bytes, some);
   breaks = 100;
-  await t.rejects(store.get('a'), /breaks off|cannot be reached/);
+  await t.rejects(store.get('a'), /was interrupted|cannot be reached/);
 });
 
 t.test('a download may be slow as long as it moves, and may not stall', ciOnly, async (t) => {

@@ -58,7 +58,7 @@ t.test('a bucket keeps objects', { skip: versitygw.missing ?? false }, async (t)
   t.strictSame(await namesOf(store, 'many'), many, 'a list has several pages');
 
   server.mood = 'refusing';
-  await t.rejects(store.get('a'), /the bucket bucket refuses a request: 403 AccessDenied/);
+  await t.rejects(store.get('a'), /the bucket bucket rejected a request: 403 AccessDenied/);
   server.mood = 'gone';
   await t.rejects(store.get('a'), /cannot be reached/);
   server.mood = 'full';

@@ -155,7 +155,7 @@ t.test('when the leader changes or followers are slow', async (t) => {
     losesAnswer: true,
     action: () => direct('sql', 'c', "CREATE TABLE t(x); INSERT INTO t VALUES ('other')"),
   });
-  t.match(await proxied('database', 'rename', 'c', 'd'), { code: 1, err: /no write is lost/ });
+  t.match(await proxied('database', 'rename', 'c', 'd'), { code: 1, err: /no write was lost/ });
   t.match(
     [await values('c'), await values('d')],
     [/other/, /first,second,third/],

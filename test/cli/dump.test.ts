@@ -49,7 +49,7 @@ t.test('pages that change on their way leave the old file, with its log', async 
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
   const answer = await builtDqlited(['dump', 'app', file, '-s', proxy.addresses.join()]);
-  t.match(answer, { code: 1, err: /not those that .* has sent/ });
+  t.match(answer, { code: 1, err: /differ from those that .* sent/ });
   t.strictSame(readdirSync(folder).sort(), ['old', 'old-shm', 'old-wal']);
   t.equal(sqlite(file, 'SELECT x FROM t'), 'old\n');
 });
@@ -97,10 +97,16 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
 
 t.test('a name that cannot work is refused at once, with the cause', async (t) => {
   const tooLong = 'n'.repeat(505);
-  t.match(await run(['sql', tooLong, 'CREATE TABLE t(x)']), { code: 1, err: /504 bytes at most/ });
-  t.match(await run(['database', 'rename', 'app', tooLong]), { code: 1, err: /504 bytes at most/ });
+  t.match(await run(['sql', tooLong, 'CREATE TABLE t(x)']), {
+    code: 1,
+    err: /longer than 504 bytes/,
+  });
+  t.match(await run(['database', 'rename', 'app', tooLong]), {
+    code: 1,
+    err: /longer than 504 bytes/,
+  });
   for (const [name, cause] of [
-    [tooLong, /504 bytes at most/],
+    [tooLong, /longer than 504 bytes/],
     ['app%00x', /NUL character/],
   ] as const) {
     const answer = await fetch(`http://${daemon.address}/${name}`, {

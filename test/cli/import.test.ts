@@ -135,8 +135,8 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
   const changed = Buffer.from(good);
   changed.write('x', good.indexOf(value));
   const damaged = {
-    'half of it': [good.subarray(0, 65_536), /cut off/],
-    'without the end of a blob': [good.subarray(0, -100), /cut off/],
+    'half of it': [good.subarray(0, 65_536), /truncated/],
+    'without the end of a blob': [good.subarray(0, -100), /truncated/],
     'with a hole': [Buffer.from(good).fill(0, 20 * 4096, 23 * 4096), /is damaged/],
     'with a row that its index lacks': [changed, /missing from index by_v/],
     'with a wrong schema': [
@@ -162,7 +162,7 @@ t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
   const answer = await dqlited(['import', '-s', proxy.addresses.join(), 'good', make('sent')]);
-  t.match(answer, { code: 1, err: /not those that were sent/ });
+  t.match(answer, { code: 1, err: /differ from those that were sent/ });
   t.equal(await contentOf('good'), contentOfFile(file('good')));
 });
 

@@ -115,7 +115,7 @@ t.test('the executable ends with the exit code of the command', async (t) => {
 
 t.test('a command gives up after one second in which every server refuses it', async (t) => {
   const address = `127.0.0.1:${await freePort()}`;
-  const refused = `no server answers at ${address} (connection refused)`;
+  const refused = `no server is responding at ${address} (connection refused)`;
   let nowMs = 0;
   t.capture(performance, 'now', () => nowMs);
   const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
@@ -156,7 +156,7 @@ t.test('status ends with code 1 when no server runs', async (t) => {
 
   t.match(await dqlited(['status', '--data-dir', none]), {
     code: failed,
-    err: `dqlited: no server runs on ${none}: start one, or name its --data-dir\n`,
+    err: `dqlited: no server is running on ${none}: start one, or name its --data-dir\n`,
   });
 });
 

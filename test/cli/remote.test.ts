@@ -96,7 +96,7 @@ t.test('commands for a running server work through --servers', async (t) => {
       'DQLITED_TLS_DIR=',
     ];
     const { status, stderr } = spawnSync('env', [...variables, program, 'health']);
-    t.match({ status, err: String(stderr) }, { status: 1, err: /no server runs on/ });
+    t.match({ status, err: String(stderr) }, { status: 1, err: /no server is running on/ });
     t.equal((await dqlited(['status', '--data-dir', leader.directory, ...all])).code, 2);
   });
 });

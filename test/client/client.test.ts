@@ -337,7 +337,7 @@ t.test(
 
     const error = await errorAtDeadline(t, ['127.0.0.1:21490', refusing]);
     t.match(error, { code: 'noLeader', retryable: true });
-    t.match(error.message, /127\.0\.0\.1:21490: no answer/);
+    t.match(error.message, /127\.0\.0\.1:21490: no response/);
     t.match(error.message, `${refusing}: connection refused`);
     // A real lookup would keep the process alive until the machine's resolver answers.
     const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
@@ -350,7 +350,7 @@ t.test(
 
 t.test('a call fails at once when the client can use no address', async (t) => {
   const wrong = connect({ servers: ['127.0.0.1:99999'], database: 'app' });
-  t.match(await clientErrorOf(wrong), { code: 'misuse', message: /is no address/ });
+  t.match(await clientErrorOf(wrong), { code: 'misuse', message: /is not an address/ });
   const none = connect({ servers: [], database: 'app' });
   t.match(await clientErrorOf(none), { code: 'misuse', message: /at least one address/ });
 });

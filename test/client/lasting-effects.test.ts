@@ -84,7 +84,7 @@ t.test('in transaction() savepoints are allowed, and COMMIT and ROLLBACK are ref
   t.equal(reason('CREATE TEMP TABLE a (b); PRAGMA foreign_keys = on', true), 'fine');
   t.match(reason('PRAGMA foreign_keys = OFF', true), /use session\(\)/);
   for (const sql of ['COMMIT', 'ROLLBACK; BEGIN', 'SELECT 1; END']) {
-    t.match(reason(sql, true), /inside of transaction\(\): return from its function/, sql);
+    t.match(reason(sql, true), /inside transaction\(\): return from its function/, sql);
   }
   t.end();
 });

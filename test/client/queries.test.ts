@@ -167,7 +167,7 @@ t.test('an error says what to do, and shows the code of the caller', async (t) =
   const missing = async () => void (await database.run('SELECT * FROM missing'));
   t.match((await clientErrorOf(missing())).stack, /at async missing/);
   const value = {} as string;
-  t.match(await clientErrorOf(database.exec('SELECT ?', [value])), { message: /give null, a/ });
+  t.match(await clientErrorOf(database.exec('SELECT ?', [value])), { message: /pass null, a/ });
 });
 
 t.test('errors have the class of their code', async (t) => {
@@ -180,7 +180,10 @@ t.test('errors have the class of their code', async (t) => {
 t.test('a URL that cannot be used says why', async (t) => {
   const messageOf = async (url: string) => (await clientErrorOf(connect(url))).message;
   t.match(await messageOf('http://a:1/app'), /has the form dqlite:/);
-  t.match(await messageOf('dqlite://a:1/app?pool=3'), /"pool=3" in the URL: it can have tls, /);
+  t.match(
+    await messageOf('dqlite://a:1/app?pool=3'),
+    /"pool=3" in the URL: the supported options are tls, /,
+  );
   t.match(await messageOf('dqlite://a:1/app?connections=many'), /connections=many/);
   t.match(await messageOf('dqlite://a:1/app?tls=/nowhere'), /tls must be a directory with ca.crt/);
 });

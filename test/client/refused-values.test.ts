@@ -41,7 +41,7 @@ t.test('wrong parameters and texts are refused with a clear message', async (t) 
     for (const [what, call] of Object.entries(calls)) {
       const { code, message } = await clientErrorOf(call());
       t.equal(code, 'misuse', what);
-      t.match(message, /^a text with a NUL character cannot be sent/, what);
+      t.match(message, /^cannot send a string that contains a NUL character/, what);
     }
     t.same(await database.query('SELECT * FROM t').all(), [], 'nothing was stored');
   });

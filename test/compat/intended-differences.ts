@@ -125,7 +125,7 @@ const sessions: readonly IntendedDifference[] = [
   {
     file: '05-errors',
     case: 'open name of 505 bytes',
-    ours: 'FAILURE 14 "the name of a database has 504 bytes at most"',
+    ours: 'FAILURE 14 "a database name cannot be longer than 504 bytes"',
     why: 'toldLongName',
   },
   { file: '06-framing', case: 'words=0', ours: 'connection closed', why: 'endOfMessage' },

@@ -177,7 +177,7 @@ class Run {
     figures.startMs.push(Math.round(seconds * 1000));
     const isAcknowledged = await running;
     const hasHappened = await statement.hasHappened();
-    const outcome = `${isAcknowledged ? 'acknowledged' : 'no answer'}, ${hasHappened ? 'all' : 'nothing'}`;
+    const outcome = `${isAcknowledged ? 'acknowledged' : 'no response'}, ${hasHappened ? 'all' : 'nothing'}`;
     this.#options.progress(
       `killed after ${(afterMs / 1000).toFixed(1)} s: ${outcome}; the next write after ${seconds.toFixed(1)} s`,
     );

@@ -103,7 +103,7 @@ t.test('others are served while a statement waits for pages from the disk', asyn
       await harness.settle();
     }
     const answer = expected === 'result' ? (await client.next())?.kind : await client.rows();
-    t.ok(answer?.startsWith(expected), answer?.slice(0, 50) ?? 'no answer');
+    t.ok(answer?.startsWith(expected), answer?.slice(0, 50) ?? 'no response');
   }
   const changed = "SELECT group_concat(id) FROM t WHERE id IN (1500, 2000, 2500) AND v LIKE 'new%'";
   t.equal(await client.query(changed), '2000,2500');

@@ -79,7 +79,7 @@ t.test('a refusal says who may not do what, and has a code', async (t) => {
       'failure 8 grafana may only read "shop"',
       'failure 8 grafana may only read "new"',
       'failure 23 shop may not change the cluster',
-      'failure 23 admin may not speak as a server',
+      'failure 23 admin is not authorized to act as a server',
       'failure 23 stranger has no entry in the access file of this server',
     ],
   );
@@ -170,6 +170,6 @@ t.test('a server speaks for a user, with the rights of that user', async (t) => 
   await grafana.expect('database');
   t.equal(await grafana.exec('DELETE FROM t'), 'failure 8 grafana may only read "shop"');
   grafana.send(frame(1, text('shop'), 128));
-  t.equal(show(await grafana.next()), 'failure 23 grafana may not speak as a server');
+  t.equal(show(await grafana.next()), 'failure 23 grafana is not authorized to act as a server');
   t.match(show(await (await session('mallory')).next()), /^failure 23 mallory has no entry/);
 });

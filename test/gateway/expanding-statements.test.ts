@@ -2,7 +2,7 @@
 import t from 'tap';
 import { Harness } from './harness.ts';
 
-const tooDeep = /^failure 1 the statement goes too deep.*expand to millions of terms/;
+const tooDeep = /^failure 1 the statement is nested too deeply.*expand to millions of terms/;
 const levels = (count, level) => Array.from({ length: count }, (_, i) => level(i + 1, i));
 const doubling = (count) =>
   `WITH c0(x) AS (SELECT v FROM t), ${levels(count, (i, below) => `c${i}(x) AS (SELECT x + x FROM c${below})`)}

@@ -2,7 +2,7 @@ import t from 'tap';
 import { frame, type Parameter, request, text, uint64 } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-const nul = 'failure 1 a text holds a NUL character, where the protocol would cut it';
+const nul = 'failure 1 a string contains a NUL character, at which the protocol would truncate it';
 
 async function open(): Promise<Client> {
   const client = await new Harness().open();

@@ -21,7 +21,7 @@ t.test('the trace follows a write from its request to its answer', async (t) => 
     'requests connection 1 request 3: waits for the commit',
     'sql connection 1 request 3: committed as entry 2/1',
     'requests connection 1 request 3: waited 4.000 ms for the commit',
-    'requests connection 1 request 3: answered after 4.000 ms: result lastInsertId=1 rowsAffected=1',
+    'requests connection 1 request 3: responded after 4.000 ms: result lastInsertId=1 rowsAffected=1',
   ]);
 });
 
@@ -59,7 +59,7 @@ t.test('without a lease the trace shows that a read waits for a proof of leaders
     'requests connection 1 request 2: querySql on test.db: SELECT 1 UNION SELECT 2',
     'requests connection 1 request 2: waits for a proof of leadership',
     'requests connection 1 request 2: waited 0.000 ms for a proof of leadership',
-    'requests connection 1 request 2: answered after 0.000 ms: 2 rows',
+    'requests connection 1 request 2: responded after 0.000 ms: 2 rows',
   ]);
 });
 
@@ -114,14 +114,14 @@ t.test('the trace shows failures, and the end of a connection', async (t) => {
     harness.traced.map((line) => line.replace(/^requests connection 1( request )?/, '')),
     [
       '1: leader',
-      '1: answered after 0.000 ms: server id=1 address=127.0.0.1:9001',
+      '1: responded after 0.000 ms: server id=1 address=127.0.0.1:9001',
       '2: open filename=a',
-      '2: answered after 0.000 ms: database described=0',
+      '2: responded after 0.000 ms: database described=0',
       '3: prepare on a: SELECT ?',
-      '3: answered after 0.000 ms: statement 0 parameterCount=1',
+      '3: responded after 0.000 ms: statement 0 parameterCount=1',
       '4: exec statement=7',
-      '4: answered after 0.000 ms: failure code=12 message=no statement with the given id',
-      '5: answered after 0.000 ms: failure code=1005 message=unrecognized request type',
+      '4: responded after 0.000 ms: failure code=12 message=no statement with the given id',
+      '5: responded after 0.000 ms: failure code=1005 message=unrecognized request type',
       ': sent a malformed message: need 8 bytes, have 0',
       ': ended',
     ],

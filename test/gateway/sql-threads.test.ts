@@ -135,7 +135,7 @@ function tests(t: Test, otherEngine: boolean): void {
       await harness.advance(990);
       t.equal(late.messages.length, 0);
       await harness.advance(20);
-      const busy = 'failure 5 too many long statements run at the same time: see --sql-threads';
+      const busy = 'failure 5 too many long statements are running: see --sql-threads';
       t.equal(await late.rows(), busy);
     },
   );

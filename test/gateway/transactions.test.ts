@@ -382,7 +382,7 @@ t.test('a server that cannot apply its log answers SQL with an error', async (t)
   const { all, harness } = await clients(1);
   harness.consensus.commitForeign(Buffer.alloc(8, 0xff));
   t.equal(harness.stopped.length, 1);
-  t.match(await all[0].exec('SELECT 1'), /^failure 10 this server serves no databases any more/);
+  t.match(await all[0].exec('SELECT 1'), /^failure 10 this server no longer serves databases/);
 });
 
 t.test('a text that was executed in part fails with 10506, not with "not leader"', async (t) => {

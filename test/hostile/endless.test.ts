@@ -70,7 +70,7 @@ t.test(
     await hostile.exec(`CREATE VIEW a(x) AS SELECT v${sum} FROM t;
     CREATE VIEW b(x) AS SELECT x${sum} FROM a; CREATE VIEW c(x) AS SELECT x${sum} FROM b`);
     t.same(await hostile.query('SELECT x FROM b'), [[1800n]]);
-    await t.rejects(hostile.query('SELECT x FROM c'), { message: /goes too deep/ });
+    await t.rejects(hostile.query('SELECT x FROM c'), { message: /nested too deeply/ });
     const search = "instr(printf('%.9000000c', 'a'), printf('%.4000000c', 'a') || 'b')";
     hostile.wire.send(request.querySql(`SELECT ${search}`));
     for (let i = 0; i < ROUNDS; i++) t.same(await other.query('SELECT * FROM kept'), [[7n]]);

@@ -210,7 +210,7 @@ const names: readonly HostileInput[] = [
   {
     name: 'OPEN of 505 bytes',
     send: afterHandshake(request.open('x'.repeat(505))),
-    answer: 'FAILURE 14 "the name of a database has 504 bytes at most"',
+    answer: 'FAILURE 14 "a database name cannot be longer than 504 bytes"',
   },
   {
     name: 'a second OPEN',

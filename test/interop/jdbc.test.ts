@@ -39,6 +39,6 @@ t.test(
     const { stdout } = await promisify(execFile)(java.command, args);
     const [served, refusal] = stdout.split('refused: ');
     t.equal(served, seen.repeat(3));
-    t.match(refusal, /token.*no JWT|Authentication required/);
+    t.match(refusal, /token.*not a JWT|Authentication required/);
   },
 );

@@ -17,7 +17,10 @@ t.test(
     t.match(await run('set', 'app', 'transactions', 'concurrent'), { code: 0 });
     await cluster.lead(c);
     await cluster.remove(first);
-    t.match(await run('set', 'app', 'changes', 'off'), { code: 1, err: /does not know settings/ });
+    t.match(await run('set', 'app', 'changes', 'off'), {
+      code: 1,
+      err: /does not support database settings/,
+    });
     const database = await connect({ servers: [c.address], database: 'app' });
     const insert = (tx) => tx.exec('INSERT INTO t VALUES (0)');
     t.match(await database.transaction(insert, { mode: 'concurrent' }), { rowsAffected: 1 });

@@ -66,7 +66,7 @@ t.test(
     const { cluster, live, set, subscribe } = await followed(t, 22760);
     await cluster.lead(await cluster.add('C'));
     await set(2);
-    const cause = /"code":"SQLITE_ERROR".*the leader is a server of C dqlite/;
+    const cause = /"code":"SQLITE_ERROR".*the leader runs C dqlite/;
     await live.ending();
     t.match(live.lines.at(-1), cause);
     const refused = await subscribe();

@@ -112,16 +112,16 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
         const overview = await askControl(directory, 'overview', 10_000).catch(() => undefined);
         advice = overview?.advice ?? [];
         return advice.includes(
-          `this server waits for its cluster: server ID already in use: ${because}`,
+          `this server is waiting for its cluster: server ID already in use: ${because}`,
         );
       },
       () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
     );
   };
   await untilItWaits(
-    `a process at ${servers.addresses[2]} listens, but does not answer: end it first`,
+    `a process at ${servers.addresses[2]} is listening but not responding: stop it first`,
   );
   process.kill(original, 'SIGCONT');
-  await untilItWaits(`it answers at ${servers.addresses[2]}`);
+  await untilItWaits(`it is responding at ${servers.addresses[2]}`);
   t.strictSame((await untilThreeVoters(servers)).members, before.members);
 });

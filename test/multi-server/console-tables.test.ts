@@ -388,7 +388,7 @@ t.test(
       await click('New database');
       await field('Name').fill('shop');
       await click('Create');
-      await page.getByText('there is a database "shop" already').waitFor();
+      await page.getByText('the database "shop" already exists').waitFor();
       await field('Name').fill('empty');
       await finish('Create');
       await page.getByText('This database has no tables').waitFor();
@@ -471,7 +471,7 @@ t.test(
         await goTo('');
         await first.process.kill();
         await conditions.getByText('warning · no_spare_voter').waitFor();
-        await conditions.getByText(`Next step: ${first.address} does not answer`).waitFor();
+        await conditions.getByText(`Next step: ${first.address} is not responding`).waitFor();
         await goTo('databases', 'shop', 'orders');
         await page.getByText('Live', { exact: true }).waitFor();
         await second.process.kill();

@@ -38,5 +38,5 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
     () => !node.process.running,
     () => 'the process has ended',
   );
-  t.match(node.process.log(), /the main thread has not answered for \d+ ms/);
+  t.match(node.process.log(), /the main thread has not responded for \d+ ms/);
 });

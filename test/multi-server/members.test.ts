@@ -108,7 +108,7 @@ t.test('a voter that does not follow is reported as a problem', async (t) => {
   );
   t.match(
     listed.filter(({ follows }) => !follows),
-    [{ id: silent.id, problem: /^it does not answer/, role: 'voter' }],
+    [{ id: silent.id, problem: /^it is not responding/, role: 'voter' }],
   );
   const sentence = `server ${silent.id} at ${silent.address} has acknowledged nothing for`;
   t.match((await dqlited(['cluster', 'list', ...servers])).out, sentence);

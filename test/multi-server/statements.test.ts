@@ -153,9 +153,9 @@ t.test('statement statistics on three servers', async (t) => {
   await t.test('a member that does not answer is named', async (t) => {
     await other.process.kill();
     const shown = await dqlited(['statements', ...remote]);
-    t.match(shown, { code: 0, out: 'SELECT note', err: `${other.address} did not answer` });
+    t.match(shown, { code: 0, out: 'SELECT note', err: `${other.address} did not respond` });
     const reset = await dqlited(['statements', '--reset', ...remote]);
-    t.match(reset, { code: 1, err: `${other.address} did not answer` });
+    t.match(reset, { code: 1, err: `${other.address} did not respond` });
     t.match(await report(), { count: 0, unanswered: [{ address: other.address }] });
   });
 });

@@ -60,7 +60,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
       .map(contentOf)
       .find((line) => part.test(line)) ?? '';
   await until(
-    () => lineOf(/answered after .* lastInsertId=1 rowsAffected=1$/) !== '',
+    () => lineOf(/responded after .* lastInsertId=1 rowsAffected=1$/) !== '',
     () => 'the trace of the INSERT has arrived',
   );
   const [, request = ''] =
@@ -87,7 +87,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
       new RegExp(`^sql ${request}: committed as entry ${place}$`),
       new RegExp(`^requests ${request}: waited [\\d.]+ ms for the commit$`),
       new RegExp(
-        `^requests ${request}: answered after [\\d.]+ ms: result lastInsertId=1 rowsAffected=1$`,
+        `^requests ${request}: responded after [\\d.]+ ms: result lastInsertId=1 rowsAffected=1$`,
       ),
     ]);
     t.strictSame(chain, [...chain].sort(), 'the two threads use the same time');

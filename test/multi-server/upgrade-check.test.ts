@@ -35,7 +35,7 @@ t.test('upgrade-check says whether the next server can be restarted', async (t) 
   await second.process.stop();
   const without = await check(first);
   t.equal(without.code, 1);
-  t.match(without.err, `not safe now: ${second.address} does not answer`);
+  t.match(without.err, `not safe now: ${second.address} is not responding`);
 
   await cluster.start(second);
   await untilSafe();

@@ -103,7 +103,7 @@ const cases: readonly {
     safe: false,
     next: 2,
     reason:
-      /^10\.0\.0\.5:9001 does not answer: start it first, or check the network if it is running$/,
+      /^10\.0\.0\.5:9001 is not responding: start it first, or check the network if it is running$/,
   },
   {
     name: 'without a leader nothing is restarted',

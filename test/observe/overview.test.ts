@@ -61,14 +61,14 @@ const cases: readonly {
     name: 'nothing is written while a witness leads',
     reports: [report(1, { isWitness: true }), report(2), report(3)],
     survives: undefined,
-    advice: [/^the witness leads until 10\.0\.0\.2:9001 has caught up/],
+    advice: [/^the witness is the leader until 10\.0\.0\.2:9001 has caught up/],
   },
   {
     name: 'a voter that does not answer is to be started or replaced',
     reports: [report(1), report(2)],
     survives: 0,
     advice: [
-      /^10\.0\.0\.3:9001 does not answer: if it is running, check the network; otherwise start it/,
+      /^10\.0\.0\.3:9001 is not responding: if it is running, check the network; otherwise start it/,
     ],
   },
   {
@@ -112,7 +112,7 @@ const cases: readonly {
     survives: undefined,
     advice: [
       /^this server knows of no leader: .* check the network to 10\.0\.0\.1:9001$/,
-      /^10\.0\.0\.1:9001 does not answer/,
+      /^10\.0\.0\.1:9001 is not responding/,
     ],
   },
   {

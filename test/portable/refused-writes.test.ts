@@ -32,6 +32,6 @@ for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
 
     const check = [`LD_PRELOAD=${preload}`, program, 'check', 'disk', folder, '--seconds', '1'];
     const report = execFileSync(...outside('env', check), { encoding: 'utf8' });
-    t.match(report, /thread.*the kernel answers E/);
+    t.match(report, /thread.*the kernel returned E/);
   });
 }

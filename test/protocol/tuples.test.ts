@@ -182,7 +182,7 @@ t.test('with too many or too few parameters, none is bound', (t) => {
 });
 
 t.test('a text with a NUL character is refused, at any position of the character', (t) => {
-  const refusal = 'a text holds a NUL character, where the protocol would cut it';
+  const refusal = 'a string contains a NUL character, at which the protocol would truncate it';
   const one = (...words: string[]) => bound(read(`0103000000000000${words.join('')}`)).at(-1);
   t.equal(one('6100000000000000'), '1 text a');
   t.equal(one('6162636465666700'), '1 text abcdefg');

@@ -204,7 +204,9 @@ t.test('when the port is in use, the error says what to do', async (t) => {
   const daemon = await daemonFor(t);
   const directory = await temporaryDirectory(t);
 
-  const message = new RegExp(`cannot listen on ${daemon.address}: another process listens there`);
+  const message = new RegExp(
+    `cannot listen on ${daemon.address}: another process is listening there`,
+  );
   await t.rejects(startDaemon({ directory, port: daemon.port }), { message });
 });
 

@@ -123,7 +123,7 @@ t.test('files give the same result however they were saved', async (t) => {
     t.strictSame(fromFile(bytes), expected, form);
   }
   t.equal(fromFile(Buffer.from('# für\nvoters: 5\n', 'latin1')).voters, 5);
-  t.throws(() => fromFile(Buffer.from(clean, 'latin1')), /line 3: this is no UTF-8/);
+  t.throws(() => fromFile(Buffer.from(clean, 'latin1')), /line 3: this is not valid UTF-8/);
   t.throws(() => fromFile(`${clean}\tto: archive\n`), /line 6: .*Tabs are not allowed/);
   t.equal(markedEncoding(Buffer.from('ab')), undefined);
   t.throws(() => fromFile('data-dir: “data”'), /line 1: .*typographic quotes/);

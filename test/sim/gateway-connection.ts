@@ -65,7 +65,7 @@ export class GatewayConnection {
     this.#waiting = undefined;
     if (response !== undefined) return response;
     this.hangUp();
-    throw new NoAnswer('no answer');
+    throw new NoAnswer('no response');
   }
 
   /** Closes the connection from the client's side. */

@@ -56,7 +56,7 @@ export class Operators {
    */
   get unanswered(): string | undefined {
     for (const { host, run, what } of this.#unanswered) {
-      if (host.run === run) return `${host.id} does not answer: ${what}`;
+      if (host.run === run) return `${host.id} is not responding: ${what}`;
     }
     return undefined;
   }

@@ -63,7 +63,7 @@ for (const name of engineNames) {
     const stays = (sql) => connection.prepareBriefly(Buffer.from(sql)) !== undefined;
     for (const sql of [nested(3, 900), nested(300, 10)]) {
       t.notOk(stays(sql));
-      t.throws(() => connection.prepare(Buffer.from(sql)), /goes too deep/);
+      t.throws(() => connection.prepare(Buffer.from(sql)), /nested too deeply/);
     }
     t.notOk(stays(joined(7, () => 'NATURAL JOIN sqlite_schema')));
     t.notOk(stays(joined(60, () => `JOIN sqlite_schema USING (${many(20, () => 'name')})`)));

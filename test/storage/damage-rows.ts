@@ -282,7 +282,7 @@ export const rows: readonly Row[] = [
       disk.damage(`${directory}/metadata1`, () => encodedVote(3).subarray(0, 31));
     },
     outcome: {
-      refused: { path: `${directory}/metadata1`, what: /cut off beside version 2/ },
+      refused: { path: `${directory}/metadata1`, what: /truncated, next to version 2/ },
     },
   },
   {

@@ -134,7 +134,7 @@ async function fullAt(operation: number): Promise<{ problem?: string; noticed: b
   if (store.space.lacking) return { problem: 'still lacks space', noticed };
   const logged = lines.join('; ');
   const expected =
-    'no space left on the device: this server takes no writes; there is space on the device again: this server takes writes';
+    'no space left on the device: this server is rejecting writes; there is space on the device again: this server is accepting writes';
   if (noticed && logged !== expected) return { problem: `logged: ${logged}`, noticed };
   await store.close();
   const again = await storeOn(disk.remains(seededRandom(1)), directory, options).load();

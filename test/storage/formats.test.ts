@@ -302,7 +302,7 @@ t.test('snapshot data', async (t) => {
     t.ok((await collect(reader.chunks())).equals(plain));
     await reader.close();
     await writeFile(path, bytes);
-    await t.rejects(SnapshotReader.open(disk, path), /these bytes begin no snapshot/);
+    await t.rejects(SnapshotReader.open(disk, path), /these bytes are not the start of a snapshot/);
   });
 
   t.test('is checked: a changed or missing byte is noticed', async (t) => {

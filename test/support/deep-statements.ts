@@ -8,7 +8,7 @@ export interface DeepStatement {
   readonly failure: RegExp;
 }
 
-const exhausting = /^the statement goes too deep: views, triggers, foreign keys, subqueries/;
+const exhausting = /^the statement is nested too deeply: views, triggers, foreign keys, subqueries/;
 
 /** One statement for each kind of recursion that SQLite's own limits do not bound. */
 export const deepStatements: readonly DeepStatement[] = [
@@ -63,25 +63,26 @@ export const deepStatements: readonly DeepStatement[] = [
       (_, i) => `, c${i + 1}(a) AS (SELECT a FROM c${i})`,
     ).join('')} SELECT * FROM c3000`,
     // sqlite-wasm enforces its own limit on views, but wa-sqlite is built without it.
-    failure: /^(the statement goes too deep: views|VIEWs and\/or subqueries nested too deep)/,
+    failure:
+      /^(the statement is nested too deeply: views|VIEWs and\/or subqueries nested too deep)/,
   },
   {
     name: '13 000 collations of one value',
     setUp: '',
     sql: `SELECT 'a' ${'COLLATE binary '.repeat(13_000)}`,
-    failure: /^the statement goes too deep: more than 2000 times COLLATE or BETWEEN/,
+    failure: /^the statement is nested too deeply: more than 2000 times COLLATE or BETWEEN/,
   },
   {
     name: '4000 nested uses of BETWEEN',
     setUp: '',
     sql: `SELECT ${'1 BETWEEN '.repeat(4000)} 1 ${'AND 1 '.repeat(4000)}`,
-    failure: /^the statement goes too deep: more than 2000 times COLLATE or BETWEEN/,
+    failure: /^the statement is nested too deeply: more than 2000 times COLLATE or BETWEEN/,
   },
   {
     name: '1001 nested parentheses',
     setUp: '',
     sql: `SELECT ${'('.repeat(1001)} 1 ${')'.repeat(1001)}`,
-    failure: /^the statement goes too deep: more than 1000 nested parentheses/,
+    failure: /^the statement is nested too deeply: more than 1000 nested parentheses/,
   },
 ];
 

@@ -28,7 +28,7 @@ export function batchOf(
     const [first = '', second] = statementsOf(sql);
     const text = first.endsWith(';') ? first.slice(0, -1) : first;
     if (second !== undefined)
-      throw new ClientError('misuse', 'write each statement of a batch by itself');
+      throw new ClientError('misuse', 'pass each statement of a batch separately');
     effects.push(...effectsOfText(text));
     const count = parameterNamesIn(text).length;
     if (count !== values.length) {

@@ -46,7 +46,7 @@ export class ConnectionPool {
   /** Closes all connections to an unresponsive server. */
   closeAllTo(address: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {
-      if (connection.address === address) connection.giveUp('it does not answer');
+      if (connection.address === address) connection.giveUp('it is not responding');
     }
   }
 
@@ -54,7 +54,7 @@ export class ConnectionPool {
   closeOthers(leader: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {
       if (connection.address !== leader)
-        connection.giveUp('it does not answer, and another server leads');
+        connection.giveUp('it is not responding, and another server is the leader');
     }
   }
 

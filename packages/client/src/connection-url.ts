@@ -28,7 +28,7 @@ const readers: {
 export function toOptions(url: string, options: Partial<ConnectOptions>): ConnectOptions {
   // The built-in `URL` class cannot parse a list of hosts.
   const match = /^dqlite:\/\/(?:([^@/?]*)@)?([^/?]+)\/([^/?]+)(?:\?(.*))?$/.exec(url);
-  if (match === null) throw new ClientError('misuse', `a URL of a database has the form ${FORM}`);
+  if (match === null) throw new ClientError('misuse', `a database URL has the form ${FORM}`);
   const [, login, hosts = '', database = '', query = ''] = match;
   const given: Record<string, unknown> = {};
   for (const [name, text] of new URLSearchParams(query)) {
@@ -37,7 +37,10 @@ export function toOptions(url: string, options: Partial<ConnectOptions>): Connec
       : undefined;
     if (value === undefined) {
       const names = Object.keys(readers).join(', ');
-      throw new ClientError('misuse', `"${name}=${text}" in the URL: it can have ${names}`);
+      throw new ClientError(
+        'misuse',
+        `"${name}=${text}" in the URL: the supported options are ${names}`,
+      );
     }
     given[name] = value;
   }

@@ -177,7 +177,7 @@ export class Connection {
       Error.captureStackTrace(error, this.expect);
       throw error;
     }
-    throw this.#unexpected(`an answer of kind ${response.kind} instead of ${kind}`);
+    throw this.#unexpected(`received a response of type ${response.kind} instead of ${kind}`);
   }
 
   /** Closes the connection as if the network had failed. */
@@ -229,7 +229,7 @@ export class Connection {
       const frame = this.#framer.next();
       if (frame === undefined) return undefined;
       const response = decodeResponse(frame);
-      if (response === undefined) throw new WireError(`unknown answer type ${frame.type}`);
+      if (response === undefined) throw new WireError(`unknown response type ${frame.type}`);
       this.#unanswered--;
       if (this.#isEarlyRefusal(response)) this.#closedByServer();
       return response;

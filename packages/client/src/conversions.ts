@@ -26,7 +26,7 @@ export function toWire(parameter: Parameter): Value {
   if (parameter instanceof ArrayBuffer) return { type: 'blob', value: new Uint8Array(parameter) };
   throw new ClientError(
     'misuse',
-    `a value of type ${typeof parameter} cannot be a parameter: give null, a boolean, a number, a bigint, a string, a Date or a Uint8Array`,
+    `a value of type ${typeof parameter} cannot be a parameter: pass null, a boolean, a number, a bigint, a string, a Date or a Uint8Array`,
   );
 }
 
@@ -80,13 +80,13 @@ export function refuseNul(text: string | Uint8Array): void {
   if (isWhole) return;
   throw new ClientError(
     'misuse',
-    'a text with a NUL character cannot be sent: send it as a Buffer, and write CAST(? AS TEXT) to store a text',
+    'cannot send a string that contains a NUL character: send it as a Buffer, and write CAST(? AS TEXT) to store it as text',
   );
 }
 
 function integer(value: bigint): Value {
   if (BigInt.asIntN(64, value) === value) return { type: 'integer', value };
-  throw new ClientError('misuse', `${value} does not fit into 64 bits`);
+  throw new ClientError('misuse', `${value} does not fit in 64 bits`);
 }
 
 function isSafe(value: bigint): boolean {

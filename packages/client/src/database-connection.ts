@@ -270,7 +270,7 @@ export class DatabaseConnection {
 
   #send(request: Request): void {
     if (this.#busy && !this.#isShared) {
-      const advice = 'await it, or read its rows to their end';
+      const advice = 'await it, or read all of its rows';
       throw new ClientError('misuse', `the previous statement is still running: ${advice}`);
     }
     try {

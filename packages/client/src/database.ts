@@ -47,7 +47,7 @@ const DEFAULT_CONNECTIONS = 4;
 const SQLITE_FULL = 13;
 const SQLITE_RANGE = 25;
 const OPEN_BY_HAND =
-  'a transaction that BEGIN has begun is open: end it with COMMIT or ROLLBACK first';
+  'a transaction started with BEGIN is still open: end it with COMMIT or ROLLBACK first';
 
 /**
  * Connects to the leader of a cluster and opens a database.

@@ -37,7 +37,7 @@ export function refuseInTransaction(statements: readonly Effects[]): void {
       throw needsSession('PRAGMA foreign_keys');
     }
     if (control?.action !== 'commit' && control?.action !== 'rollback') continue;
-    const message = `${wordOf(control.action)} inside of transaction(): return from its function to commit, throw an error to roll back`;
+    const message = `${wordOf(control.action)} inside transaction(): return from its function to commit, throw an error to roll back`;
     throw new ClientError('misuse', message);
   }
 }

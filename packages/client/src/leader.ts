@@ -91,7 +91,7 @@ export const REFUSED_FOR_MS = 1000;
  */
 export class NoServerError extends NoLeaderError {
   constructor(refusals: readonly string[]) {
-    super('noLeader', `no server answers at ${refusals.join(', ')}`);
+    super('noLeader', `no server is responding at ${refusals.join(', ')}`);
   }
 }
 
@@ -152,7 +152,7 @@ async function askAll(
   const attempt = AbortSignal.timeout(ATTEMPT_TIMEOUT_MS);
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
-  for (const address of addresses) answers.set(address, 'no answer');
+  for (const address of addresses) answers.set(address, 'no response');
   const attempts = addresses.map((address) => askOne(servers, address, answers, ended));
   let again: NodeJS.Timeout | undefined;
   const failed = (): void => {
@@ -199,7 +199,7 @@ async function askOne(
     while (named !== address) {
       answers.set(address, named === '' ? 'knows no leader' : `names ${named}`);
       if (named === '' || redirects === MAX_REDIRECTS) {
-        throw new ClientError('noLeader', `${address} leads to no leader`);
+        throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
       const next = named;
       const outcome = await followUnlessReplaced(connection, next, signal, (ended) =>

@@ -100,7 +100,7 @@ export class Outcomes {
       const [value] = rows[0] ?? [];
       if (value?.type === 'integer') return value.value === 1n;
     }
-    throw new ClientError('protocol', 'the table dqlited_outcomes was changed by somebody else');
+    throw new ClientError('protocol', 'the table dqlited_outcomes was modified by another program');
   }
 }
 

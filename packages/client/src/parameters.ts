@@ -28,8 +28,7 @@ function valuesFor(sql: string, parameters: Parameters): Value[] {
   return parameterNamesIn(sql).map((name) => {
     const key = name?.slice(1) ?? '';
     if (name !== undefined && Object.hasOwn(parameters, key)) return toWire(parameters[key]);
-    const what =
-      name === undefined ? 'parameters without a name: give an array' : `no value for ${name}`;
+    const what = name === undefined ? 'unnamed parameters: pass an array' : `no value for ${name}`;
     throw new ClientError('misuse', `the statement has ${what}`);
   });
 }

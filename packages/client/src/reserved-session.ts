@@ -75,7 +75,7 @@ export class ReservedSession extends Queries {
    * then run later statements without the session's transaction and settings.
    */
   #failed(error: unknown): void {
-    if (isLeaderGone(error)) this.#connection.giveUp('the session has ended with its leader');
+    if (isLeaderGone(error)) this.#connection.giveUp('the session ended when its leader was lost');
   }
 
   get #open(): DatabaseConnection {

@@ -122,6 +122,6 @@ class SeparateLoan implements Loan {
 }
 
 function ofAnotherCall(counter: Counter): ClientError {
-  const message = `${counter.toLowerCase()}() would not tell of your last write, which had another connection: use the result of exec(), or transaction()`;
+  const message = `${counter.toLowerCase()}() would not reflect your last write, which used another connection: use the result of exec(), or transaction()`;
   return new ClientError('misuse', message);
 }

@@ -129,7 +129,7 @@ export async function openSocket(
 function startDialling(address: string, dial: Dial, received: Receive | undefined): Socket {
   const endpoint = parseAddress(address);
   if (endpoint === undefined) {
-    throw new ClientError('misuse', `"${address}" is no address: write HOST:PORT or @NAME`);
+    throw new ClientError('misuse', `"${address}" is not an address: write HOST:PORT or @NAME`);
   }
   try {
     const options = { noDelay: true, keepAlive: true };

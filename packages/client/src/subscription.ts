@@ -92,7 +92,7 @@ export async function* linesOf(
       }
       if (performance.now() - failsSince > timeoutMs) throw noServer(failures);
     }
-    if (failures.size === 0) throw new ClientError('misuse', 'there is no address of a server');
+    if (failures.size === 0) throw new ClientError('misuse', 'no server address was given');
     await pause(PAUSE_MS, signal);
   }
 }
@@ -203,7 +203,10 @@ function errorIn(line: string, address: string): ClientError {
   const json = JSON.parse(line);
   const { code, message } = (json.error ?? json) as { code: string; message: string };
   if (message.startsWith('there is nothing at ')) {
-    return new ClientError('protocol', `${address} is of a release without subscriptions`);
+    return new ClientError(
+      'protocol',
+      `${address} runs a release that does not support subscriptions`,
+    );
   }
   if (transientCodes.includes(code)) return new ClientError('notLeader', `${address}: ${message}`);
   const baseCodes = Array.from({ length: 26 }, (_, i) => i + 1);
@@ -216,5 +219,5 @@ function noServer(failures: ReadonlyMap<string, ClientError>): ClientError {
     const refusal = refusalOf(error);
     return refusal === undefined ? error.message : `${address}: ${refusal}`;
   });
-  return new ClientError('noLeader', `no server serves the subscription (${reasons.join('; ')})`);
+  return new ClientError('noLeader', `no server accepted the subscription (${reasons.join('; ')})`);
 }

@@ -3,13 +3,12 @@ const HANDSHAKE_FAILURE = 'ALERT_HANDSHAKE_FAILURE';
 
 /** Readable explanations of OpenSSL and Node.js error codes. */
 const meanings: { readonly [code: string]: string } = {
-  ALERT_CERTIFICATE_REQUIRED: 'the server needs a certificate of the client',
-  ALERT_UNKNOWN_CA:
-    'the server does not trust the CA that has signed the certificate of the client',
-  ALERT_CERTIFICATE_EXPIRED: 'the certificate of the client has expired',
-  CERT_HAS_EXPIRED: 'the certificate of the server has expired',
-  INVALID_PURPOSE: 'the certificate of the server is one for clients',
-  CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: compare the clocks',
+  ALERT_CERTIFICATE_REQUIRED: 'the server requires a client certificate',
+  ALERT_UNKNOWN_CA: 'the server does not trust the CA that signed the client certificate',
+  ALERT_CERTIFICATE_EXPIRED: 'the client certificate has expired',
+  CERT_HAS_EXPIRED: 'the server certificate has expired',
+  INVALID_PURPOSE: 'the server presented a client certificate',
+  CERT_NOT_YET_VALID: 'the server certificate is not valid yet: compare the clocks',
 };
 
 /** Returns true if the handshake failed because the server does not speak TLS. */
@@ -35,7 +34,7 @@ export function tlsProblemOf(error: NodeJS.ErrnoException): string | undefined {
   const code = codeOf(error);
   if (refusesTls(error)) return 'the server does not speak TLS';
   if (foreignAuthority.includes(code)) {
-    return 'the certificate of the server is signed by a CA that this client does not trust';
+    return 'the server certificate is signed by a CA that this client does not trust';
   }
   // `reason` is the short form of OpenSSL's error message.
   const { reason } = error as { reason?: string };

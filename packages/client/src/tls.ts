@@ -48,7 +48,7 @@ export function dialWithTls(
       checkServerIdentity: (_, certificate) => {
         const problems = names.map((name) => tls.checkServerIdentity(name, certificate));
         if (problems.includes(undefined)) return undefined;
-        const message = `the certificate of the server is not for ${names.join(' or ')}`;
+        const message = `the server certificate is not valid for ${names.join(' or ')}`;
         return Object.assign(new Error(message), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
       },
     });

@@ -64,7 +64,7 @@ async function replaceCheckpoint(directory: string): Promise<{ covered: Index; e
     const unreadable = later.find(isPart);
     if (unreadable !== undefined) {
       throw new UsageError(
-        `C dqlite cannot read entry ${unreadable.index} of the log, which has a part of a large transaction: add C servers as new members instead`,
+        `C dqlite cannot read entry ${unreadable.index} of the log, which holds part of a large transaction: add C servers as new members instead`,
       );
     }
     const data = meta && (await store.openSnapshot(meta));

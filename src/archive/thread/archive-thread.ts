@@ -71,7 +71,7 @@ export class ArchiveThread {
       damage: (what) => logger.warn({ to: data.place.to, what }, 'the archive is damaged'),
       timeline(timeline, because, isAlarming) {
         const fields = { to: data.place.to, timeline, because };
-        logger[isAlarming ? 'warn' : 'info'](fields, 'the archive begins a new timeline');
+        logger[isAlarming ? 'warn' : 'info'](fields, 'starting a new timeline in the archive');
       },
     });
     this.#worker.on('error', (error) => {

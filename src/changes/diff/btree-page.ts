@@ -50,7 +50,7 @@ export class BtreePage {
     this.#pointers = cellPointersAt(this.#header, this.isLeaf);
     this.#mostLocalBytes = this.hasRowids ? usableBytes - 35 : this.#share(64);
     if (!pageTypes.includes(type) || this.#pointers + 2 * this.cellCount > usableBytes) {
-      throw new DamagedDatabaseError(`page ${number} is no page of a b-tree`);
+      throw new DamagedDatabaseError(`page ${number} is not a b-tree page`);
     }
   }
 

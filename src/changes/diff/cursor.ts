@@ -58,7 +58,7 @@ export class Cursor {
 
   /** Descends to the first child or cell of the current subtree. */
   *enter(): Generator<Wait, BtreePage> {
-    if (this.depth >= mostLevels) throw new DamagedDatabaseError('a b-tree leads in a circle');
+    if (this.depth >= mostLevels) throw new DamagedDatabaseError('a b-tree contains a cycle');
     if (++this.#enteredPages > this.#file.pageCount) throw largerThanFile();
     const buffer = PageBuffer.take();
     yield this.#file.read(this.subtree, buffer);

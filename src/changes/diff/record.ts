@@ -22,7 +22,7 @@ class Fields extends RecordReader {
 
   override next(): boolean {
     if (!super.next()) return false;
-    if (this.end > this.bytes.length) throw new DamagedDatabaseError('a record is cut off');
+    if (this.end > this.bytes.length) throw new DamagedDatabaseError('a record is truncated');
     return true;
   }
 

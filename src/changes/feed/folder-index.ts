@@ -49,7 +49,7 @@ export async function readIndex(folder: string): Promise<FolderIndex | undefined
   try {
     index = JSON.parse(text);
   } catch {
-    throw new DamagedFeedError('the index is no JSON');
+    throw new DamagedFeedError('the index is not valid JSON');
   }
   if (index?.format !== 1 && index?.format !== 2)
     throw new DamagedFeedError('the index has an unknown format');

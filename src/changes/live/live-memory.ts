@@ -36,7 +36,7 @@ export class LiveMemoryFull extends Error {
   override readonly name = 'LiveMemoryFull';
 
   constructor() {
-    super('the memory for live queries is used up: try again, or see --max-live-memory');
+    super('the memory for live queries is exhausted: try again, or see --max-live-memory');
   }
 }
 

@@ -107,7 +107,7 @@ async function authorityFor(address: string, folder: string) {
     }));
   if (shown !== undefined) return { authority, fingerprint: fingerprintOf(shown) };
   throw new UsageError(
-    `the certificate of the server at ${address} is not from the CA in ${folder}: name the right folder with --dir`,
+    `the certificate of the server at ${address} is not from the CA in ${folder}: name the right directory with --dir`,
   );
 }
 

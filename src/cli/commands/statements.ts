@@ -130,7 +130,7 @@ async function checkKnown(server: RunningServer, database: string): Promise<void
 }
 
 function describe({ address, reason }: Unanswered): string {
-  return `${address} did not answer (${reason})`;
+  return `${address} did not respond (${reason})`;
 }
 
 /** The statement comes last and is never shortened, so that it can be copied. */

@@ -97,7 +97,7 @@ These files may be the only copy of acknowledged writes. To read them as SQLite 
   dqlited recover ${folder} --member ${server}=${READING_ADDRESS}
   dqlited start --data-dir ${folder} &
   dqlited dump --all --servers ${READING_ADDRESS} recovered
-Then stop that server, and move the folder out of the data directory. No server deletes it.
+Then stop that server, and move that directory out of the data directory. No server deletes it.
 `;
 }
 
@@ -130,7 +130,7 @@ function portText({ protection, tls }: AnyStatus): string | undefined {
 function diskText({ disk, diskReason, lacksSpace }: AnyStatus): string {
   const backend = diskReason === '' ? `log on ${disk}` : `log on ${disk} (${diskReason})`;
   return lacksSpace
-    ? `NOSPACE: this server takes no writes until there is space; ${backend}`
+    ? `NOSPACE: this server rejects writes until space is freed; ${backend}`
     : backend;
 }
 

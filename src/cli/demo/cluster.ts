@@ -46,7 +46,7 @@ export class DemoCluster {
     const ports = await claimPorts();
     const folder = await mkdtemp(join(tmpdir(), 'dqlited-demo-')).catch((error: Error) => {
       throw new Failure(
-        `the demo cannot create its folder; choose another place with TMPDIR: ${error.message}`,
+        `the demo cannot create its directory; choose another location with TMPDIR: ${error.message}`,
       );
     });
     const cluster = new DemoCluster(folder, ports, environment);

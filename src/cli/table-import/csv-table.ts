@@ -137,7 +137,7 @@ function targetsOf(
       );
     }
     if (target !== undefined && targets.indexOf(target) < i) {
-      throw new UsageError(`${place}: the column ${shown(name)} is there twice`);
+      throw new UsageError(`${place}: the column ${shown(name)} appears twice`);
     }
   }
   return targets;

@@ -58,7 +58,7 @@ export function decimalMarkOf(
   if (doubtful === undefined) return '.';
   const beside = hint === undefined ? '' : ` beside ${shown(hint)}`;
   throw ask(
-    `has ${shown(doubtful)}${beside}, which may be a fraction or have a mark for thousands`,
+    `has ${shown(doubtful)}${beside}, which may be a fraction or have a thousands separator`,
   );
 }
 
@@ -76,6 +76,6 @@ export function decimalMarkWarnings(
   const cell = columns.map(({ likelyThousands }) => likelyThousands).find(Boolean);
   if (cell === undefined) return [];
   return [
-    `${shown(cell)} was read with a decimal point, although it stands beside whole numbers (if points separate thousands, add --thousands .)`,
+    `${shown(cell)} was read with a decimal point, although the other values are whole numbers (if points separate thousands, add --thousands .)`,
   ];
 }

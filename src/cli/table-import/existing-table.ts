@@ -118,7 +118,7 @@ export function renameWarnings(given: readonly string[], names: readonly string[
     .flatMap((name, i) =>
       name === '' || name === names[i] || names[i] === undefined
         ? []
-        : `the name ${shown(name)} is there more than once: column ${i + 1} is called ${names[i]}`,
+        : `the name ${shown(name)} appears more than once: column ${i + 1} is called ${names[i]}`,
     );
 }
 

@@ -191,7 +191,7 @@ class TableLoad {
         if (!(error instanceof MisleadingSample)) throw error;
       }
     }
-    throw new Failure(`${this.#source.name} was changed meanwhile; nothing was loaded`);
+    throw new Failure(`${this.#source.name} changed while it was being read; nothing was loaded`);
   }
 
   /** Detects the format, the columns and their types. */
@@ -309,7 +309,7 @@ class TableLoad {
     } catch (error) {
       if (!isUncertain(error)) throw error;
       throw new Failure(
-        `the commit got no answer (${(error as Error).message}): ${this.#options.table} has either all rows or none of them, so check before you retry`,
+        `the commit got no response (${(error as Error).message}): ${this.#options.table} has either all rows or none of them, so check before you retry`,
       );
     }
   }

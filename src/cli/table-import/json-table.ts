@@ -164,7 +164,7 @@ function valuesOf(
         throw badLine(
           file,
           lineOf(row),
-          `the column ${shown(key)} is there twice, the second time with ${written(member)}`,
+          `the column ${shown(key)} appears twice, the second time with ${written(member)}`,
         );
       if ('isRounded' in value) place.rounded.add(written(member), lineOf(row));
       values[place.column] = place.declared?.fit(value, lineOf(row)) ?? value;

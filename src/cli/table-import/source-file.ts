@@ -79,7 +79,7 @@ export class SourceFile {
       yield chunk.subarray(0, count);
     }
     if (fstatSync(this.#descriptor).size === this.sizeBytes) return;
-    throw new Failure(`${this.name} was changed meanwhile; nothing was loaded`);
+    throw new Failure(`${this.name} changed while it was being read; nothing was loaded`);
   }
 }
 

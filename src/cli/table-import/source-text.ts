@@ -11,9 +11,9 @@ const otherFormats: readonly (readonly [start: string, advice: string])[] = [
   ['PK\x03\x04', 'a workbook or a ZIP archive: save the sheet as CSV, or unpack the file'],
   ['\xd0\xcf\x11\xe0', 'a workbook: save the sheet as CSV'],
   ['PAR1', 'a Parquet file: convert it to CSV'],
-  ['\x28\xb5\x2f\xfd', 'packed with zstd: unpack it first'],
-  ['\xfd7zXZ', 'packed with xz: unpack it first'],
-  ['BZh91AY', 'packed with bzip2: unpack it first'],
+  ['\x28\xb5\x2f\xfd', 'compressed with zstd: decompress it first'],
+  ['\xfd7zXZ', 'compressed with xz: decompress it first'],
+  ['BZh91AY', 'compressed with bzip2: decompress it first'],
 ];
 
 /**

@@ -91,7 +91,8 @@ export class SnapshotOffer {
   async #serve(): Promise<void> {
     const { chunk, lacking } = await this.#nextAnswer();
     const pages = this.#waiting.get(chunk);
-    if (pages === undefined) throw new WireError('an answer about pages that were not offered');
+    if (pages === undefined)
+      throw new WireError('received a response about pages that were not offered');
     this.#waiting.delete(chunk);
     if (lacking === 0n) return;
     const contents = Buffer.concat(
@@ -111,11 +112,11 @@ export class SnapshotOffer {
   async #nextAnswer(): Promise<LackingPages> {
     const { answerTimeoutMs, clock } = this.#deps;
     const timer = clock.after(answerTimeoutMs, () => {
-      this.fail(new Error(`no answer about the pages of a snapshot for ${answerTimeoutMs} ms`));
+      this.fail(new Error(`no response about the pages of a snapshot for ${answerTimeoutMs} ms`));
     });
     try {
       const answer = await this.#answers.next();
-      if (answer === undefined) throw new Error('no answer');
+      if (answer === undefined) throw new Error('no response');
       return answer;
     } finally {
       timer.cancel();

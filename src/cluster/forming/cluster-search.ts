@@ -64,7 +64,7 @@ export class ClusterSearch {
       newName: newClusterName,
       clock: nodeClock,
       waiting: (because) => {
-        logger.info({ because }, 'this server waits for its cluster');
+        logger.info({ because }, 'this server is waiting for its cluster');
         deps.onWaiting?.(because);
       },
     });

@@ -84,7 +84,7 @@ function stepToFounding(
   const silent = sightings.filter(({ report }) => report === undefined).map(({ entry }) => entry);
   const mayLeaveOut = reports.filter(({ newCluster }) => newCluster === true);
   if (silent.length > 0 && mayLeaveOut.length === 0) {
-    return wait(`a new cluster needs all of its servers: ${silent.join(', ')} must answer first`);
+    return wait(`a new cluster needs all of its servers: ${silent.join(', ')} must respond first`);
   }
   if (!sightings.some(({ report }) => report?.id === self.id)) {
     return wait(

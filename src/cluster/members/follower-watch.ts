@@ -43,7 +43,7 @@ function since(at: Instant, now: Instant): number {
 function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): string {
   const { followedAt, heardAt, lacksSpace, state } = peer;
   if (now - followedAt < BEHIND_AFTER_TIMEOUTS * electionTimeoutMs) return '';
-  if (now - heardAt >= electionTimeoutMs) return 'it does not answer the leader';
+  if (now - heardAt >= electionTimeoutMs) return 'it is not responding to the leader';
   if (lacksSpace) return 'its disk is full';
   if (state === 'snapshot') return 'it is receiving a snapshot';
   return 'it responds, but is not appending to its log';

@@ -30,7 +30,7 @@ export async function markDamaged(directory: DataDirectory, why: string): Promis
 
 /** Describes the divergence for operators. */
 export function contradictionText({ leader, why }: Contradiction): string {
-  return `the leader ${leader} has another history: ${why}`;
+  return `the leader ${leader} has a different history: ${why}`;
 }
 
 /**

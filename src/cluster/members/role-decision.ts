@@ -235,7 +235,7 @@ function quorumAfter(
   const total = kept.length + added;
   const alive = kept.filter(({ id, acknowledges }) => id === leader || acknowledges).length + added;
   const needed = majority(total);
-  const quorum = `afterwards ${alive} of ${total} voters answer, ${needed} are needed`;
+  const quorum = `afterward ${alive} of ${total} voters would be reachable, and ${needed} are needed`;
   return { quorum, safe: alive >= needed && total > 0 };
 }
 

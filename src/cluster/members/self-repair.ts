@@ -77,7 +77,7 @@ async function isListedByLeader(
         const because = `its files are damaged, and it can repair them only when the other servers have a leader: start ${servers.join(', ')}, and keep this data directory as it is`;
         logger.warn(
           { because, damage, reason: error.message },
-          'this server waits for its cluster',
+          'this server is waiting for its cluster',
         );
         onWaiting?.(because);
       }

@@ -355,10 +355,10 @@ export class PeerLink {
     let sent = 0;
     for await (const chunk of data.chunks()) {
       sent += chunk.length;
-      assert(sent <= header.dataSize, 'a snapshot is longer than it said');
+      assert(sent <= header.dataSize, 'a snapshot is longer than its declared size');
       await outlet.writeWhole(chunk);
     }
-    assert(sent === header.dataSize, 'a snapshot is shorter than it said');
+    assert(sent === header.dataSize, 'a snapshot is shorter than its declared size');
   }
 
   /** Sends only the snapshot pages that the peer is missing. */

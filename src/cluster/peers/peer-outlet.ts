@@ -169,7 +169,7 @@ export class PeerOutlet {
       return;
     }
     if (now - silentSince >= silenceTimeoutMs) {
-      this.fail(new Error(`no answer for ${silenceTimeoutMs} ms`));
+      this.fail(new Error(`no response for ${silenceTimeoutMs} ms`));
       return;
     }
     const period = Math.min(writeTimeoutMs, silenceTimeoutMs) / 4;

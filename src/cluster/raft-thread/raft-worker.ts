@@ -268,7 +268,7 @@ class RaftWorker implements RaftThreadService {
     const { driver } = this.#node;
     // Write directly to stderr, because logging goes through the hung main thread.
     standardError.write(
-      `dqlited: the main thread has not answered for ${limitMs} ms, which is a bug. This server is transferring leadership and exiting.\n`,
+      `dqlited: the main thread has not responded for ${limitMs} ms, which is a bug. This server is transferring leadership and exiting.\n`,
     );
     driver.request({ type: 'transfer', ticket: 0 as Ticket, to: undefined });
     const endAt = nodeClock.now() + limitMs / 5;

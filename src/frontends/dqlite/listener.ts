@@ -194,7 +194,8 @@ export class Listener {
 
 function listenFailure(address: string, error: NodeJS.ErrnoException): StartFailure {
   const why: { readonly [code: string]: string } = {
-    EADDRINUSE: 'another process listens there: stop it, or choose another --listen or --address',
+    EADDRINUSE:
+      'another process is listening there: stop it, or choose another --listen or --address',
     EADDRNOTAVAIL: 'this host has no such address: correct --address, or choose another --listen',
     EACCES: 'the user of the server may not use this port: choose a port above 1023',
     ENOTFOUND: 'this host cannot resolve the name: check --listen and --address',

@@ -99,7 +99,7 @@ export class OtherProtocols {
     if (this.#lacksTls(origin)) {
       this.#refuse(socket, origin, 'it speaks HTTP without TLS', onlyHttps);
     } else {
-      this.#refuse(socket, origin, 'it speaks HTTP, which --no-http switches off on this port');
+      this.#refuse(socket, origin, 'it speaks HTTP, which --no-http disables on this port');
     }
   }
 

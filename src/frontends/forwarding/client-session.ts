@@ -627,11 +627,11 @@ async function wasInterruptedByLoss(error: unknown, session: WireSession): Promi
  * sees it.
  */
 function clientHasLeft(): TransactionLost {
-  return new TransactionLost('the client has left');
+  return new TransactionLost('the client has disconnected');
 }
 
 function outcomeUnknown(): OutcomeUnknown {
   return new OutcomeUnknown(
-    'the leader was lost while it committed: the write may or may not have happened, so read before you write again',
+    'the leader was lost during the commit: the write may or may not have happened, so read before you write again',
   );
 }

@@ -113,7 +113,7 @@ async function connect(
   whenSilent: RemoteLinkOptions['whenSilent'],
 ): Promise<Socket> {
   const attempt = new AbortController();
-  const giveUp = (): void => attempt.abort(new DOMException('no answer', 'TimeoutError'));
+  const giveUp = (): void => attempt.abort(new DOMException('no response', 'TimeoutError'));
   const timer = setTimeout(giveUp, CONNECT_MS).unref();
   const cancel = whenSilent(giveUp);
   try {
@@ -141,7 +141,9 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
       resolve(frame);
     };
     const fail = (): void =>
-      reject(new ClientError('connection', 'the leader has hung up', { retryable: true }));
+      reject(
+        new ClientError('connection', 'the leader closed the connection', { retryable: true }),
+      );
     socket.on('data', receive).on('close', fail);
     socket.write(writer.takeBytes());
   });
@@ -149,7 +151,10 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
   if (response?.kind !== 'failure') return;
   socket.destroy();
   if (grant !== undefined && response.code === errorTable.unrecognizedSchema.wire) {
-    throw DqliteError.of('wrongToken', 'the leader is of a release without tokens: upgrade it');
+    throw DqliteError.of(
+      'wrongToken',
+      'the leader runs a release that does not support tokens: upgrade it',
+    );
   }
   throw DqliteError.fromSqlite(response.code, response.message);
 }

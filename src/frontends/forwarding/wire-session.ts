@@ -115,10 +115,7 @@ export class WireSession implements LinkUser {
       const { described } = await session.#receive('database');
       session.#reportsState = (described & heededFlag.toldState) !== 0;
       if ((described & heededFlag.describedRows) !== 0) return session;
-      throw DqliteError.of(
-        'unrecognizedSchema',
-        'the leader is a server of C dqlite, or an old one',
-      );
+      throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite or an older dqlited');
     } catch (error) {
       session.close();
       throw error;
@@ -322,7 +319,7 @@ export class WireSession implements LinkUser {
 
   /** Consumes a response that only concerns the session's state, and returns any other. */
   #unlessInternal(response: Response | undefined, type: number): Response | undefined {
-    if (response === undefined) throw this.#outOfStep(`an unknown answer (type ${type})`);
+    if (response === undefined) throw this.#outOfStep(`an unknown response (type ${type})`);
     if (this.#setsCounts) {
       this.#setsCounts = false;
       if (response.kind !== 'empty') throw this.#outOfStep(`${response.kind} instead of empty`);

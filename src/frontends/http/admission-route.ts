@@ -91,5 +91,5 @@ function parseAcceptance(body: string): Acceptance {
       return { publicKey, hosts, id: idBytes, secret: secretBytes };
     }
   } catch {}
-  throw new HttpError(400, 'BAD_REQUEST', 'this is no request for a certificate');
+  throw new HttpError(400, 'BAD_REQUEST', 'this is not a certificate request');
 }

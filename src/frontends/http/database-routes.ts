@@ -179,6 +179,6 @@ function told(error: unknown): unknown {
   return new HttpError(
     500,
     'OUTCOME_UNKNOWN',
-    `${error.message}: look whether the change was made`,
+    `${error.message}: check whether the change was made`,
   );
 }

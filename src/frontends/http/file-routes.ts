@@ -31,7 +31,7 @@ export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
   let isImporting = false;
   const importOne = async (exchange: Exchange): Promise<void> => {
     if (isImporting)
-      throw new HttpError(503, 'BUSY', 'this server imports another file: try again');
+      throw new HttpError(503, 'BUSY', 'this server is importing another file: try again');
     isImporting = true;
     try {
       const warnings = await importFile(exchange, deps);

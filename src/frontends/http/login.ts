@@ -51,7 +51,7 @@ export class HttpLogin {
     const { headers, socket } = request;
     const isProxy = this.#proxies.has(origin.ip);
     if (!origin.isLocal && !isProxy && !isEncrypted(socket)) {
-      const message = 'without TLS this server answers only to programs on its own machine';
+      const message = 'without TLS this server serves only programs on its own machine';
       throw new HttpError(403, 'TLS_NEEDED', message);
     }
     const forwardedFor = isProxy ? this.#proxies.clientOf(request) : undefined;

@@ -39,7 +39,7 @@ export function memberRoutes(links: Links): readonly Route[] {
     change('POST', '/api/members', async (exchange) => {
       const { id, address } = await fieldsOf(exchange);
       if (typeof address !== 'string' || address.includes('\0')) {
-        throw badInput('the address must be a text like 10.0.0.4:9001');
+        throw badInput('the address must be a string like 10.0.0.4:9001');
       }
       return { kind: 'add', id: idOf(id), address };
     }),
@@ -98,7 +98,7 @@ async function askLeader(links: Links, { identity }: Exchange, request: Request)
           else resolve();
         },
         ended: () =>
-          failed('the connection to the leader has ended: look whether the change was made'),
+          failed('the connection to the leader has ended: check whether the change was made'),
       };
       const sent = async (): Promise<void> => {
         link = await openLink(user);

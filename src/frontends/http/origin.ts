@@ -40,14 +40,14 @@ export function refuseForeignPages(request: RequestHead, site: Site): void {
     throw new HttpError(
       403,
       'FOREIGN_PAGE',
-      'this server takes no requests from other web pages: see --http-origin',
+      'this server does not accept requests from other web pages: see --http-origin',
     );
   }
   const { isPublicName, name } = parseHost(host);
   const fits = (known: string): boolean =>
     known.startsWith('*.') ? name.endsWith(known.slice(1)) : name === known;
   if (isPublicName && !site.hosts.some(fits) && !isEncrypted(request.socket)) {
-    const message = `without TLS this server does not answer as "${name}": use its IP address, or add the name to --http-host`;
+    const message = `without TLS this server does not accept the host name "${name}": use its IP address, or add the name to --http-host`;
     throw new HttpError(421, 'UNKNOWN_HOST', message);
   }
 }

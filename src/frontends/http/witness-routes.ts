@@ -47,7 +47,7 @@ async function redirect({ request, response }: Exchange, deps: WitnessDependenci
   response.req.resume();
   const leader = await servingLeader(deps);
   if (leader === undefined)
-    throw new HttpError(503, 'WITNESS', `${refusal}; no other server leads`);
+    throw new HttpError(503, 'WITNESS', `${refusal}; no other server is the leader`);
   const message = `${refusal}; ${leader} leads`;
   if (!deps.mayRedirect || leader.startsWith('@')) {
     throw new HttpError(421, 'WITNESS', message, { leader });

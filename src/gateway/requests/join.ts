@@ -63,11 +63,11 @@ async function changeFor(
     if (there === 'stalled') {
       throw DqliteError.of(
         'duplicateServerId',
-        `a process at ${known.address} listens, but does not answer: end it first`,
+        `a process at ${known.address} is listening but not responding: stop it first`,
       );
     }
     if (there?.id === id && there.address === known.address) {
-      throw DqliteError.of('duplicateServerId', `it answers at ${there.address}`);
+      throw DqliteError.of('duplicateServerId', `it is responding at ${there.address}`);
     }
     return { kind: 'move', id, address };
   }

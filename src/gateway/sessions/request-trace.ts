@@ -144,7 +144,7 @@ export class RequestTrace implements WaitTrace {
     const rows = this.#reads ? counted(open?.tally.rowsSent ?? 0, 'row') : 'done';
     const answer = this.#answer;
     const text = answer === undefined || answer.kind === 'rows' ? rows : describeFields(answer);
-    requests(`${this.name}: answered after ${duration}: ${text}`);
+    requests(`${this.name}: responded after ${duration}: ${text}`);
   }
 
   #describe(request: Request, open: TracedDatabase | undefined): string {

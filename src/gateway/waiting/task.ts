@@ -120,7 +120,7 @@ export class Task implements Waiter {
 
   #continue(error: DqliteError | undefined): void {
     const steps = this.#steps;
-    assert(steps !== undefined && !this.#running, 'only a waiting request can go on');
+    assert(steps !== undefined && !this.#running, 'only a waiting request can resume');
     this.#wait = undefined;
     this.#trace?.resumed();
     this.#advance(steps, error);

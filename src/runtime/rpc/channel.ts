@@ -204,7 +204,7 @@ export class Channel {
 
   #run({ args, method, to }: Request): unknown {
     const object = this.#objects.get(to);
-    assert(object !== undefined, 'this thread has the object that the other one asks');
+    assert(object !== undefined, 'this thread has the object that the other one calls');
     return Reflect.apply(Reflect.get(object, method), object, args);
   }
 

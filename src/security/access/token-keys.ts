@@ -8,7 +8,7 @@ import { textOfFile } from '../../base/text-file.ts';
 export type TokenKeys = ReadonlyMap<string, KeyObject>;
 
 const pemBlock = /-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----/g;
-const advice = '`dqlited access key` makes a pair';
+const advice = '`dqlited access key` generates a key pair';
 
 /**
  * Reads the public keys that verify tokens. Each file holds one or more keys, either in PEM format

@@ -165,5 +165,5 @@ export class Tokens {
  */
 function refusalOf(error: unknown): Refusal {
   if (error instanceof InvalidClaim) return { reason: error.message, isForged: false };
-  return { reason: 'it is no JWT with the algorithm EdDSA', isForged: true };
+  return { reason: 'it is not a JWT signed with EdDSA', isForged: true };
 }

@@ -45,12 +45,13 @@ export async function acceptInvitation(
     const ca = await authorityOf(endpoint, [authority]);
     if (ca === undefined) {
       throw new Failure(
-        `${address} does not belong to the CA that the token names: if the CA is being rotated, ask for a new token; otherwise find out who answers there`,
+        `${address} does not belong to the CA that the token names: if the CA is being rotated, ask for a new token; otherwise find out what is listening there`,
       );
     }
     const { status, text } = await post(endpoint, ca, JSON.stringify(body));
     const answer = JSON.parse(text);
-    if (status !== 200) throw new Failure(`${address} gives no certificate: ${answer.message}`);
+    if (status !== 200)
+      throw new Failure(`${address} did not issue a certificate: ${answer.message}`);
     return answer;
   } catch (error) {
     if (error instanceof Failure) throw error;
@@ -78,7 +79,7 @@ export function authorityOf(
       timeout: TIMEOUT_MS,
     });
     socket.once('error', reject);
-    socket.once('timeout', () => socket.destroy(new Error('no answer')));
+    socket.once('timeout', () => socket.destroy(new Error('no response')));
     socket.once('secureConnect', () => {
       const found = chainOf(socket.getPeerCertificate(true)).find((certificate) => {
         const hash = createHash('sha256').update(certificate).digest();
@@ -126,7 +127,7 @@ function post(endpoint: Endpoint, ca: string, body: string) {
       },
     );
     sent.once('error', reject);
-    sent.once('timeout', () => sent.destroy(new Error('no answer')));
+    sent.once('timeout', () => sent.destroy(new Error('no response')));
     sent.end(body);
   });
 }

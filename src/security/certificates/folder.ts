@@ -57,7 +57,7 @@ export async function readAuthority(folder: string): Promise<Credentials> {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     throw new UsageError(
-      `${folder} holds no CA: name the folder that \`dqlited cert init\` created, using --dir`,
+      `${folder} holds no CA: name the directory that \`dqlited cert init\` created, using --dir`,
     );
   }
 }
@@ -98,7 +98,7 @@ export async function issue(
   await mkdir(directory, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
     throw new UsageError(
-      `${directory} exists already: \`dqlited cert renew\` extends its certificate`,
+      `${directory} already exists: \`dqlited cert renew\` extends its certificate`,
     );
   });
   const key = createKey();

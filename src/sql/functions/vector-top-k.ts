@@ -28,12 +28,11 @@ export const vectorTopK: TableFunction = {
     const [name, vector, given] = args;
     const connection = call.connection();
     call.spend(work.search);
-    if (typeof name !== 'string') throw refusal('the name of the index must be a text');
+    if (typeof name !== 'string') throw refusal('the name of the index must be text');
     const count = typeof given === 'number' && Number.isSafeInteger(given) ? BigInt(given) : given;
-    if (typeof count !== 'bigint' || count < 0n)
-      throw refusal('k must be an integer that is not negative');
+    if (typeof count !== 'bigint' || count < 0n) throw refusal('k must be a non-negative integer');
     if (typeof vector !== 'string' && !(vector instanceof Uint8Array))
-      throw refusal('the vector must be a text or a blob');
+      throw refusal('the vector must be text or a blob');
     const lookUp =
       "SELECT sql FROM main.sqlite_master WHERE type = 'index' AND name = ? COLLATE NOCASE";
     const sql = runOwn(connection, lookUp, name.replace(/^main\./i, ''))[0]?.[0];

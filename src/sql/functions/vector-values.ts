@@ -27,7 +27,7 @@ const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 export function floatsOfBlob(blob: Uint8Array): Uint8Array {
   const isTyped = blob.length % 2 === 1;
   if (isTyped && blob.at(-1) !== float32Type) {
-    throw sqlError('vector: only vectors of 32-bit floats are supported, and this blob is none');
+    throw sqlError('vector: only vectors of 32-bit floats are supported, and this blob is not one');
   }
   const floats = isTyped ? blob.subarray(0, -1) : blob;
   if (floats.length % floatBytes !== 0) {
@@ -43,7 +43,7 @@ export function floatsOfText(bytes: Uint8Array, call: Call): Uint8Array {
   call.spend(bytes.length * work.textByte);
   const text = Buffer.from(bytes).toString().trim();
   if (!text.startsWith('[') || !text.endsWith(']'))
-    throw sqlError("vector: a text must start with '[' and end with ']'");
+    throw sqlError("vector: text must start with '[' and end with ']'");
   const inner = text.slice(1, -1).trim();
   const numbers = inner === '' ? [] : inner.split(',', maxDimensions + 1);
   if (numbers.length > maxDimensions) throw tooManyDimensions();

@@ -100,7 +100,7 @@ class VectorArgument {
     if (type === storageClass.blob) return floatsOfBlob(call.bytes(this.#index));
     if (type !== storageClass.text) {
       throw sqlError(
-        `vector: expected a text or a blob, and got ${type === storageClass.null ? 'NULL' : 'a number'}`,
+        `vector: expected text or a blob, but got ${type === storageClass.null ? 'NULL' : 'a number'}`,
       );
     }
     const text = call.bytes(this.#index);

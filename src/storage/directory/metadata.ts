@@ -108,10 +108,16 @@ export async function loadMetadata(
     throw lost(join(directory, 'metadata2'), what);
   }
   if (one && one.version > 1) {
-    throw lost(join(directory, 'metadata2'), `missing or cut off beside version ${one.version}`);
+    throw lost(
+      join(directory, 'metadata2'),
+      `missing or truncated, next to version ${one.version}`,
+    );
   }
   if (two)
-    throw lost(join(directory, 'metadata1'), `missing or cut off beside version ${two.version}`);
+    throw lost(
+      join(directory, 'metadata1'),
+      `missing or truncated, next to version ${two.version}`,
+    );
   return one ?? noMetadata;
 }
 

@@ -107,7 +107,7 @@ async function open(backend: DiskBackend, directory: string): Promise<Opened> {
     const refusal = await refusalOfWrite(disk, directory);
     if (refusal === undefined) return { backend, disk, obstacle: undefined, latencies };
     disk.close?.();
-    return { backend, disk: undefined, obstacle: `the kernel answers ${refusal}`, latencies };
+    return { backend, disk: undefined, obstacle: `the kernel returned ${refusal}`, latencies };
   } catch (error) {
     return { backend, disk: undefined, obstacle: (error as Error).message, latencies };
   }

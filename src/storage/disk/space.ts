@@ -68,14 +68,14 @@ export class Space implements DiskSpace {
     this.#waiting++;
     if (this.#waiting > 1) return;
     const { path } = error;
-    this.#logger.error({ path }, 'no space left on the device: this server takes no writes');
+    this.#logger.error({ path }, 'no space left on the device: this server is rejecting writes');
     this.#tell();
   }
 
   #leave(): void {
     this.#waiting--;
     if (this.#waiting > 0) return;
-    this.#logger.info({}, 'there is space on the device again: this server takes writes');
+    this.#logger.info({}, 'there is space on the device again: this server is accepting writes');
     this.#tell();
   }
 

@@ -209,7 +209,7 @@ async function readFormat(window: Window): Promise<SegmentEnd | undefined> {
   const known = word.length === segmentHeaderBytes && word.readBigUInt64LE(0);
   if (known === BigInt(segmentFormat)) return undefined;
   const what =
-    known === false ? 'the file is cut off in its first word' : `unknown segment format ${known}`;
+    known === false ? 'the file is truncated in its first word' : `unknown segment format ${known}`;
   return {
     kind: 'damaged',
     offset: 0,

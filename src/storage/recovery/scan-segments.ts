@@ -202,7 +202,7 @@ class LogScan implements LogScanResult {
           return this.#refuseOpen(path, scan, scan.end, first, later);
         }
         const torn = `${scan.end.what}: a crash cut off a write that was never acknowledged, or the last write is damaged`;
-        this.#warn(path, scan.end.offset, torn, 'The log ends before this place');
+        this.#warn(path, scan.end.offset, torn, 'The log ends before this point');
       }
       if (scan.entries > 0) {
         this.repairs.push({ kind: 'close', path, usedBytes: scan.usedBytes, segment });
@@ -251,7 +251,7 @@ class LogScan implements LogScanResult {
    * Some programs leave such padding when they copy the file.
    */
   #cutZeros(path: string, { usedBytes }: SegmentScan, { first, last }: NamedSegment): void {
-    this.#warn(path, usedBytes, 'there are zeros after the last entry', 'They are cut off');
+    this.#warn(path, usedBytes, 'there are zeros after the last entry', 'They are removed');
     this.repairs.push({ kind: 'close', path, usedBytes, segment: { first, last } });
   }
 

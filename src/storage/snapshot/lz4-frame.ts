@@ -132,7 +132,7 @@ export class FrameEncoder {
  * string that describes the problem.
  */
 export function decodeFrameHeader(hash: XXHashAPI, bytes: Buffer): FrameHeader | string {
-  if (bytes.length < 7) return 'the frame is cut off in its header';
+  if (bytes.length < 7) return 'the frame is truncated in its header';
   const flg = bytes.readUInt8(4);
   const blockCode = (bytes.readUInt8(5) >>> 4) & 7;
   if (flg >>> 6 !== 1) return `unknown frame version ${flg >>> 6}`;
@@ -140,7 +140,7 @@ export function decodeFrameHeader(hash: XXHashAPI, bytes: Buffer): FrameHeader |
   if (blockCode < 4) return `unknown block size ${blockCode}`;
   const hasSize = (flg & 8) !== 0;
   const sizeBytes = hasSize ? 15 : 7;
-  if (bytes.length < sizeBytes) return 'the frame is cut off in its header';
+  if (bytes.length < sizeBytes) return 'the frame is truncated in its header';
   if (headerChecksum(hash, bytes.subarray(4, sizeBytes - 1)) !== bytes.readUInt8(sizeBytes - 1)) {
     return 'the checksum of the frame header is wrong';
   }

@@ -35,7 +35,7 @@ export function encodeSnapshotMeta(meta: SnapshotMeta): Buffer {
 
 /** Decodes a `.meta` file. If it is corrupt, returns a string that describes the problem. */
 export function decodeSnapshotMeta(id: SnapshotId, bytes: Buffer): SnapshotMeta | string {
-  if (bytes.length < headerBytes) return 'the file is cut off';
+  if (bytes.length < headerBytes) return 'the file is truncated';
   const format = bytes.readBigUInt64LE(0);
   if (format !== 1n) return `unknown format ${format}`;
   const length = bytes.readBigUInt64LE(24);

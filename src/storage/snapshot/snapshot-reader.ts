@@ -47,7 +47,8 @@ export class SnapshotReader {
       const bytes = start.subarray(0, await file.read(start, 0));
       if (bytes.length < 4 || bytes.readUInt32LE(0) !== frameMagic) {
         const isContent = bytes.length < 8 || bytes.readBigUInt64LE(0) === BigInt(snapshotFormat);
-        if (!isContent) throw new StorageError(path, 0, 'these bytes begin no snapshot', rejoin);
+        if (!isContent)
+          throw new StorageError(path, 0, 'these bytes are not the start of a snapshot', rejoin);
         return new SnapshotReader(path, file, hash, undefined);
       }
       const header = decodeFrameHeader(hash, bytes);
@@ -146,11 +147,11 @@ export class SnapshotReader {
 
   async #read(offset: number, length: number): Promise<Buffer> {
     if (offset + length > this.#file.sizeBytes) {
-      throw this.#damaged(this.#file.sizeBytes, 'the file is cut off');
+      throw this.#damaged(this.#file.sizeBytes, 'the file is truncated');
     }
     const bytes = Buffer.allocUnsafe(length);
     const count = await this.#file.read(bytes, offset);
-    if (count < length) throw this.#damaged(offset + count, 'the file is cut off');
+    if (count < length) throw this.#damaged(offset + count, 'the file is truncated');
     return bytes;
   }
 

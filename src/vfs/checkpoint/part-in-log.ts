@@ -48,7 +48,7 @@ export function decodePartHead(head: Buffer): PartHead {
   const place = partPositionOf(head);
   const at = timeAt(head);
   if (place === undefined || at === undefined || headBytesOf(head) !== head.length) {
-    throw new WireError('this is no beginning of a part');
+    throw new WireError('this is not the start of a part');
   }
   const numbers: number[] = [];
   for (let from = at + 3 * wordBytes; from < head.length; from += wordBytes) {

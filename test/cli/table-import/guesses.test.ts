@@ -381,7 +381,7 @@ t.test('a first table is not a title, but the summary of an account is', async (
 t.test('renamed columns and lost trailing zeros get a warning', async (t) => {
   t.match(
     (await load('a,b,A\nx,y,z\n')).said,
-    /"A" is there more than once: column 3 is called A_2/,
+    /"A" appears more than once: column 3 is called A_2/,
   );
   t.match((await load('{"a":1,"A":2}')).said, /column 2 is called A_2/);
   t.notMatch((await load(' a ,,b\nx,y,z\n')).said, /more than once/);

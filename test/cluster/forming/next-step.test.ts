@@ -59,7 +59,7 @@ const cases: readonly {
   {
     name: 'one server is away: it may have data, so nobody founds',
     others: [server('b:1'), undefined],
-    step: { kind: 'wait', because: /c:1 must answer first/ },
+    step: { kind: 'wait', because: /c:1 must respond first/ },
   },
   {
     name: '--new-cluster leaves it out',

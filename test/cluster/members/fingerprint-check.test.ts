@@ -22,7 +22,7 @@ async function compared(...others: readonly string[]): Promise<string[]> {
         role: 'voter',
       })),
     report: async (sum) => {
-      if (sum === '-') throw new Error('no answer');
+      if (sum === '-') throw new Error('no response');
       return { member: { fingerprint: { index: 256, sum } } } as Report;
     },
     onWrong: (most) => found.push(`not as ${most}`),

@@ -37,7 +37,7 @@ t.test('a member has a problem when its log makes no progress for three election
     logsOfMembers(leader(peer(2, rest)), now, electionTimeoutMs)[1]?.problem;
   const behind = { heardAt: now, followedAt: longAgo };
   t.equal(problem({ heardAt: now, followedAt: recently }), '');
-  t.match(problem({ heardAt: longAgo, followedAt: longAgo }), /does not answer/);
+  t.match(problem({ heardAt: longAgo, followedAt: longAgo }), /is not responding/);
   t.match(problem({ ...behind, lacksSpace: true }), /disk is full/);
   t.match(problem({ ...behind, state: 'snapshot' }), /snapshot/);
   t.match(problem(behind), /not appending/);

@@ -25,7 +25,7 @@ function setUp(members: Map<string, number | undefined>, count: number) {
     clock,
     configuration: () => world,
     report: async (address): Promise<Report> => {
-      if (!members.has(address)) throw new Error('it does not answer');
+      if (!members.has(address)) throw new Error('it is not responding');
       const { id } = world.servers.find((one) => one.address === address) ?? server(0);
       return { id, address, version: '', state: 'member', formats: members.get(address) };
     },

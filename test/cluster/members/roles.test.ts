@@ -198,7 +198,7 @@ t.test('the number of standbys is kept, and lost standbys are replaced', (t) => 
 });
 
 t.test('a change after which no majority of the voters answers is not safe', (t) => {
-  const reason = 'unsafe: afterwards 2 of 4 voters answer, 3 are needed';
+  const reason = 'unsafe: afterward 2 of 4 voters would be reachable, and 3 are needed';
   t.equal(decide('voter voter- voter! standby'), `4 voter ${reason}`);
   t.end();
 });
@@ -367,7 +367,7 @@ function managed(t: Test, all: readonly Role[], state: Transition['state'] = 'le
     },
     describe: async (address) => {
       world.asked += 1;
-      if (silent.has(Number(address))) throw new Error('no answer');
+      if (silent.has(Number(address))) throw new Error('no response');
       return { failureDomain: 0n, weight: 0n };
     },
     describeSelf: () => ({ failureDomain: 0n, weight: 0n }),

@@ -30,7 +30,7 @@ function worldWith(answers: Readonly<Record<string, Introduction>>, list: readon
       identity: async (address) => {
         asked.push(address);
         const found = answers[address];
-        if (found === undefined) throw new Error('no answer');
+        if (found === undefined) throw new Error('no response');
         return found;
       },
     },

@@ -45,7 +45,7 @@ class World {
       new Promise<Answers[string]>((resolve, reject) => {
         const known = this.answers[address];
         if (known !== undefined) resolve(known);
-        signal.addEventListener('abort', () => reject(new Error('no answer')));
+        signal.addEventListener('abort', () => reject(new Error('no response')));
       });
     this.admission = new PeerAdmission({
       self: a,

@@ -155,7 +155,7 @@ t.test(
 
     await pass(world, peerLimits(3000).writeTimeoutMs * 1.5);
     await until(() => peer.sockets.length === 2);
-    t.match(world.peers.status()[0]?.lastError, /nothing written|no answer/);
+    t.match(world.peers.status()[0]?.lastError, /nothing written|no response/);
   },
 );
 
@@ -168,7 +168,7 @@ t.test('a link to a peer that does not answer connects again', async (t) => {
   await pass(world, peerLimits(3000).silenceTimeoutMs * 1.5);
   await until(() => peer.sockets.length === 2);
   t.same(world.unreachable, [2n]);
-  t.match(world.peers.status()[0]?.lastError, /no answer/);
+  t.match(world.peers.status()[0]?.lastError, /no response/);
 });
 
 t.test('a link stays open while the peer answers, or owes no answer', async (t) => {

@@ -51,7 +51,7 @@ t.test('a file comes back as it was uploaded', async (t) => {
 t.test('a file that is refused changes nothing, and leaves nothing behind', async (t) => {
   const damaged = Buffer.from(bytes).fill(7, 2048, 8192);
   t.match(await put('app', damaged), /^400 .*damaged/);
-  t.match(await put('app', bytes.subarray(0, 100_000)), /^400 .*cut off/);
+  t.match(await put('app', bytes.subarray(0, 100_000)), /^400 .*truncated/);
   t.match(await put('app', 'id,name\n'.repeat(100)), /^400 .*not an SQLite database/);
   t.match(await put('app', ''), /^400 .*it is empty/);
   t.match(await put('app', bytes, { 'if-none-match': '*' }), /^400 .*DATABASE_EXISTS/);

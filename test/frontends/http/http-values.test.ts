@@ -41,7 +41,7 @@ t.test('numbers in JSON arrive as they were written', async (t) => {
   }
   t.match(await refusal(asked('[9223372036854775808]')), {
     status: 400,
-    message: /no integer with 64 bits/,
+    message: /not a 64-bit integer/,
   });
   const pipeline = (value) =>
     `{"requests": [{"type": "execute", "stmt": {"sql": "SELECT ?", "args": [${value}]}}]}`;
@@ -51,31 +51,34 @@ t.test('numbers in JSON arrive as they were written', async (t) => {
     '"value":"9007199254740993"',
   );
   t.match(await answer('{"type": "float", "value": 5.0}'), '{"type":"float","value":5}');
-  t.match(await answer('{"type": "blob", "base64": "hello, world"}'), 'is no base64');
+  t.match(await answer('{"type": "blob", "base64": "hello, world"}'), 'is not valid base64');
 });
 
 t.test('a value that cannot arrive as it is gets a message with the cause', async (t) => {
   const latin1 = (text) => Buffer.from(text, 'latin1');
   const refused = [
-    ['{"sql": "SELECT ?", "args": [{"base64": "data:image/png;base64,AP8="}]}', /is no base64/],
+    [
+      '{"sql": "SELECT ?", "args": [{"base64": "data:image/png;base64,AP8="}]}',
+      /is not valid base64/,
+    ],
     ['{"sql": "SELECT ?", "args": ["\\ud83d"]}', /half of a surrogate pair/],
     ['{"sql": "SELECT 1\\u0000 WHERE 0"}', /SQLite would stop/],
     [
       '{"sql": "SELECT 1",\n}',
-      /no JSON: a name in double quotes is missing, in line 2 at column 1/,
+      /not valid JSON: a name in double quotes is missing, in line 2 at column 1/,
     ],
-    [latin1('{\n"sql": "SELECT ?", "args": ["für"]}'), /line 2 has bytes that are no UTF-8/],
-    [latin1("SELECT 1; -- für\n\nSELECT 'für'"), /line 3 has bytes that are no UTF-8/],
+    [latin1('{\n"sql": "SELECT ?", "args": ["für"]}'), /line 2 has bytes that are not valid UTF-8/],
+    [latin1("SELECT 1; -- für\n\nSELECT 'für'"), /line 3 has bytes that are not valid UTF-8/],
     ['SELECT 1\n\0 WHERE 0', /line 2 has a zero byte/],
-    [gzipSync('SELECT 1'), /packed with gzip/, { 'content-encoding': 'gzip' }],
+    [gzipSync('SELECT 1'), /compressed with gzip/, { 'content-encoding': 'gzip' }],
     ['SELECT 1', /charset EBCDIC/, { 'content-type': 'text/plain; charset=ebcdic' }],
     ['--x', /--data-binary/, { 'content-type': 'multipart/form-data; boundary=x' }],
-    [Buffer.from('\ufeffSELECT 1', 'utf16le').subarray(0, -1), /no valid UTF-16/],
+    [Buffer.from('\ufeffSELECT 1', 'utf16le').subarray(0, -1), /not valid UTF-16/],
   ];
   for (const [body, message, headers] of refused) {
     t.match(await refusal(body, headers), { status: /^4/, message });
   }
-  t.match(await refusal('SELECT ?', {}, `${url}?arg=f%FCr`), { message: /no UTF-8/ });
+  t.match(await refusal('SELECT ?', {}, `${url}?arg=f%FCr`), { message: /not valid UTF-8/ });
   t.equal(await lastLine(latin1('SELECT 7 -- für\n')), '7', 'a comment may have any bytes');
 });
 
@@ -109,7 +112,7 @@ t.test('a comment never swallows the lines that curl -d has joined', async (t) =
     'select * from t -- few\nlimit 1',
     '-- a title\nvacuum',
   ];
-  for (const sql of scripts) t.match(await curl('-d', sql), /no line ends.*--data-binary/, sql);
+  for (const sql of scripts) t.match(await curl('-d', sql), /no line breaks.*--data-binary/, sql);
   t.match(await curl('-d', scripts[0], '-H', 'content-type: text/plain'), 'LINE_ENDS_LOST');
   const joined = 'DELETE FROM t -- old rowsWHERE id = 1';
   t.match(await refusal(joined, { 'content-type': 'application/sql' }), { code: 'LINE_ENDS_LOST' });

@@ -39,7 +39,7 @@ t.test('with --no-http it does not', async (t) => {
   socket.write(`${head}\r\n`);
   await new Promise((resolve) => socket.once('close', resolve));
   await until(
-    () => daemon.log().includes('speaks HTTP, which --no-http switches off'),
+    () => daemon.log().includes('speaks HTTP, which --no-http disables'),
     () => daemon.log(),
   );
 });

@@ -105,7 +105,7 @@ t.test('a cursor gives more than one answer may hold, and can be closed early', 
 
 t.test('what is no message of the protocol closes the connection with a reason', async (t) => {
   const cases: [string | Buffer, RegExp][] = [
-    ['{"type":', /^1002 .*no JSON/],
+    ['{"type":', /^1002 .*not valid JSON/],
     ['{"type":"bye"}', /^1002 .*bye/],
     ['{"type":"request","request_id":"1","request":{}}', /^1002 request_id/],
     [Buffer.from('{}'), /^1003/],
@@ -154,5 +154,5 @@ t.test('a server that stops closes its WebSockets', async (t) => {
   const client = await HranaSocket.withStream(url);
   t.strictSame(errorLines(server), []);
   t.equal(await server.stop(), 0);
-  t.equal(await client.closed, '1001 the server stops');
+  t.equal(await client.closed, '1001 the server is stopping');
 });

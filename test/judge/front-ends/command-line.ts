@@ -74,7 +74,7 @@ function toldOfError(
     /not leader|no leader|no database opened|run it again|rolled back: begin again|interrupted/.test(
       error,
     );
-  const isBroken = /connection|no server answers/.test(error);
+  const isBroken = /connection|no server is responding/.test(error);
   const outcome = isUnknown || (isBroken && !isLost) ? 'unknown' : isLost ? 'lost' : 'failed';
   return [
     { statements: statements.slice(0, start), outcome: 'done', seen },

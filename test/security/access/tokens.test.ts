@@ -383,7 +383,7 @@ t.test('a leader of a release without tokens gives their holders no rights', ciO
   for (const token of [signer.token({ a: 'ro' }), full]) {
     t.match(await sql(token, 'app', 'DROP TABLE t', young), {
       status: 403,
-      body: /without tokens: upgrade it/,
+      body: /does not support tokens: upgrade it/,
     });
   }
   t.match(await sql(undefined, 'app', 'SELECT * FROM t', old), { status: 200 });

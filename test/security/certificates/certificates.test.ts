@@ -74,7 +74,7 @@ t.test('a CA and the keys that it has signed are never overwritten', async (t) =
   const before = readFileSync(join(folder, 'ca.key'), 'utf8');
 
   t.match(await cert(['init', 'db2']), { code: 2, err: /already has a CA/ });
-  t.match(await cert(['issue', '--server', 'db1']), { code: 2, err: /exists already/ });
+  t.match(await cert(['issue', '--server', 'db1']), { code: 2, err: /already exists/ });
 
   t.equal(readFileSync(join(folder, 'ca.key'), 'utf8'), before);
 });

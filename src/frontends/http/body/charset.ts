@@ -26,7 +26,7 @@ export function inUtf8(
 ): Buffer | Promise<Buffer> {
   const { 'content-type': type = '', 'content-encoding': packing = 'identity' } = headers;
   if (packing !== 'identity' && (body[0] === 0x1f || !isUtf8(body.subarray(0, 16)))) {
-    throw unsupported(`the body is packed with ${packing}: send it without Content-Encoding`);
+    throw unsupported(`the body is compressed with ${packing}: send it without Content-Encoding`);
   }
   if (/^multipart\//i.test(type)) {
     throw unsupported('the body is a form: send the text itself, with curl --data-binary @FILE');
@@ -57,7 +57,7 @@ export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
 /** Returns the error for a body that is not valid UTF-8. */
 export function notUtf8(line: number): HttpError {
   return malformed(
-    `line ${line} has bytes that are no UTF-8: save the text as UTF-8, or declare its encoding, like "Content-Type: text/plain; charset=windows-1252"`,
+    `line ${line} has bytes that are not valid UTF-8: save the text as UTF-8, or declare its encoding, like "Content-Type: text/plain; charset=windows-1252"`,
   );
 }
 
@@ -86,7 +86,7 @@ function decoded(decoder: ChunkDecoder, piece: Buffer | undefined): string {
   try {
     return decoder.decode(piece);
   } catch {
-    throw malformed(`the body is no valid ${decoder.encoding.toUpperCase()}: send UTF-8`);
+    throw malformed(`the body is not valid ${decoder.encoding.toUpperCase()}: send UTF-8`);
   }
 }
 

@@ -130,7 +130,7 @@ export class JsonParser {
       this.#at++;
       this.#add(this.#open.pop()?.value);
     } else if (expects === 'item' || expects === 'first') this.#readItem(code, open);
-    else if (expects === 'nothing') throw this.#mistake('more follows behind its end');
+    else if (expects === 'nothing') throw this.#mistake('there is extra text after its end');
     else if (code === (expects === 'colon' ? COLON : COMMA)) {
       this.#at++;
       this.#expects = 'item';
@@ -183,7 +183,9 @@ export class JsonParser {
     try {
       return JSON.parse(`"${piece}"`);
     } catch {
-      throw this.#mistake('a string has a line end, a control character or a wrong escape');
+      throw this.#mistake(
+        'a string contains a line break, a control character or an invalid escape',
+      );
     }
   }
 
@@ -239,7 +241,7 @@ export class JsonParser {
   }
 
   #mistake(what: string): JsonParseError {
-    return new JsonParseError(`the body is no JSON: ${what}`, this.#at);
+    return new JsonParseError(`the body is not valid JSON: ${what}`, this.#at);
   }
 
   #beyond(what: string): JsonParseError {

@@ -23,7 +23,7 @@ export function checkValueCount(count: number): void {
 function wholeText(text: string): string {
   if ((text as string & { isWellFormed(): boolean }).isWellFormed()) return text;
   throw malformed(
-    'a text has half of a surrogate pair (\\ud800 to \\udfff), which is no character',
+    'a string contains half of a surrogate pair (\\ud800 to \\udfff), which is not a character',
   );
 }
 
@@ -84,5 +84,5 @@ export function shown(value: unknown): string {
 }
 
 function notBase64(): Error {
-  return malformed('a blob is no base64: it has other characters, or an impossible length');
+  return malformed('a blob is not valid base64: it has other characters, or an impossible length');
 }

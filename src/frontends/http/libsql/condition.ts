@@ -56,5 +56,5 @@ function nestedFrom(input: unknown, counted: { terms: number }): Condition {
     case 'is_autocommit':
       return ({ inTransaction }) => !inTransaction;
   }
-  throw malformed(`there is no condition of the type ${shown(type)}`);
+  throw malformed(`unknown condition type ${shown(type)}`);
 }

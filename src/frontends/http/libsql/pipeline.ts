@@ -142,7 +142,7 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
       session.finish();
       return () => '{"type":"close"}';
     default:
-      throw malformed(`there is no request of the type ${shown(request.type)}`);
+      throw malformed(`unknown request type ${shown(request.type)}`);
   }
 }
 

@@ -32,7 +32,7 @@ function scalarFrom({ type, value }: Fields): Value {
     case 'integer': {
       const integer = integerValue(shown(value).replace(/\.0$/, ''));
       if (integer !== undefined) return integer;
-      throw malformed(`"${shown(value)}" is no integer with 64 bits`);
+      throw malformed(`"${shown(value)}" is not a 64-bit integer`);
     }
     case 'float':
       if (typeof value === 'number') return { type, value };

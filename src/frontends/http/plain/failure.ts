@@ -59,7 +59,7 @@ function foreignKeyHint(message: string): string {
 function lineEndHint(message: string, sql: string): string {
   const isGlued = !sql.includes('\n') && /[a-z\d](FROM|WHERE|SET|ORDER|GROUP|LIMIT|AND) /.test(sql);
   if (!isGlued || !/syntax error|no such|unrecognized token/.test(message)) return '';
-  return '; `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`';
+  return '; `curl -d @FILE` removes line breaks: use `curl --data-binary @FILE`';
 }
 
 /** Converts the error of a failed request to an `HttpError`. Unexpected errors are rethrown. */

@@ -28,7 +28,7 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
   const isOneLine = !bytes.includes(LINE_FEED);
   if (isOneLine && bytes.includes('--') && (yield* endsInSwallowedSql(script, headers))) {
     const cause =
-      'the SQL has no line ends, so its "--" comment hides all that follows. `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`, or end the comment with a line feed';
+      'the SQL has no line breaks, so its "--" comment hides all that follows. `curl -d @FILE` removes line breaks: use `curl --data-binary @FILE`, or end the comment with a line feed';
     if (script.count === 0) throw malformed(`the request has no SQL statement: ${cause}`);
     throw new HttpError(400, 'LINE_ENDS_LOST', `nothing was executed: ${cause}`);
   }

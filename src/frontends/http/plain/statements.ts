@@ -71,7 +71,9 @@ function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange):
   yield* checkScript(script, exchange.request.headers);
   const { count } = script;
   if (values.length > 0 && count > 1) {
-    throw malformed('parameters in the URL need a single statement: send several ones as JSON');
+    throw malformed(
+      'parameters in the URL need a single statement: send multiple statements as JSON',
+    );
   }
   const at = (i: number): Bound => ({ sql: script.sqlOf(i), values, named: noNames });
   return { count, script, isLibsql: false, at };
@@ -87,7 +89,7 @@ export function valuesInUrl({ query, request }: Exchange): Value[] {
   // the values contain more of these characters than the URL explicitly encodes.
   const marks = args.join().split('\ufffd').length - 1;
   if (marks > 0 && marks > (request.url?.match(/%EF%BF%BD/gi)?.length ?? 0)) {
-    throw malformed('a parameter in the URL has bytes that are no UTF-8');
+    throw malformed('a parameter in the URL has bytes that are not valid UTF-8');
   }
   return args.map(textValue);
 }
@@ -116,7 +118,7 @@ function* statementFrom(fields: Fields, names: FieldNames): Work<Bound> {
   const sql = fields[names.sql];
   const args = fields[names.args] ?? [];
   if (typeof sql !== 'string') {
-    throw malformed(`a statement is a text, or an object with the text "${names.sql}"`);
+    throw malformed(`a statement must be a string, or an object with the string "${names.sql}"`);
   }
   if (typeof args !== 'object' || args instanceof NumberLiteral) {
     throw malformed(`"${names.args}" is an array, or an object with the names of the parameters`);
@@ -142,7 +144,7 @@ function valueFrom(value: unknown): Value {
   if (value instanceof NumberLiteral) return numberFrom(value);
   if (typeof value !== 'number') {
     throw malformed(
-      'a value is null, a text, a number, true, false, or {"base64": "…"} for a blob',
+      'a value must be null, a string, a number, true, false, or {"base64": "…"} for a blob',
     );
   }
   return Number.isInteger(value)
@@ -159,5 +161,5 @@ function numberFrom(literal: NumberLiteral): Value {
   // it is exactly how a double prints, because JavaScript and Go serialize a float such as 1e20 as
   // 100000000000000000000.
   if (/[.eE]/.test(text) || String(value) === text) return { type: 'float', value };
-  throw malformed(`${shown(literal)} is no integer with 64 bits: send it as a text, or as a float`);
+  throw malformed(`${shown(literal)} is not a 64-bit integer: send it as a string, or as a float`);
 }

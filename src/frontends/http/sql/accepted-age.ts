@@ -44,5 +44,5 @@ function durationMs(text: string): number {
 function entryIndex(text: string): number {
   const index = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(index)) return index;
-  throw malformed(`"seen" is the number in the header ${seenHeader} of an earlier answer`);
+  throw malformed(`"seen" is the number in the header ${seenHeader} of an earlier response`);
 }

@@ -133,6 +133,6 @@ export class AnswerSize {
 }
 
 export function answerTooLarge(limitBytes: number): HttpError {
-  const message = `the answer is too large: --max-message-size allows ${limitBytes} bytes; ask for fewer rows at a time`;
+  const message = `the response is too large: --max-message-size allows ${limitBytes} bytes; ask for fewer rows at a time`;
   return new HttpError(400, 'RESPONSE_TOO_LARGE', message);
 }

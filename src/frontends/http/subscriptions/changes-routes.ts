@@ -144,7 +144,7 @@ function parseFeedRequest({ names, query, request }: Exchange): FeedRequest {
   const text = headerValues(request, 'last-event-id')[0] || query.get('after');
   const after = text === null ? undefined : parseCursor(text);
   if (text !== null && after === undefined) {
-    throw malformed(`${shown(text)} is no cursor: send the "cursor" of a line as it is`);
+    throw malformed(`${shown(text)} is not a cursor: send the "cursor" of a line as it is`);
   }
   const initial = query.get('initial') ?? undefined;
   if (initial !== undefined && initial !== 'rows' && initial !== 'all') {
@@ -155,7 +155,7 @@ function parseFeedRequest({ names, query, request }: Exchange): FeedRequest {
   if (values === undefined) throw malformed(`"format" of a feed is ${valueFormats.join(' or ')}`);
   const tables = query.has('tables') ? query.getAll('tables') : undefined;
   if (namesIn(tables ?? []).includes(''))
-    throw malformed('"tables" has names with commas between them');
+    throw malformed('"tables" must be a comma-separated list of names');
   return { database: checkedName(names.database ?? ''), after, initial, tables, values };
 }
 
@@ -165,17 +165,17 @@ function failureOf(
   hasBegun: boolean,
 ): HttpError {
   const gone = (why: string): HttpError =>
-    new HttpError(410, 'CURSOR_GONE', `${why}: begin again with ?initial=rows or ?initial=all`);
+    new HttpError(410, 'CURSOR_GONE', `${why}: start over with ?initial=rows or ?initial=all`);
   switch (reason) {
     case 'foreign':
-      return gone('the cursor is of another database, or of another history of the cluster');
+      return gone('the cursor belongs to another database, or to another history of the cluster');
     case 'expired':
       return gone(
-        'the changes behind the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off, or no server could store them',
+        'the changes after the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off, or no server could store them',
       );
     case 'untyped':
       return gone(
-        'the changes behind the cursor were stored without the types that format=typed needs',
+        'the changes after the cursor were stored without the types that format=typed needs',
       );
     case 'renamed':
       return gone(
@@ -185,13 +185,13 @@ function failureOf(
       return new HttpError(
         503,
         'BUSY',
-        'this server lacks changes behind the cursor, and no server that has them answers: try again',
+        'this server lacks changes after the cursor, and no server that has them is responding: try again',
       );
     default: {
       const why =
         reason === 'dropped'
           ? `the database ${shown(database)} was dropped`
-          : `the feed of ${shown(database)} is off: \`dqlited database set NAME changes on\` switches it on`;
+          : `the feed of ${shown(database)} is off: \`dqlited database set NAME changes on\` turns it on`;
       const isGone = after !== undefined && !hasBegun;
       return isGone
         ? new HttpError(410, 'CURSOR_GONE', why)

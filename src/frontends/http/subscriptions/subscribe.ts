@@ -253,5 +253,5 @@ function refusalOf(identity: Identity, database: string): HttpError {
 }
 
 function stopping(): HttpError {
-  return new HttpError(503, 'STOPPING', 'this server stops: subscribe on another one');
+  return new HttpError(503, 'STOPPING', 'this server is stopping: subscribe on another one');
 }

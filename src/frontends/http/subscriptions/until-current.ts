@@ -74,6 +74,6 @@ function hasProof({ followerReads, leaderProof, machine }: Shared): Promise<bool
 }
 
 function noLeader(): HttpError {
-  const message = 'this server is not in step with a leader: try another one, with the same cursor';
+  const message = 'this server is not in sync with a leader: try another one, with the same cursor';
   return new HttpError(503, 'NO_LEADER', message);
 }

@@ -94,8 +94,7 @@ export class HranaConnection implements MessageUser {
     const message = fieldsOf(await parseJson(bytes, memory), 'a message');
     if (this.#isClosed) return { answer: '' };
     if (message.type === 'hello') return { answer: await this.#hello(message) };
-    if (message.type !== 'request')
-      throw malformed(`there is no message of the type ${shown(message.type)}`);
+    if (message.type !== 'request') throw malformed(`unknown message type ${shown(message.type)}`);
     if (this.#identity === undefined) throw malformed('the first message must be hello');
     if (this.#closeIfShutOut()) return { answer: '' };
     const id = idIn(message, 'request_id');
@@ -190,7 +189,7 @@ export class HranaConnection implements MessageUser {
       case 'get_autocommit':
         return this.#run(request, identity, memory);
       default:
-        throw malformed(`there is no request of the type ${shown(type)}`);
+        throw malformed(`unknown request type ${shown(type)}`);
     }
   }
 
@@ -204,7 +203,7 @@ export class HranaConnection implements MessageUser {
   }
 
   #openStream(id: number, identity: Identity): void {
-    if (this.#streams.has(id)) throw malformed(`the stream ${id} is open already`);
+    if (this.#streams.has(id)) throw malformed(`the stream ${id} is already open`);
     if (this.#streams.size >= MAX_STREAMS) {
       throw new HttpError(400, 'TOO_MANY_STREAMS', `a WebSocket can have ${MAX_STREAMS} streams`);
     }
@@ -228,7 +227,7 @@ export class HranaConnection implements MessageUser {
 
   async #openCursor(request: Fields, identity: Identity): Promise<void> {
     const id = idIn(request, 'cursor_id');
-    if (this.#cursors.has(id)) throw malformed(`the cursor ${id} is open already`);
+    if (this.#cursors.has(id)) throw malformed(`the cursor ${id} is already open`);
     const stream = this.#freeStream(request);
     // The cursor keeps the batch's steps after the message that opened it has been answered and its
     // memory freed, so the steps need their own memory account.

@@ -123,7 +123,7 @@ export class MessageSocket implements Upgraded {
     if (!this.#isOpen) return;
     const now = performance.now();
     if (!this.#user.isAdmitted && now - this.#openedAt > LOGIN.ms) {
-      this.close(closeCode.policy, 'the client has not said hello');
+      this.close(closeCode.policy, 'the client has not sent hello');
     } else if (now - this.#pingedAt > PING_MS) {
       this.#pingedAt = now;
       this.#deps.webSocket.ping();
@@ -185,7 +185,7 @@ export class MessageSocket implements Upgraded {
 
   #receive(message: Buffer, isBinary: boolean): void {
     this.#arriving.free();
-    if (isBinary) this.close(closeCode.binary, 'this protocol has only text messages');
+    if (isBinary) this.close(closeCode.binary, 'this protocol supports only text messages');
     if (!this.#isOpen) return;
     const memory = this.newMemory();
     try {
@@ -237,7 +237,7 @@ export class MessageSocket implements Upgraded {
 
   #applyBackpressure(): void {
     if (this.#isFinishing && this.#pending === 0)
-      this.close(closeCode.goingAway, 'the server stops');
+      this.close(closeCode.goingAway, 'the server is stopping');
     if (!this.#isOpen) return;
     const { socket, webSocket } = this.#deps;
     const isFull = this.#pending >= (this.#user.isAdmitted ? MAX_PENDING : 1);
