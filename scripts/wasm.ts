@@ -20,7 +20,7 @@ export async function printedModules(): Promise<string> {
     const { buffer } = module.toBinary({});
     return `  ${nameOf(file)}:\n    '${Buffer.from(buffer).toString('base64')}',\n`;
   });
-  return `// Printed by \`npm run wasm\` from the .wat files of this folder: do not edit.
+  return `// Printed by \`npm run wasm\` from the .wat files in this directory: do not edit.
 
 /** The bytes of each module, in base64. */
 export const smallModules = {

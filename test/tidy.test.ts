@@ -205,7 +205,7 @@ t.test('signals are combined in one place, which keeps their time limits alive',
   t.end();
 });
 
-t.test('pure folders import nothing of Node', (t) => {
+t.test('pure modules import nothing from Node.js', (t) => {
   const wrong = sources.filter(
     (path) =>
       pureFolders.some((folder) => path.startsWith(`src/${folder}/`)) &&

@@ -154,7 +154,7 @@ async function failOnceDeposed(
 }
 
 /**
- * Asks a suspect server last. A leader that is cut off from its followers goes on calling itself the
+ * Asks a suspect server last. A leader that is cut off from its followers keeps calling itself the
  * leader for seconds after they have elected another.
  */
 class WaryServerList extends ServerList {

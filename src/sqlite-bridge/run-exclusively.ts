@@ -135,7 +135,7 @@ class Candidacy {
     const ended = new AbortController();
     const renewing = lease
       .keep(ended.signal, () => {
-        // A program that ignores SIGTERM must not go on half stopped.
+        // A program that ignores SIGTERM must not keep running half stopped.
         if (this.#endedBecause === undefined) this.#publish(lease.validUntilMs, program);
       })
       .then((reason) => {

@@ -26,7 +26,7 @@ export async function runProgram(options: RunOptions): Promise<number> {
 
 /** Serves the mapped files, and starts the program, which it can do again once that has ended. */
 export class Launcher {
-  /** True if this process goes on after the program, so that systemd must not expect it to stop. */
+  /** True if this process outlives the program, so that systemd must not expect it to stop. */
   outlivesProgram = false;
   readonly #options: RunOptions;
   readonly #service: PageService;

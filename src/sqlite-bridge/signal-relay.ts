@@ -32,7 +32,7 @@ export class SignalRelay {
   readonly #observer: ChildProcess;
   /** The signals that the observer has received, and that have not been matched with ours yet. */
   readonly #observed = new Set<string>();
-  /** The callbacks that wait for the observer's next answers. */
+  /** The callbacks that wait for the observer's next responses. */
   readonly #waiting: (() => void)[] = [];
   #isObserving = true;
 

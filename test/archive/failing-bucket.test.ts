@@ -9,7 +9,7 @@ import { S3Server, versitygw } from './s3-server.ts';
 
 t.setTimeout(1_200_000);
 
-t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false }, async (t) => {
+t.test('writes continue when the bucket fails', { skip: versitygw.missing ?? false }, async (t) => {
   const server = await S3Server.start(t);
   const flags = [...server.flags, '--backup-interval', '200'];
   const cluster = await steadyCluster(t, 1, flags);

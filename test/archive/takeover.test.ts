@@ -47,7 +47,7 @@ async function killWriting(writer: Node, server: S3Server | undefined, request: 
   });
 }
 
-t.test('another server goes on with the archive when its writer dies', async (t) => {
+t.test('another server takes over the archive when its writer dies', async (t) => {
   const server = versitygw.missing === undefined ? await S3Server.start(t) : undefined;
   const place = server?.place ?? directoryPlace(await temporaryDirectory(t));
   const flags = server?.flags ?? ['--backup-to', place.to];

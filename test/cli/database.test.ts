@@ -179,7 +179,7 @@ t.test('vacuum gives back space', async (t) => {
   });
 });
 
-t.test('all databases are copied from a follower while writes go on', async (t) => {
+t.test('all databases are copied from a follower while writes continue', async (t) => {
   const flags = ['--join', daemon.address];
   const follower = await startDaemon({ directory: await temporaryDirectory(t), id: 2, flags });
   t.teardown(() => follower.kill());

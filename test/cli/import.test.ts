@@ -215,7 +215,7 @@ t.test(
   },
 );
 
-t.test('clients see the old content, then the new one, and can go on', async (t) => {
+t.test('clients see the old content, then the new one, and can continue', async (t) => {
   const database = await connect({ servers: [daemon.address], database: 'living' });
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, old)');

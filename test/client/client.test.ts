@@ -329,7 +329,7 @@ async function errorAtDeadline(t: Test, servers: string[]) {
 }
 
 t.test(
-  'without a leader a call fails at its deadline, and the error names the answer of each server',
+  'without a leader a call fails at its deadline, and the error names the response of each server',
   async (t) => {
     const silent = createServer(() => {}).listen(21490, '127.0.0.1');
     t.teardown(() => silent.close());
@@ -339,7 +339,7 @@ t.test(
     t.match(error, { code: 'noLeader', retryable: true });
     t.match(error.message, /127\.0\.0\.1:21490: no response/);
     t.match(error.message, `${refusing}: connection refused`);
-    // A real lookup would keep the process alive until the machine's resolver answers.
+    // A real lookup would keep the process alive until the machine's resolver responds.
     const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
     t.capture(dns, 'lookup', (_name, _options, done) => setImmediate(done, notFound));
     t.match(await clientErrorOf(new Cluster(['nonsense']).leader(AbortSignal.timeout(100))), {

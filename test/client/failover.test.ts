@@ -175,7 +175,7 @@ t.test('the client repeats a refused write, but not a text of several statements
 });
 
 t.test(
-  'the client does not repeat a write without an answer, but repeats its compilation',
+  'the client does not repeat a write without a response, but repeats its compilation',
   async (t) => {
     const [server, database] = await scripted(t);
 
@@ -235,31 +235,28 @@ t.test('requests to a killed leader are repeated on the next leader', async (t) 
   );
 });
 
-t.test(
-  'calls go on when the leader does not answer any more, and no connection ends',
-  async (t) => {
-    const cluster = await TestCluster.of(t, 3);
-    const { addresses: servers } = cluster;
-    // The one-hour timeout never expires during the test, so the calls can return only if the
-    // client detects that the server is unresponsive.
-    const options = { servers, database: 'app', timeoutMs: 3_600_000 };
-    const database = await connect({ ...options, exactlyOnce: true });
-    t.teardown(() => database.close());
-    await database.exec('CREATE TABLE notes (text)');
-    await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
-    const leader = await cluster.leader();
+t.test('calls continue when the leader stops responding, and no connection ends', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const { addresses: servers } = cluster;
+  // The one-hour timeout never expires during the test, so the calls can return only if the
+  // client detects that the server is unresponsive.
+  const options = { servers, database: 'app', timeoutMs: 3_600_000 };
+  const database = await connect({ ...options, exactlyOnce: true });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE notes (text)');
+  await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
+  const leader = await cluster.leader();
 
-    // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
-    // not close its connections.
-    process.kill(leader.process.processId, 'SIGSTOP');
-    await Promise.all([
-      database.exec("INSERT INTO notes VALUES ('once')"),
-      database.query('SELECT count(*) FROM notes').value(),
-    ]);
-    t.strictSame(await database.query('SELECT text FROM notes').all(), [{ text: 'once' }]);
-    t.ok(leader.process.running);
-  },
-);
+  // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
+  // not close its connections.
+  process.kill(leader.process.processId, 'SIGSTOP');
+  await Promise.all([
+    database.exec("INSERT INTO notes VALUES ('once')"),
+    database.query('SELECT count(*) FROM notes').value(),
+  ]);
+  t.strictSame(await database.query('SELECT text FROM notes').all(), [{ text: 'once' }]);
+  t.ok(leader.process.running);
+});
 
 t.test("with readFrom: 'all', queries leave whichever server hangs", async (t) => {
   const cluster = await TestCluster.of(t, 3);

@@ -38,7 +38,7 @@ function dialLate(endpoint) {
   return Object.assign(late, { encrypted: true });
 }
 
-t.test('an answer that overtakes the end of its write leaves a TLS connection open', async (t) => {
+t.test('a response that overtakes the end of its write leaves a TLS connection open', async (t) => {
   const connection = await Connection.open(address, undefined, dialLate);
   t.teardown(() => connection.close());
   const database = await DatabaseConnection.open(connection, 'app');

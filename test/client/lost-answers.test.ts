@@ -68,7 +68,7 @@ const countOf = (text: string) =>
   database.query('SELECT count(*) FROM notes WHERE text = ?', [text]).value();
 
 for (const [name, write] of Object.entries(writes)) {
-  t.test(`${name} is executed once when its answer or its request is lost`, async (t) => {
+  t.test(`${name} is executed once when its response or its request is lost`, async (t) => {
     for (const what of ['answer', 'request'] as const) {
       loss = what;
       const result = await write(`${name}, ${what}`);

@@ -32,7 +32,7 @@ t.test('queries that run at the same time leave in one packet', async (t) => {
   t.strictSame(await readAll(), Array(50).fill([{ n: 1 }]));
 });
 
-t.test('each call gets its own answer, also when one of them is large or slow', async (t) => {
+t.test('each call gets its own response, also when one of them is large or slow', async (t) => {
   const daemon = await daemonFor(t);
   const database = await connect({ servers: [daemon.address], database: 'app' });
   t.teardown(() => database.close());

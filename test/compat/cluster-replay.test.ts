@@ -162,23 +162,26 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
       greeting,
     );
 
-  await t.test('a server accepts the first bytes of a C server, and does not answer', async (t) => {
-    const wires: WireConnection[] = [];
-    for (const label of new Set(dialled.map(({ connection }) => connection))) {
-      const server = Number(/^to-node(\d)/.exec(label)?.[1]);
-      const wire = await WireConnection.connect(cluster.members[server - 1]?.port ?? 0);
-      wires.push(wire);
-      for (const one of dialled) if (one.connection === label) wire.send(fromHere(one.bytes));
-    }
-    const answers = await Promise.all(wires.map((wire) => wire.receive(300)));
-    for (const wire of wires) wire.destroy();
-    t.ok(
-      answers.every(({ kind }) => kind === 'silent'),
-      `${answers.length} connections`,
-    );
-    t.ok((await ask(port, request.leader())).includes(address), 'the cluster still works');
-    t.same(cluster.losses(), []);
-  });
+  await t.test(
+    'a server accepts the first bytes of a C server, and does not respond',
+    async (t) => {
+      const wires: WireConnection[] = [];
+      for (const label of new Set(dialled.map(({ connection }) => connection))) {
+        const server = Number(/^to-node(\d)/.exec(label)?.[1]);
+        const wire = await WireConnection.connect(cluster.members[server - 1]?.port ?? 0);
+        wires.push(wire);
+        for (const one of dialled) if (one.connection === label) wire.send(fromHere(one.bytes));
+      }
+      const answers = await Promise.all(wires.map((wire) => wire.receive(300)));
+      for (const wire of wires) wire.destroy();
+      t.ok(
+        answers.every(({ kind }) => kind === 'silent'),
+        `${answers.length} connections`,
+      );
+      t.ok((await ask(port, request.leader())).includes(address), 'the cluster still works');
+      t.same(cluster.losses(), []);
+    },
+  );
 
   await t.test('a server sends the same first bytes as a C server', async (t) => {
     const recorded = dialled.filter(({ connection }) => connection === 'to-node2 conn1');

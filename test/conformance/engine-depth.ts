@@ -7,7 +7,7 @@ import { Bench, type EngineMaker, failureOf, type TestConnection } from './engin
  * that ordinary statements are unaffected.
  */
 export function depthConformance(t: Test, make: EngineMaker): void {
-  t.test('a statement that is nested too deeply fails, and other connections go on', (t) => {
+  t.test('a statement that is nested too deeply fails, and other connections continue', (t) => {
     for (const { name, setUp, sql, failure } of deepStatements) {
       const bench = new Bench(make);
       const [a, b] = bench.connectAll(2) as [TestConnection, TestConnection];

@@ -221,7 +221,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
     t.end();
   });
 
-  t.test('a statement that needs too much memory fails with 7, and others go on', (t) => {
+  t.test('a statement that needs too much memory fails with 7, and others continue', (t) => {
     const bench = new Bench(make);
     const [a, b] = bench.connectAll(2) as [TestConnection, TestConnection];
     const { memory } = (a.inner as SqliteConnection).core.build;

@@ -160,7 +160,7 @@ export function leadershipConformance(t: Test, make: EngineMaker): void {
   );
 
   t.test(
-    'a read of a dropped version fails with 10506, and reads of the committed version go on',
+    'a read of a dropped version fails with 10506, and reads of the committed version continue',
     (t) => {
       const { bench, database, connections } = setUp();
       const [writer, onHead, onCommitted] = connections;

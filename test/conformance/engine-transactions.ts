@@ -96,7 +96,7 @@ export function transactionConformance(t: Test, make: EngineMaker): void {
     },
   );
 
-  t.test('while one connection writes, another write fails with 5, and reads go on', (t) => {
+  t.test('while one connection writes, another write fails with 5, and reads continue', (t) => {
     const { bench, connections } = setUp();
     const [first, second] = connections as [C, C];
     first.run('BEGIN IMMEDIATE');

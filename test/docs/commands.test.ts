@@ -21,7 +21,7 @@ const threeVoters = /( voter [\s\S]*){3}/;
 const withOwnFolder = (block: string, { ip }: Host) =>
   block.replace('dqlited-certs/10.0.0.2', `dqlited-certs/${ip}`);
 
-t.test('the first screen of the README gives a server that answers', options, async (t) => {
+t.test('the first screen of the README gives a server that responds', options, async (t) => {
   const [host] = await Host.at(t, 1);
   const use = blocksOf('README.md', 'dqlited').find((block) => block.includes('dqlited sql')) ?? '';
   // Run the start script directly rather than through npm, because killing npm would leave the

@@ -62,13 +62,16 @@ t.test(
   },
 );
 
-t.test('a statement that is larger than the free space is refused, and others go on', async (t) => {
-  const server = await serverFor(t);
-  if (server === undefined) return;
-  t.match(await server.post(rows(20_000, 3500)), { status: 503, text: /no space left/ });
-  t.match(await server.post(rows(1, 10)), { status: 200 });
-  t.match(await server.post('SELECT count(*) AS n FROM t'), { text: /^n\s+1\s*$/ });
-});
+t.test(
+  'a statement that is larger than the free space is refused, and others continue',
+  async (t) => {
+    const server = await serverFor(t);
+    if (server === undefined) return;
+    t.match(await server.post(rows(20_000, 3500)), { status: 503, text: /no space left/ });
+    t.match(await server.post(rows(1, 10)), { status: 200 });
+    t.match(await server.post('SELECT count(*) AS n FROM t'), { text: /^n\s+1\s*$/ });
+  },
+);
 
 t.test('a write that cannot finish has an unknown outcome, and holds up no reader', async (t) => {
   // Disable SQL threads, so that the transaction is proposed without a prior check for free space

@@ -171,7 +171,7 @@ t.test('a leader with a slow disk hands leadership over', { skip: noStrace }, as
 });
 
 t.test(
-  'a follower with a slow disk causes no election and no lost answers',
+  'a follower with a slow disk causes no election and no lost responses',
   { skip: noStrace || ciOnly.skip },
   async (t) => {
     const rates: number[] = [];

@@ -46,7 +46,7 @@ t.test('an application talks to its own server without a socket', async (t) => {
   t.equal(sockets, 0);
 });
 
-t.test('it goes on with the other servers when its own has ended', async (t) => {
+t.test('it fails over to the other servers when its own has ended', async (t) => {
   const all = await Promise.all([1, 2, 3].map(() => settingsFor(t)));
   const cluster = all.map(({ address }) => address);
   const servers = await Promise.all(all.map((own) => startServer({ ...own, cluster })));

@@ -76,7 +76,7 @@ t.test('a start that is given up leaves the data directory free', async (t) => {
   await server.stop();
 });
 
-t.test('a server that fails tells the application, which goes on', async (t) => {
+t.test('a server that fails tells the application, which continues', async (t) => {
   const settings = {
     address: `127.0.0.1:${await freePort()}`,
     dataDir: await temporaryDirectory(t),

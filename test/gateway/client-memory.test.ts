@@ -70,7 +70,7 @@ t.test(
 );
 
 t.test(
-  'a client without a request is closed without an answer when it uses the most memory',
+  'a client without a request is closed without a response when it uses the most memory',
   async (t) => {
     const harness = small();
     const [idle, other] = [await harness.open(), await harness.open()];
@@ -99,7 +99,7 @@ t.test('a waiting request of the largest client fails and is not executed', asyn
   t.equal(await waiting.query('SELECT count(*) FROM t'), '0');
 });
 
-t.test('unread answers count as memory of their client', async (t) => {
+t.test('unread responses count as memory of their client', async (t) => {
   const harness = small();
   const [reader, other] = [await harness.open(), await harness.open()];
   reader.stalled = true;
@@ -124,7 +124,7 @@ t.test('rows of RETURNING count as memory while they wait for the commit', async
   t.equal(harness.gateway.shared.clientMemory.heldBytes, 0);
 });
 
-t.test('the server stops reading requests of a client that does not read answers', async (t) => {
+t.test('the server stops reading requests of a client that does not read responses', async (t) => {
   // Keep short queries on the main thread. A query on an SQL thread would stay busy until the
   // stalled client read its rows, but this test needs all requests to be answered.
   const harness = new Harness({ moving: 'long' });

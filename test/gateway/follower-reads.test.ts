@@ -37,7 +37,7 @@ async function accept(client: Client, maxStalenessMs: number, atLeast = 0): Prom
   await client.expect('empty');
 }
 
-t.test('a follower answers when it has applied what the leader has acknowledged', async (t) => {
+t.test('a follower responds when it has applied what the leader has acknowledged', async (t) => {
   const { reader, replicate, write } = await setUp();
   t.equal(await reader.query(sql), '1');
   await write(2);
@@ -145,7 +145,7 @@ t.test('a follower leaves everything else to the leader', async (t) => {
   }
 });
 
-t.test('a read fails when the leader does not answer', async (t) => {
+t.test('a read fails when the leader does not respond', async (t) => {
   const { follower, reader } = await setUp();
   follower.askLeader = () => new Promise(() => {});
   reader.send(request.querySql(sql));

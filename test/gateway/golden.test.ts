@@ -13,7 +13,7 @@ const files = ['01-handshake', '02-session', '03-types', '04-batches', '05-error
 const membership = /^(add|assign|promote|remove|transfer)\b/;
 
 for (const file of files) {
-  t.test(`${file}: the answers are those of C dqlite 1.18.6`, async (t) => {
+  t.test(`${file}: the responses are those of C dqlite 1.18.6`, async (t) => {
     const events = recording('master-1.18.6', file).filter(({ name }) => !membership.test(name));
     const { compared, differences } = await replay(events);
     t.ok(compared > 0);

@@ -61,7 +61,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     patches: [{ find: 'stopped?.sentRows : undefined', replace: 'undefined : undefined' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',
-    fails: 'a read that moves after its first rows goes on with the next one',
+    fails: 'a read that moves after its first rows continues with the next one',
   },
   'a transaction on an SQL thread writes without regard to others': {
     file: 'src/gateway/writes/write-access.ts',

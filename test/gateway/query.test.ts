@@ -171,7 +171,7 @@ t.test('during a long query other clients can write', async (t) => {
   t.equal(await reader.query('SELECT count(*) FROM t'), '0');
 });
 
-t.test('INTERRUPT ends a query early, and gets exactly one answer', async (t) => {
+t.test('INTERRUPT ends a query early, and gets exactly one response', async (t) => {
   const harness = new Harness();
   const client = await filled(harness, 10_000);
   client.send(request.querySql('SELECT i, b FROM t'));
@@ -202,7 +202,7 @@ const endlessCount =
   'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n';
 
 t.test(
-  'INTERRUPT ends a statement that blocks the event loop, and gets exactly one answer',
+  'INTERRUPT ends a statement that blocks the event loop, and gets exactly one response',
   async (t) => {
     const harness = new Harness();
     const client = await filled(harness, 10);

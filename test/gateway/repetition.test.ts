@@ -132,7 +132,7 @@ t.test('an INTERRUPT during a move ends the query, and not its transaction', asy
   t.equal(await client.query('SELECT v FROM t'), '1');
 });
 
-t.test('the statement after an interrupted query gets its own answer', async (t) => {
+t.test('the statement after an interrupted query gets its own response', async (t) => {
   const { client, harness } = await open('CREATE TABLE t(v)');
   await client.exec('BEGIN; INSERT INTO t VALUES (1)');
   await client.query(long);

@@ -3,7 +3,7 @@ import { usualTraceParts } from '../../src/base/trace.ts';
 import { frame, request, uint64 } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
-t.test('the trace follows a write from its request to its answer', async (t) => {
+t.test('the trace follows a write from its request to its response', async (t) => {
   const harness = new Harness({ trace: ['requests', 'sql'] });
   const client = await harness.open('notes');
   await client.exec('CREATE TABLE t(a)');

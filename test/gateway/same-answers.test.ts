@@ -9,7 +9,7 @@ const seed = numberSetting('SAME_ANSWERS_SEED', 1);
 
 t.setTimeout(60_000 + sessions * 10_000);
 
-t.test('random sessions have the same answers with SQL threads and without', async (t) => {
+t.test('random sessions have the same responses with SQL threads and without', async (t) => {
   for (let next = seed; next < seed + sessions; next++) {
     const steps = sessionOf(seededRandom(next));
     const here = await answersTo(steps, 'none');

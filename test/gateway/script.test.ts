@@ -47,7 +47,7 @@ for (const moving of ['none', 'all'] as const) {
 }
 
 t.test(
-  'another leader can go on with a script only when what ran before is committed',
+  'another leader can continue with a script only when what ran before is committed',
   async (t) => {
     const sql = 'INSERT INTO t VALUES (1);INSERT INTO t VALUES (2);';
     const start = async () => {
@@ -70,7 +70,7 @@ t.test(
   },
 );
 
-t.test('a long script answers after a while, and the client sends the rest', async (t) => {
+t.test('a long script responds after a while, and the client sends the rest', async (t) => {
   const { client, harness } = await open({ machineLimits: { maxSpeculativeTransactions: 1 } });
   harness.consensus.committing = false;
   const sql = 'INSERT INTO t VALUES (1);INSERT INTO t VALUES (2);INSERT INTO t VALUES (3);';

@@ -27,7 +27,7 @@ t.test('requests are understood when each byte arrives alone', async (t) => {
   t.equal(show(await client.next()), 'result 0 0');
 });
 
-t.test('invalid bytes close their connection without an answer, and no other', async (t) => {
+t.test('invalid bytes close their connection without a response, and no other', async (t) => {
   const harness = new Harness();
   const other = await harness.open();
   const cases: [name: string, bytes: Buffer][] = [
@@ -345,18 +345,21 @@ t.test(
   },
 );
 
-t.test('while a client does not read its answers, no further answers are written', async (t) => {
-  const harness = new Harness({ limits: { outputHighWaterBytes: 20_000 } });
-  const client = await harness.open();
-  client.stalled = true;
-  const many = Array.from({ length: 100 }, () => request.querySql('SELECT zeroblob(1000)'));
-  client.send(...many);
-  await harness.settle();
-  t.ok(client.bufferedBytes > 20_000 && client.bufferedBytes < 40_000);
-  client.drain();
-  await harness.settle();
-  t.equal(client.messages.length, 100);
-});
+t.test(
+  'while a client does not read its responses, no further responses are written',
+  async (t) => {
+    const harness = new Harness({ limits: { outputHighWaterBytes: 20_000 } });
+    const client = await harness.open();
+    client.stalled = true;
+    const many = Array.from({ length: 100 }, () => request.querySql('SELECT zeroblob(1000)'));
+    client.send(...many);
+    await harness.settle();
+    t.ok(client.bufferedBytes > 20_000 && client.bufferedBytes < 40_000);
+    client.drain();
+    await harness.settle();
+    t.equal(client.messages.length, 100);
+  },
+);
 
 t.test('after 128 requests of one client other clients are served', async (t) => {
   const harness = new Harness();

@@ -18,7 +18,7 @@ function tests(t: Test, otherEngine: boolean): void {
     return { harness, client };
   }
 
-  t.test('reads and writes have the same answers on an SQL thread', async (t) => {
+  t.test('reads and writes have the same responses on an SQL thread', async (t) => {
     const { client, harness } = await open();
     t.equal(await client.exec("INSERT INTO t(v) VALUES ('a'), ('b'), ('c')"), 'result 3 3');
     t.equal(await client.query('SELECT group_concat(v) FROM t'), 'a,b,c');
@@ -93,7 +93,7 @@ function tests(t: Test, otherEngine: boolean): void {
     t.equal(await client.query('PRAGMA integrity_check'), 'ok');
   });
 
-  t.test('a read that moves after its first rows goes on with the next one', async (t) => {
+  t.test('a read that moves after its first rows continues with the next one', async (t) => {
     const client = await new Harness({ moving: 'long', otherEngine }).open();
     // The first rows fill several messages and are sent. The search for the last row is then slow.
     const rows = await client.query(
@@ -107,19 +107,22 @@ function tests(t: Test, otherEngine: boolean): void {
     );
   });
 
-  t.test('INTERRUPT gets its answer while the statement before it has no thread yet', async (t) => {
-    // Use a new harness, in which no thread has started yet.
-    const reader = await new Harness({ moving: 'all', otherEngine }).open();
-    reader.send(request.querySql('SELECT 1'), request.interrupt());
-    t.equal(show(await reader.next()), 'empty');
-    t.equal(await reader.query('SELECT 1'), '1');
+  t.test(
+    'INTERRUPT gets its response while the statement before it has no thread yet',
+    async (t) => {
+      // Use a new harness, in which no thread has started yet.
+      const reader = await new Harness({ moving: 'all', otherEngine }).open();
+      reader.send(request.querySql('SELECT 1'), request.interrupt());
+      t.equal(show(await reader.next()), 'empty');
+      t.equal(await reader.query('SELECT 1'), '1');
 
-    const writer = await new Harness({ moving: 'all', otherEngine }).open();
-    writer.send(request.execSql('CREATE TABLE t(v)'), request.interrupt());
-    t.equal(show(await writer.next()), 'failure 9 interrupted');
-    t.equal(show(await writer.next()), 'empty');
-    t.equal(await writer.query('SELECT count(*) FROM sqlite_schema'), '0');
-  });
+      const writer = await new Harness({ moving: 'all', otherEngine }).open();
+      writer.send(request.execSql('CREATE TABLE t(v)'), request.interrupt());
+      t.equal(show(await writer.next()), 'failure 9 interrupted');
+      t.equal(show(await writer.next()), 'empty');
+      t.equal(await writer.query('SELECT count(*) FROM sqlite_schema'), '0');
+    },
+  );
 
   t.test(
     'a statement that gets no thread in time fails with the name of the setting',

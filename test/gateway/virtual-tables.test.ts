@@ -28,7 +28,7 @@ const queries = {
 
 for (const moving of ['none', 'all']) {
   t.test(
-    `the first statement of a connection gets its own answer from each virtual table: ${moving}`,
+    `the first statement of a connection gets its own response from each virtual table: ${moving}`,
     async (t) => {
       const harness = new Harness({ moving });
       const first = await harness.open();

@@ -77,7 +77,7 @@ t.test('the server works after a client', async (t) => {
     for (const wire of wires) wire.destroy();
   });
 
-  await t.test('that sends ten thousand requests and reads no answer', async (t) => {
+  await t.test('that sends ten thousand requests and reads no response', async (t) => {
     const wire = await WireConnection.connect(port);
     wire.socket.pause();
     wire.send(Buffer.concat([handshake, request.open('flood')]));

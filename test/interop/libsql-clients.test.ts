@@ -158,7 +158,7 @@ t.test(
 );
 
 t.test(
-  'an idle pool of SQLAlchemy goes on, and a replica in a file is told what to use',
+  'an idle pool of SQLAlchemy continues, and a replica in a file is told what to use',
   { skip },
   async (t) => {
     const url = `http://${(await daemonFor(t)).address}`;

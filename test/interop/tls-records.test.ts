@@ -42,7 +42,7 @@ async function plainAnswers(queries: readonly Buffer[]): Promise<Buffer> {
 }
 
 const noPython = { skip: missing('python3', '-c', 'import ssl') };
-t.test('a slow reader in Python gets all answers, and close_notify', noPython, async (t) => {
+t.test('a slow reader in Python gets all responses, and close_notify', noPython, async (t) => {
   const queries = Array.from({ length: 4000 }, (_, i) =>
     request.querySql('SELECT ?, hex(zeroblob(1500))', [i]),
   );

@@ -23,7 +23,7 @@ const ENOUGH_SEEDS = 100;
 
 t.setTimeout(300_000 + seeds * 5000);
 
-t.test('every answer is that of native SQLite', { skip: noNativeSqlite }, async (t) => {
+t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, async (t) => {
   const servers = await Servers.start(t, program, ['--max-message-size', '256KiB']);
   const native = new NativeSqlite(await temporaryDirectory(t));
   t.teardown(() => native.close());

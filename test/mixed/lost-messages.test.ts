@@ -19,7 +19,7 @@ const AWAY_MS = 5000;
 const BEYOND_LEASE_MS = 600;
 
 t.test(
-  'a leader goes on reading after each of its C followers was away',
+  'a leader continues reading after each of its C followers was away',
   { skip: cNodeMissing() ?? false },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22820, latencyMs: LATENCY_MS });

@@ -16,7 +16,7 @@ const WRITES = 50;
 const C_ID = 3n;
 
 t.test(
-  'a C server goes on while both others get new addresses',
+  'a C server continues while both others get new addresses',
   { skip: cNodeMissing() ?? false },
   async (t) => {
     const servers = await Listed.of(t, 2);

@@ -69,7 +69,7 @@ function open(t: Test, servers: readonly string[]): Promise<Database> {
 }
 
 t.test(
-  'a server joins applications with TLS, and goes on without their leader',
+  'a server joins applications with TLS, and continues without their leader',
   options,
   async (t) => {
     const first = await startApplication(t, 'the first application', []);

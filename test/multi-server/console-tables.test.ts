@@ -428,7 +428,7 @@ t.test(
       await finish('Close');
     });
 
-    await t.test('the grid says when it is not current, and goes on by itself', async () => {
+    await t.test('the grid says when it is not current, and recovers by itself', async () => {
       await goTo('databases', 'shop', 'orders');
       await shows('1|mine|5.0|10.0');
       await follower.process.kill();

@@ -26,7 +26,7 @@ async function readsOf({ address }: Node): Promise<number> {
 
 const newest = 'SELECT max(v) AS v FROM t';
 
-t.test('every server answers reads itself, and shows every write', async (t) => {
+t.test('every server serves reads itself, and shows every write', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const leader = await cluster.leader();
   const [follower, other] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];

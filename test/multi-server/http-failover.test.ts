@@ -83,7 +83,7 @@ t.test(
 );
 
 t.test(
-  'a stream goes on at the next leader with its settings and counts, but not without its temporary tables',
+  'a stream continues at the next leader with its settings and counts, but not without its temporary tables',
   async (t) => {
     const { leader, url } = await roles('stream');
     const [set, temporary] = [new LibsqlStream(url), new LibsqlStream(url)];

@@ -25,7 +25,7 @@ t.test('a leader that is cut off, in a cluster of five', { skip }, async (t) => 
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE newest (value); INSERT INTO newest VALUES (0)');
 
-  await t.test('alone, it answers no old data, and no acknowledged write is lost', (t) =>
+  await t.test('alone, it serves no stale data, and no acknowledged write is lost', (t) =>
     partition(t, hosts, 0),
   );
   await t.test('together with one follower, the same holds', ciOnly, (t) => partition(t, hosts, 1));

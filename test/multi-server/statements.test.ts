@@ -150,7 +150,7 @@ t.test('statement statistics on three servers', async (t) => {
     t.strictSame([before?.fullScanSteps, (await lookUp())?.fullScanSteps], [rowCount - 1, 0]);
   });
 
-  await t.test('a member that does not answer is named', async (t) => {
+  await t.test('a member that does not respond is named', async (t) => {
     await other.process.kill();
     const shown = await dqlited(['statements', ...remote]);
     t.match(shown, { code: 0, out: 'SELECT note', err: `${other.address} did not respond` });

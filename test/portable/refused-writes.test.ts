@@ -12,7 +12,7 @@ const noCompiler = spawnSync('cc', ['--version']).status === 0 ? false : 'cc is 
 const skip = loadNativeAddon().reason ?? noCompiler;
 
 for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
-  t.test(`auto takes node:fs where the kernel answers ${refusal}`, { skip }, async (t) => {
+  t.test(`auto takes node:fs where the kernel returns ${refusal}`, { skip }, async (t) => {
     const folder = await temporaryDirectory(t);
     const library = join(folder, 'refusing-kernel.so');
     const source = join(import.meta.dirname, 'refusing-kernel.c');

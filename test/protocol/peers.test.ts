@@ -186,7 +186,7 @@ t.test('the data of entries is not copied, and their indexes follow the previous
   t.end();
 });
 
-t.test('an answer says beside its round whether the disk is full, and whether reads wait', (t) => {
+t.test('a response says beside its round whether the disk is full, and whether reads wait', (t) => {
   const head = `02000000000000002000000000000000${'00'.repeat(24)}`;
   for (const [word, lacksSpace, hasReaders] of [
     ['0700000000007164', false, false],

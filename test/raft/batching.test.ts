@@ -17,7 +17,7 @@ function clusterOf(servers: string) {
 
 const three = '3 batchIntervalMs=10';
 
-t.test('a follower that answered after the commit gets the next entries together', async (t) => {
+t.test('a follower that responded after the commit gets the next entries together', async (t) => {
   const { run, receivers } = clusterOf(three);
   t.same(receivers('propose 1 b'), [2]);
   t.same(receivers('propose 1 c'), [2]);

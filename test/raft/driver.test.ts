@@ -166,7 +166,7 @@ t.test('a proposal for another term is refused', async (t) => {
   t.match(bench.events, ['persist 3', '2 refused', 'persist 4']);
 });
 
-t.test('an answer is sent when the write that it depends on is on the disk', async (t) => {
+t.test('a response is sent when the write that it depends on is on the disk', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter', 3: 'voter' });
   await bench.driver.start();
   const from = { id: id(2), address: 's2' };

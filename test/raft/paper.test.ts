@@ -71,7 +71,7 @@ t.test('every message with a higher term raises the term, and makes a leader a f
 });
 
 // §5.1: "If a server receives a request with a stale term number, it rejects the request."
-t.test('a request with an old term is refused, and the answer has the current term', (t) => {
+t.test('a request with an old term is refused, and the response has the current term', (t) => {
   const cluster = led();
   t.match(
     cluster.run('receive 2 appendEntries from=3 term=1 prev=2 prevTerm=2 round=7'),

@@ -218,7 +218,7 @@ function follower(): { progress: Progress; rounds: Rounds } {
   return { progress: new Progress(index(6), instant(0)), rounds: new Rounds() };
 }
 
-t.test('an answer with a round proves contact at the start of that round', (t) => {
+t.test('a response with a round proves contact at the start of that round', (t) => {
   const { progress, rounds } = follower();
   rounds.begin(instant(10), index(5));
   rounds.begin(instant(20), index(5));
@@ -233,7 +233,7 @@ t.test('an answer with a round proves contact at the start of that round', (t) =
 });
 
 t.test(
-  'without rounds, one answer more than there were unanswered messages proves contact',
+  'without rounds, one response more than there were unanswered messages proves contact',
   (t) => {
     const { progress, rounds } = follower();
     const send = (at: number) => progress.sent(instant(at), rounds.begin(instant(at), index(5)));
@@ -255,7 +255,7 @@ t.test(
   },
 );
 
-t.test('if answers may be lost, several heartbeats are sent at once', (t) => {
+t.test('if responses may be lost, several heartbeats are sent at once', (t) => {
   const { progress, rounds } = follower();
   for (let n = 0; n < 15; n++) progress.sent(instant(n), rounds.begin(instant(n), index(5)));
   progress.probeFrom(rounds.begin(instant(100), index(5)), instant(100));

@@ -260,7 +260,7 @@ t.test('nothing stays of a transaction whose leader is lost', (t) => {
   t.end();
 });
 
-t.test('parts wait while leadership is handed over, and go on if it stays', (t) => {
+t.test('parts wait while leadership is handed over, and continue if it stays', (t) => {
   const server = new Server();
   server.become('leader', 1);
   server.write('big', 20, 7);

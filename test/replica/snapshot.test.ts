@@ -108,7 +108,7 @@ t.test(
 );
 
 t.test(
-  'a snapshot does not change while transactions go on, and frees its pages at the end',
+  'a snapshot does not change while transactions continue, and frees its pages at the end',
   async (t) => {
     const { databases, store, clock } = await restore(fixture('head.bin.gz'), 4096);
     const database = databases.get('test');

@@ -28,7 +28,7 @@ t.test('histories that have an order', async (t) => {
   );
 });
 
-t.test('a write without an answer may have happened, also late', async (t) => {
+t.test('a write without a response may have happened, also late', async (t) => {
   const lost: Transaction = { outcome: 'unknown', begunAt: 0, endedAt: 1, steps: [append(1, 1)] };
   t.strictSame(violationsOf([lost, ...afterwards(read(1)), ...afterwards(read(1, 1))]), []);
   t.strictSame(violationsOf([lost, ...afterwards(read(1))]), []);

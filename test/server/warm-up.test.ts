@@ -4,13 +4,13 @@ import { warmUp } from '../../src/runtime/process/warm-up.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { WarmUpClient } from '../../src/server/request-warm-up.ts';
 
-t.test('the imaginary client gets answers without a failure', async () => {
+t.test('the imaginary client gets responses without a failure', async () => {
   const client = new WarmUpClient(loadEngine('sqlite-wasm')());
   await client.prepare();
   for (let i = 0; i < 1000; i++) client.exercise();
 });
 
-t.test('a server goes on when its warm-up fails', async (t) => {
+t.test('a server continues when its warm-up fails', async (t) => {
   const logged: string[] = [];
   const logger = {
     ...nullLogger,

@@ -31,7 +31,7 @@ interface Tenure {
 /**
  * Runs the lease and page clients of `dqlited run --exclusive` in the simulator. Instances with drifting
  * clocks increment a counter, and read it from their cache while their lease is valid. A former holder
- * goes on committing, and an outsider tries to commit without a lease.
+ * keeps committing, and an outsider tries to commit without a lease.
  */
 export class LeaseClients implements Clients {
   acknowledged = 0;

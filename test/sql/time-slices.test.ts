@@ -43,7 +43,7 @@ class Bench {
   }
 }
 
-t.test('only as many statements run at a time as there are processors, and all go on', (t) => {
+t.test('only as many statements run at a time as there are processors, and all continue', (t) => {
   const bench = new Bench(2);
   const statements = Array.from({ length: 16 }, () => bench.begin());
   t.equal(bench.run(statements, 8000), 2);

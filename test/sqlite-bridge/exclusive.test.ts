@@ -139,7 +139,7 @@ t.test('a change of leader does not restart the program', nightlyOnly, async (t)
   t.equal(await standby.value('SELECT v FROM t'), 1);
 });
 
-t.test('a holder does not go on in a recovered cluster', nightlyOnly, async (t) => {
+t.test('a holder does not continue in a recovered cluster', nightlyOnly, async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes;
   const holder = await Application.start(t, cluster.addresses, { flags });

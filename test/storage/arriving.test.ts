@@ -113,7 +113,7 @@ t.test('a wrong bit in any block of its checkpoint does not reach the snapshot',
   t.ok(more > 0, `${more} damaged pages came from the leader`);
 });
 
-t.test('an interrupted transfer goes on, also after a restart', async (t) => {
+t.test('an interrupted transfer resumes, also after a restart', async (t) => {
   for (const restarts of [false, true]) {
     const found = await absence(25);
     const all = await arrive(t, found, await fresh());

@@ -61,7 +61,7 @@ t.test('a start reads each table of a real file to its place', async (t) => {
   t.match(refusal, { offset: block * checkpointBlockBytes });
 });
 
-t.test('a read of several parts goes on where the kernel has stopped early', async (t) => {
+t.test('a read of several parts resumes where the kernel stopped early', async (t) => {
   const content = Buffer.from('abcdefg');
   const file = {
     sizeBytes: content.length,

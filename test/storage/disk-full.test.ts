@@ -143,7 +143,7 @@ async function fullAt(operation: number): Promise<{ problem?: string; noticed: b
 }
 
 t.test(
-  'a disk that becomes full at any operation loses no write, and the store goes on when there is space',
+  'a disk that becomes full at any operation loses no write, and the store continues when there is space',
   async (t) => {
     const counting = new MemoryDisk([directory]);
     const clock = new TestClock();

@@ -5,7 +5,7 @@ import { append, entry, storeOn, vote } from './store-support.ts';
 const directory = '/data';
 
 t.test(
-  'a segment becomes longer for large batches, and small ones go on in the next segment',
+  'a segment becomes longer for large batches, and small ones continue in the next segment',
   async (t) => {
     const disk = new MemoryDisk([directory]);
     const store = storeOn(disk, directory, { segmentBytes: 64 * 1024 });

@@ -188,7 +188,7 @@ t.test('the entries of one large write are divided into batches', async (t) => {
 t.test('snapshots', async (t) => {
   const random = seededRandom(4);
 
-  t.test('are written while appends go on, and old segments are removed', async (t) => {
+  t.test('are written while appends continue, and old segments are removed', async (t) => {
     const disk = memory();
     const store = storeOn(disk, directory, { trailingEntries: 10, segmentBytes: 16 * 1024 });
     await store.load();

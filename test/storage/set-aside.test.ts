@@ -27,28 +27,31 @@ const stored = {
 };
 const folderName = 'aside-20261226T155416479Z';
 
-t.test('a start goes on with files that a crash has left half moved, and loses none', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const folder = join(directory, folderName);
-  for (const name of [...moved, ...copied, 'only-tls'])
-    await writeFile(join(directory, name), name);
-  await markAside(directory, JSON.parse(stored.record));
-  t.equal(await readFile(join(directory, 'aside.json'), 'utf8'), stored.record);
-  await mkdir(folder);
-  await rename(join(directory, segment), join(folder, segment));
-  await writeFile(join(folder, 'info.yaml.tmp'), 'inf');
-  t.strictSame(await asideFolders(directory), []);
+t.test(
+  'a start continues with files that a crash has left half moved, and loses none',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    const folder = join(directory, folderName);
+    for (const name of [...moved, ...copied, 'only-tls'])
+      await writeFile(join(directory, name), name);
+    await markAside(directory, JSON.parse(stored.record));
+    t.equal(await readFile(join(directory, 'aside.json'), 'utf8'), stored.record);
+    await mkdir(folder);
+    await rename(join(directory, segment), join(folder, segment));
+    await writeFile(join(folder, 'info.yaml.tmp'), 'inf');
+    t.strictSame(await asideFolders(directory), []);
 
-  await finishAside(directory);
-  t.strictSame((await readdir(directory)).sort(), [folderName, ...copied, 'only-tls']);
-  for (const name of [...moved, ...copied])
-    t.equal(await readFile(join(folder, name), 'utf8'), name);
-  t.strictSame(await asideFolders(directory), [{ ...JSON.parse(stored.record), path: folder }]);
+    await finishAside(directory);
+    t.strictSame((await readdir(directory)).sort(), [folderName, ...copied, 'only-tls']);
+    for (const name of [...moved, ...copied])
+      t.equal(await readFile(join(folder, name), 'utf8'), name);
+    t.strictSame(await asideFolders(directory), [{ ...JSON.parse(stored.record), path: folder }]);
 
-  // Starting a server directly on the directory of set-aside data must leave its files in place.
-  await finishAside(folder);
-  t.strictSame((await readdir(folder)).sort(), [...moved, ...copied, 'why.json'].sort());
-});
+    // Starting a server directly on the directory of set-aside data must leave its files in place.
+    await finishAside(folder);
+    t.strictSame((await readdir(folder)).sort(), [...moved, ...copied, 'why.json'].sort());
+  },
+);
 
 t.test(
   'the note of a committed entry has the newest one, and is ignored when damaged',

@@ -24,7 +24,7 @@ t.test('a cluster for tests', async (t) => {
   };
   await write();
 
-  await t.test('goes on when its leader is killed, again and again', async (t) => {
+  await t.test('continues when its leader is killed, again and again', async (t) => {
     const leaders: string[] = [];
     database.on('leader', (address) => leaders.push(address));
     for (let round = 0; round < 2; round++) {

@@ -17,7 +17,7 @@ export interface DataAgeDependencies {
 }
 
 const INTERVAL_MS = 1000;
-/** A request that the leader has not answered is retried after this long. */
+/** A request that the leader has not responded to is retried after this long. */
 const RETRY_AFTER_MS = 10_000;
 
 /**

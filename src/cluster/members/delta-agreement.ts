@@ -3,7 +3,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Transition } from '../../raft/events.ts';
 
-/** The delay between two polls of a member. It starts short, and doubles while there is no answer. */
+/** The delay between two polls of a member. It starts short, and doubles while there is no response. */
 const pollDelayMs = { first: 1000, max: 10_000 };
 
 export interface DeltaAgreementDependencies {
@@ -33,7 +33,7 @@ export class DeltaAgreement {
   readonly #deps: DeltaAgreementDependencies;
   readonly #members = new Map<ServerId, Member>();
   #leads = false;
-  /** The members whose answer predates this server's leadership, and that it is asking again. */
+  /** The members whose response predates this server's leadership, and that it is asking again. */
   #unconfirmed = new Set<ServerId>();
 
   constructor(deps: DeltaAgreementDependencies) {
@@ -86,7 +86,7 @@ export class DeltaAgreement {
         if (this.#leads && deltas?.mismatchIndex) onMismatch(deltas.mismatchIndex);
       }
     } catch {
-      // A member that is down keeps its last answer.
+      // A member that is down keeps its last response.
     }
     member.isAsked = false;
     member.askAt = clock.now() + member.delayMs;

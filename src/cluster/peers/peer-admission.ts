@@ -216,7 +216,7 @@ export class PeerAdmission {
 
   /**
    * Asks one member for its member list. If that leaves any connecting server unidentified, also
-   * asks the member who the leader is, and resolves to the answer.
+   * asks the member who the leader is, and resolves to the response.
    */
   async #askMember(address: string): Promise<Sender | undefined> {
     const members = await this.#question('members', address);

@@ -1,4 +1,4 @@
-// Printed by `npm run wasm` from the .wat files of this folder: do not edit.
+// Printed by `npm run wasm` from the .wat files in this directory: do not edit.
 
 /** The bytes of each module, in base64. */
 export const smallModules = {

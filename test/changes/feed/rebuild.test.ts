@@ -186,7 +186,7 @@ t.test(
 );
 
 t.test(
-  'the feed goes on under a C leader, and after its snapshot',
+  'the feed continues under a C leader, and after its snapshot',
   { skip: cNodeMissing() ?? false },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22860, latencyMs: 200 });

@@ -162,7 +162,7 @@ t.test('live takes full results from 0.2.0, and repeats none after a reconnect',
   t.equal(new URL(requests[0] ?? '', 'http://server').searchParams.get('format'), 'typed');
 });
 
-t.test('changes gives whole commits once, and goes on behind the last one', async (t) => {
+t.test('changes gives whole commits once, and continues after the last one', async (t) => {
   const ok = 'HTTP/1.1 200 OK\r\n\r\n';
   const line = (cursor: string | undefined, ...ids: string[]) => {
     const changes = ids.map(

@@ -65,7 +65,7 @@ t.test('three servers', async (t) => {
     }
   });
 
-  await t.test('a server that is cut off ends its queries, and the others go on', async (t) => {
+  await t.test('a server that is cut off ends its queries, and the others continue', async (t) => {
     const leader = await cluster.leader();
     const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
     const before = n;
@@ -90,7 +90,7 @@ t.test('three servers', async (t) => {
     await untilEvents(new RegExp(`"new":{"n":${n}}`));
   });
 
-  await t.test('our client goes on when its server is killed, and never goes back', async (t) => {
+  await t.test('our client continues when its server is killed, and never goes back', async (t) => {
     const first = n;
     const feeds: unknown[][] = [];
     const seen = await Promise.all(

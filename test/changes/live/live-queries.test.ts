@@ -356,53 +356,60 @@ t.test('operators see a subscription, and end it', async (t) => {
   t.equal(await open(), 0);
 });
 
-t.test('a subscription ends with the right to read, and others of the query go on', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const signer = new TokenSigner();
-  const file = join(folder, 'access.yaml');
-  const password = hashPassword('secret', { cost: 5, blockSize: 8, parallelism: 1 });
-  const grant = (rights: Record<string, string>) => {
-    const entries = Object.entries(rights).map(
-      ([name, database]) => `${name}: { ${database}: read, password: "${password}" }\n`,
-    );
-    replaceFile(file, entries.join(''));
-  };
-  grant({ ann: 'app', bob: 'app', cid: 'app', dan: 'other' });
-  const more = ['--access', file, '--max-subscriptions', '4', '--live-interval', '1h'];
-  const clock = new StoppableClock();
-  const guarded = await startDaemon({
-    directory: await temporaryDirectory(t),
-    flags: [...signer.flagsWith(join(folder, 'key')), ...more],
-    preload: clock.preload,
-  });
-  t.teardown(() => guarded.kill());
-  const url = `http://${guarded.address}/app`;
-  const write = (body: string) => ask(url, { body, token: signer.token() });
-  const as = (token: string) =>
-    Subscriber.open(t, `${url}/live`, 'SELECT v FROM t', {
-      headers: { authorization: `Bearer ${token}` },
+t.test(
+  'a subscription ends with the right to read, and others of the query continue',
+  async (t) => {
+    const folder = await temporaryDirectory(t);
+    const signer = new TokenSigner();
+    const file = join(folder, 'access.yaml');
+    const password = hashPassword('secret', { cost: 5, blockSize: 8, parallelism: 1 });
+    const grant = (rights: Record<string, string>) => {
+      const entries = Object.entries(rights).map(
+        ([name, database]) => `${name}: { ${database}: read, password: "${password}" }\n`,
+      );
+      replaceFile(file, entries.join(''));
+    };
+    grant({ ann: 'app', bob: 'app', cid: 'app', dan: 'other' });
+    const more = ['--access', file, '--max-subscriptions', '4', '--live-interval', '1h'];
+    const clock = new StoppableClock();
+    const guarded = await startDaemon({
+      directory: await temporaryDirectory(t),
+      flags: [...signer.flagsWith(join(folder, 'key')), ...more],
+      preload: clock.preload,
     });
-  await write('CREATE TABLE t (v)');
-  const [ann, bob, cid] = [await as('ann:secret'), await as('bob:secret'), await as('cid:secret')];
-  t.equal(await (await as('dan:secret')).ending(), 'SQLITE_AUTH');
-  const exp = inSeconds(0);
-  clock.stopAt(exp * 1000 - 1);
-  const holder = await as(signer.token({ exp }));
-  await holder.until('{"rows":[]}');
-  clock.stopAt(exp * 1000);
-  t.equal(await holder.ending(), 'LOGIN_NEEDED');
+    t.teardown(() => guarded.kill());
+    const url = `http://${guarded.address}/app`;
+    const write = (body: string) => ask(url, { body, token: signer.token() });
+    const as = (token: string) =>
+      Subscriber.open(t, `${url}/live`, 'SELECT v FROM t', {
+        headers: { authorization: `Bearer ${token}` },
+      });
+    await write('CREATE TABLE t (v)');
+    const [ann, bob, cid] = [
+      await as('ann:secret'),
+      await as('bob:secret'),
+      await as('cid:secret'),
+    ];
+    t.equal(await (await as('dan:secret')).ending(), 'SQLITE_AUTH');
+    const exp = inSeconds(0);
+    clock.stopAt(exp * 1000 - 1);
+    const holder = await as(signer.token({ exp }));
+    await holder.until('{"rows":[]}');
+    clock.stopAt(exp * 1000);
+    t.equal(await holder.ending(), 'LOGIN_NEEDED');
 
-  await as('cid:secret');
-  const { answer } = await as('cid:secret');
-  t.equal(answer.statusCode, 503, 'beyond --max-subscriptions');
+    await as('cid:secret');
+    const { answer } = await as('cid:secret');
+    t.equal(answer.statusCode, 503, 'beyond --max-subscriptions');
 
-  await write('INSERT INTO t VALUES (1)');
-  grant({ bob: 'other', cid: 'app' });
-  t.strictSame([await ann.ending(), await bob.ending()], ['LOGIN_NEEDED', 'SQLITE_AUTH']);
-  t.strictSame(cid.lines, ['{"rows":[]}'], 'the query rests for --live-interval');
-  t.equal(await guarded.stop(), 0);
-  t.equal(await cid.ending(), 'STOPPING');
-});
+    await write('INSERT INTO t VALUES (1)');
+    grant({ bob: 'other', cid: 'app' });
+    t.strictSame([await ann.ending(), await bob.ending()], ['LOGIN_NEEDED', 'SQLITE_AUTH']);
+    t.strictSame(cid.lines, ['{"rows":[]}'], 'the query rests for --live-interval');
+    t.equal(await guarded.stop(), 0);
+    t.equal(await cid.ending(), 'STOPPING');
+  },
+);
 
 t.test('the server has logged no error', async (t) => {
   t.strictSame(errorLines(server), []);

@@ -24,7 +24,7 @@ function world() {
   return { age, answers, machine, runUntil, state };
 }
 
-t.test('a follower counts from its question, once it has applied the answer', async (t) => {
+t.test('a follower counts from its request, once it has applied the response', async (t) => {
   const { age, answers, machine, runUntil } = world();
   await runUntil(100);
   age.start();

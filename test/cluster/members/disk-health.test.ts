@@ -43,7 +43,7 @@ function chosen(raft: RaftStatus, appendMs: number | undefined): number | undefi
   return found === undefined ? undefined : Number(found);
 }
 
-t.test('a voter is quicker when it answers in a quarter of the time of an append here', (t) => {
+t.test('a voter is quicker when it responds in a quarter of the time of an append here', (t) => {
   const raft = leader(peer(2, 2), peer(3, 1.5));
   t.equal(chosen(raft, 20), 3, 'the quickest of several');
   t.equal(chosen(raft, 7), 3);
@@ -55,7 +55,7 @@ t.test('a voter is quicker when it answers in a quarter of the time of an append
   t.end();
 });
 
-t.test('a successor is a voter that answers and has nearly all committed entries', (t) => {
+t.test('a successor is a voter that responds and has nearly all committed entries', (t) => {
   const unfit: readonly [string, Partial<PeerStatus>][] = [
     ['a standby', { role: 'standby' }],
     ['a voter that is being probed', { state: 'probe' }],

@@ -42,7 +42,7 @@ t.test('without TLS a new server serves only its own machine', async (t) => {
   t.match(await decide({ insecure: 'true' }, { isNew: true }), { protection: 'nobody checked' });
 });
 
-t.test('a server that has always served in plain text goes on with a warning', async (t) => {
+t.test('a server that has always served in plain text continues with a warning', async (t) => {
   t.match(await decide({}, {}), { protection: 'nobody checked', warned: true });
 });
 

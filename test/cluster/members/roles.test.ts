@@ -137,7 +137,7 @@ t.test('a witness votes when other members are too few, and never as the only vo
   t.end();
 });
 
-t.test('a voter that does not answer keeps its role until it is lost', (t) => {
+t.test('a voter that does not respond keeps its role until it is lost', (t) => {
   t.equal(decide('voter voter voter- standby'), 'nothing');
   t.strictSame(settle('voter voter voter! standby'), ['4 voter', '3 spare']);
   t.end();
@@ -197,7 +197,7 @@ t.test('the number of standbys is kept, and lost standbys are replaced', (t) => 
   t.end();
 });
 
-t.test('a change after which no majority of the voters answers is not safe', (t) => {
+t.test('a change after which no majority of the voters responds is not safe', (t) => {
   const reason = 'unsafe: afterward 2 of 4 voters would be reachable, and 3 are needed';
   t.equal(decide('voter voter- voter! standby'), `4 voter ${reason}`);
   t.end();

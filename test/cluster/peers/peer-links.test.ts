@@ -159,7 +159,7 @@ t.test(
   },
 );
 
-t.test('a link to a peer that does not answer connects again', async (t) => {
+t.test('a link to a peer that does not respond connects again', async (t) => {
   const peer = await listen(t);
   const world = worldFor(t);
   const to = { id: 2n as ServerId, address: peer.address };
@@ -171,7 +171,7 @@ t.test('a link to a peer that does not answer connects again', async (t) => {
   t.match(world.peers.status()[0]?.lastError, /no response/);
 });
 
-t.test('a link stays open while the peer answers, or owes no answer', async (t) => {
+t.test('a link stays open while the peer responds, or owes no response', async (t) => {
   const peer = await listen(t);
   const world = worldFor(t);
   const to = { id: 2n as ServerId, address: peer.address };

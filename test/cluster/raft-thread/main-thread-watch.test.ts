@@ -28,7 +28,7 @@ function watched(answers: boolean, per100Ms: number, sleeps = false, leadsFromMs
   return { watch, until };
 }
 
-t.test('a main thread that answers does not hang', (t) => {
+t.test('a main thread that responds does not hang', (t) => {
   const { until, watch } = watched(true, 100);
   t.equal(until(60_000).hangs, 0);
   t.ok(until(60_000).asked > 100);
@@ -43,7 +43,7 @@ t.test('it is asked when its server begins to lead', (t) => {
   t.end();
 });
 
-t.test('one that runs or sleeps without an answer hangs', (t) => {
+t.test('one that runs or sleeps without a response hangs', (t) => {
   t.equal(watched(false, 100).until(1000).hangs, 0);
   t.equal(watched(false, 100).until(1300).hangs, 1);
   t.equal(watched(false, 0, true).until(4000).hangs, 0, 'it may wait for another thread');

@@ -46,18 +46,21 @@ async function twoConnections() {
   return { state, one, other };
 }
 
-t.test('answers to different clients leave together, before the event loop goes on', async (t) => {
-  const { state, one, other } = await twoConnections();
-  t.equal(one.write('a'), false, 'the caller must not change the bytes');
-  other.write('b');
-  t.equal(state.sent, 0);
-  await undefined;
-  t.equal(state.sent, 2);
-  const arrived = await Promise.all([one, other].map(({ client }) => once(client, 'data')));
-  t.same(arrived.map(String), ['a', 'b']);
-});
+t.test(
+  'responses to different clients leave together, before the event loop continues',
+  async (t) => {
+    const { state, one, other } = await twoConnections();
+    t.equal(one.write('a'), false, 'the caller must not change the bytes');
+    other.write('b');
+    t.equal(state.sent, 0);
+    await undefined;
+    t.equal(state.sent, 2);
+    const arrived = await Promise.all([one, other].map(({ client }) => once(client, 'data')));
+    t.same(arrived.map(String), ['a', 'b']);
+  },
+);
 
-t.test('a client that is alone gets each answer at once', async (t) => {
+t.test('a client that is alone gets each response at once', async (t) => {
   const { state, one } = await twoConnections();
   one.write('a');
   await undefined;
@@ -65,18 +68,21 @@ t.test('a client that is alone gets each answer at once', async (t) => {
   t.equal(state.sent, 2);
 });
 
-t.test('a client gets all its answers in order, also when the connection is closed', async (t) => {
-  const { one, other } = await twoConnections();
-  const long = 'x'.repeat(5000);
-  for (const text of ['a', 'b', long, 'c']) {
-    other.write('-');
-    one.write(text);
-  }
-  one.connection.close();
-  t.equal((await one.client.toArray()).join(''), `ab${long}c`);
-});
+t.test(
+  'a client gets all its responses in order, also when the connection is closed',
+  async (t) => {
+    const { one, other } = await twoConnections();
+    const long = 'x'.repeat(5000);
+    for (const text of ['a', 'b', long, 'c']) {
+      other.write('-');
+      one.write(text);
+    }
+    one.connection.close();
+    t.equal((await one.client.toArray()).join(''), `ab${long}c`);
+  },
+);
 
-t.test('a group ends when its oldest answer has waited for half a millisecond', async (t) => {
+t.test('a group ends when its oldest response has waited for half a millisecond', async (t) => {
   const { state, one, other } = await twoConnections();
   one.write('a');
   state.nowMs += 0.5;
@@ -84,7 +90,7 @@ t.test('a group ends when its oldest answer has waited for half a millisecond', 
   t.equal(state.sent, 2);
 });
 
-t.test('no answer waits for the end of a long statement of another client', async (t) => {
+t.test('no response waits for the end of a long statement of another client', async (t) => {
   const { state, one, other } = await twoConnections();
   one.write('a');
   other.connection.readNow();

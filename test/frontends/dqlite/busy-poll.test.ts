@@ -107,7 +107,7 @@ t.test('with a limit of 0 the event loop never stays awake', (t) => {
   t.end();
 });
 
-t.test('a connection reports each request and each answer', async (t) => {
+t.test('a connection reports each request and each response', async (t) => {
   const reported: string[] = [];
   const server = createServer({ pauseOnConnect: true });
   const accepting = once(server, 'connection') as Promise<[Socket]>;

@@ -181,7 +181,7 @@ t.test('a mistake in a condition stops a batch before its first step', async (t)
 });
 
 for (const way of ['drops', 'stops reading']) {
-  t.test(`a client that ${way} a cursor goes on with its baton`, async (t) => {
+  t.test(`a client that ${way} a cursor continues with its baton`, async (t) => {
     const database = way.split(' ')[0];
     await plain(database, 'CREATE TABLE t (v)');
     const app = stream(database);

@@ -94,7 +94,7 @@ t.test('a changed baton runs no SQL, and reaches no other database', async (t) =
   t.match(await post(`${two}2/v3/pipeline`, { baton, requests: [] }), { body: /STREAM_EXPIRED/ });
 });
 
-t.test('a transaction whose database a header names goes on at another server', async (t) => {
+t.test('a transaction whose database a header names continues on another server', async (t) => {
   let baton = null;
   for (const [i, text] of ['BEGIN', 'CREATE TABLE named (v)', 'COMMIT'].entries()) {
     const body = { baton, requests: [execute(text)] };
@@ -126,7 +126,7 @@ t.test('a follower creates, copies and drops databases', async (t) => {
 });
 
 t.test(
-  'streams outlive the leader, and a WebSocket goes on after its lost transaction',
+  'streams outlive the leader, and a WebSocket continues after its lost transaction',
   async (t) => {
     const leader = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== leader)?.address;

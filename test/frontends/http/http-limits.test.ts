@@ -48,7 +48,7 @@ t.test('stored SQL counts against the memory for clients, until it is closed', a
   await untilFreed();
 });
 
-t.test('the client that holds the most gives way to another one', async (t) => {
+t.test('the client that holds the most is evicted to make room for another', async (t) => {
   const stream = new LibsqlStream(url);
   for (let id = 0; id < 13; id++) await store(stream, id);
   t.equal((await ask(url, `SELECT 1 -- ${megabyte.repeat(5)}\n`)).status, 200);
@@ -127,7 +127,7 @@ t.test('beyond a limit a request is refused, and has no effect', async (t) => {
   await untilFreed();
 });
 
-t.test('answers count against the memory, also names of columns', async (t) => {
+t.test('responses count against the memory, also names of columns', async (t) => {
   const stream = new LibsqlStream(url);
   await stream.send({ type: 'store_sql', sql_id: 1, sql: `SELECT 1 AS ${megabyte}` });
   const answers = await stream.send(...Array(30).fill({ type: 'execute', stmt: { sql_id: 1 } }), {

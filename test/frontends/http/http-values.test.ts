@@ -233,7 +233,7 @@ t.test('the header Accept is read by its weights and its order', async (t) => {
   }
 });
 
-t.test('several results are one answer in each format', async (t) => {
+t.test('several results are one response in each format', async (t) => {
   const sql = "SELECT 1 id, 2 id; SELECT '=1 ' a UNION ALL SELECT NULL";
   const answer = async (format) => (await ask(`${url}?format=${format}`, sql)).body;
   t.strictSame(JSON.parse(await answer('json')), [

@@ -188,7 +188,7 @@ t.test('settings and transactions of one stream are not seen by the next', async
   t.match(await second.send({ type: 'get_autocommit' }), [{ is_autocommit: true }]);
 });
 
-t.test('a request that is too large, and an answer that would be', async (t) => {
+t.test('a request that is too large, and a response that would be', async (t) => {
   const small = await daemonFor(t, ['--max-message-size', '65536']);
   const url = `http://${small.address}/app`;
   const long = await post(`${url}/v2/pipeline`, {

@@ -73,7 +73,7 @@ t.test('streams are connections, whose requests run in order', async (t) => {
   next.socket.close();
 });
 
-t.test('a cursor gives more than one answer may hold, and can be closed early', async (t) => {
+t.test('a cursor gives more than one response may hold, and can be closed early', async (t) => {
   const client = await HranaSocket.withStream(url);
   const fetch = () => client.request({ type: 'fetch_cursor', cursor_id: 7, max_count: 500 });
   await client.request(cursorOf(numbers(3000, "printf('%.1000c', 'é')"), 'SELEKT'));
@@ -123,32 +123,39 @@ t.test('what is no message of the protocol closes the connection with a reason',
   t.match(await stranger.closed, /^1006/, 'a client that has not logged in gets little memory');
 });
 
-t.test('incomplete messages and unread answers count against the memory for clients', async (t) => {
-  const clients = await Promise.all(Array.from({ length: 12 }, () => HranaSocket.withStream(url)));
-  for (const { socket } of clients) socket.send(' '.repeat(2_000_000), { fin: false });
-  t.match(await Promise.race(clients.map(({ closed }) => closed)), /^(1006|1013)/);
-  for (const { socket } of clients) socket.terminate();
+t.test(
+  'incomplete messages and unread responses count against the memory for clients',
+  async (t) => {
+    const clients = await Promise.all(
+      Array.from({ length: 12 }, () => HranaSocket.withStream(url)),
+    );
+    for (const { socket } of clients) socket.send(' '.repeat(2_000_000), { fin: false });
+    t.match(await Promise.race(clients.map(({ closed }) => closed)), /^(1006|1013)/);
+    for (const { socket } of clients) socket.terminate();
 
-  const [deaf, other] = await Promise.all([1, 2].map(() => HranaSocket.withStream(url)));
-  await deaf.value('BEGIN IMMEDIATE');
-  deaf.socket.pause();
-  // Send all requests at once, before the server can apply backpressure.
-  const raw = (deaf.socket as unknown as { _socket: Socket })._socket;
-  raw.cork();
-  const answers = Array.from({ length: 100 }, () => deaf.value(`SELECT printf('%.1000000c', 'x')`));
-  void deaf.value('COMMIT');
-  raw.uncork();
-  // Wait for the write lock of the client that is not reading. It is released once the server
-  // either reaches that client's COMMIT or closes its connection.
-  await until(
-    async () => (await other.value('DELETE FROM t')) === undefined,
-    () => server.log(),
-  );
-  deaf.socket.resume();
-  const whole = (await Promise.all(answers)).filter((answer) => answer.length === 1_000_000);
-  t.ok(whole.length < 50, `${whole.length} answers have waited in memory`);
-  for (const { socket } of [deaf, other]) socket.close();
-});
+    const [deaf, other] = await Promise.all([1, 2].map(() => HranaSocket.withStream(url)));
+    await deaf.value('BEGIN IMMEDIATE');
+    deaf.socket.pause();
+    // Send all requests at once, before the server can apply backpressure.
+    const raw = (deaf.socket as unknown as { _socket: Socket })._socket;
+    raw.cork();
+    const answers = Array.from({ length: 100 }, () =>
+      deaf.value(`SELECT printf('%.1000000c', 'x')`),
+    );
+    void deaf.value('COMMIT');
+    raw.uncork();
+    // Wait for the write lock of the client that is not reading. It is released once the server
+    // either reaches that client's COMMIT or closes its connection.
+    await until(
+      async () => (await other.value('DELETE FROM t')) === undefined,
+      () => server.log(),
+    );
+    deaf.socket.resume();
+    const whole = (await Promise.all(answers)).filter((answer) => answer.length === 1_000_000);
+    t.ok(whole.length < 50, `${whole.length} answers have waited in memory`);
+    for (const { socket } of [deaf, other]) socket.close();
+  },
+);
 
 t.test('a server that stops closes its WebSockets', async (t) => {
   const client = await HranaSocket.withStream(url);

@@ -4,7 +4,7 @@ import { guardIntervalMs, MemoryGuard } from '../../../src/runtime/process/memor
 import { markForGrowth } from '../../../src/runtime/process/shared-headroom.ts';
 import { TestClock } from '../../cluster/peers/peer-world.ts';
 
-t.test('near the limit requests slow down, then stop and fail, and then go on', async (t) => {
+t.test('near the limit requests slow down, then stop and fail, and then continue', async (t) => {
   const clock = new TestClock();
   const queue = new MemoryQueue(clock);
   const outcomes: string[] = [];

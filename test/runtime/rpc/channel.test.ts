@@ -76,7 +76,7 @@ t.test('a call rejects with the name, the code and the message of the error', as
   });
 });
 
-t.test('a method that throws at once ends its own thread, and is no answer', async (t) => {
+t.test('a method that throws at once ends its own thread, and is not a response', async (t) => {
   const { here, remote, shop } = open(instantChannels(new VirtualClock()));
   Object.freeze(shop.heard);
   void remote.call('hear', 1);

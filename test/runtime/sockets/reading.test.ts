@@ -139,7 +139,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     t.equal(received(), 'the last bytes');
   });
 
-  await t.test('a client that has sent everything still gets all answers', async (t) => {
+  await t.test('a client that has sent everything still gets all responses', async (t) => {
     const { accepted, client } = await pair(t, { allowHalfOpen: true });
     const { reading } = collect(t, startReading, accepted);
     const writer = new SocketWriter(reading.socket, () => {});

@@ -340,7 +340,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     t.ok(accepted.destroyed);
   });
 
-  await t.test('answers arrive in order, also when the client does not read', async (t) => {
+  await t.test('responses arrive in order, also when the client does not read', async (t) => {
     const { client, network, reading } = await readPair(t, startReading);
     let drained = 0;
     const writer = writerFor(reading, () => drained++);

@@ -40,7 +40,7 @@ t.test('the estimate is never below the size of the program', async (t) => {
   );
 });
 
-t.test('REGEXP answers as the matchers of re2js do', async (t) => {
+t.test('REGEXP agrees with the matchers of re2js', async (t) => {
   const client = await new Harness().open();
   const cases = [...patterns(1500)].flatMap(({ compiled, pattern, texts }) =>
     texts.map((text) => [pattern, text, compiled.test(text)]),
