@@ -121,6 +121,22 @@ t.test('a statement that was short the last time does not wait for a burst of ne
   t.end();
 });
 
+t.test('statements that were short the last time run in order of arrival', (t) => {
+  const bench = new Bench(2);
+  const begin = () => bench.begin('client', false, true);
+  const queue = [begin(), begin()];
+  bench.run(queue, 20);
+  queue.push(begin(), begin());
+  for (let round = 0; round < 10; round++) {
+    bench.run(queue, 20);
+    const running = queue.map(({ taker }) => taker.state !== sliceState.wait);
+    t.same(running, [true, true, false, false], `round ${round}`);
+    for (const { taker } of queue.splice(0, 1)) bench.slices.end(taker);
+    queue.push(begin());
+  }
+  t.end();
+});
+
 t.test('a write that holds a lock does not wait behind many reads', (t) => {
   const bench = new Bench(2);
   const reads = Array.from({ length: 16 }, () => bench.begin());

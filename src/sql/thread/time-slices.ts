@@ -184,8 +184,9 @@ export class TimeSlices {
 
 /**
  * Picks the next statement to run. The client with the fewest time slices wins. Ties go to the
- * statement with the highest priority, and then to the newest statement, which has the best chance
- * of being short rather than part of a burst.
+ * statement with the highest priority. Among equals, statements that are known to be short run in
+ * order of arrival. Otherwise the newest wins, because it has the best chance of being short rather
+ * than part of a burst.
  */
 function firstOf(
   waiting: ReadonlySet<SlicedThread>,
@@ -197,7 +198,8 @@ function firstOf(
   for (const taker of waiting) {
     const slices = clients.get(taker.statement.client) ?? 0;
     const claim = priorityOf(taker);
-    if (first !== undefined && (slices > fewest || (slices === fewest && claim < most))) continue;
+    const yields = claim < most || (claim === most && taker.statement.wasShort);
+    if (first !== undefined && (slices > fewest || (slices === fewest && yields))) continue;
     first = taker;
     fewest = slices;
     most = claim;
