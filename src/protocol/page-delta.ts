@@ -26,33 +26,52 @@ export class WrongBaseError extends WireError {
 }
 
 /**
- * SQLite moves cells between sibling pages, so pages are compressed together. In larger groups,
- * LZ4's hash table forgets the start of the dictionary.
+ * SQLite moves cells between sibling pages, so a transaction's pages are compressed together, up to
+ * this many. In larger groups, LZ4's hash table forgets the start of the dictionary.
  */
 const groupPages = 10;
+/** Transactions share a group, and its header, while they have at most this many pages in all. */
+const sharedGroupPages = 6;
 
 /** The dictionary and the content of the group that is being encoded. */
 const bases = Buffer.allocUnsafeSlow(groupPages * pageBytes);
 const contents = Buffer.allocUnsafeSlow(groupPages * pageBytes);
 
-/** Compresses pages, with their previous contents as the dictionary. */
-export function encodeDelta(changed: readonly ChangedPage[], codec: DeltaCodec): DeltaGroup[] {
-  const groups: DeltaGroup[] = [];
-  for (let first = 0; first < changed.length; first += groupPages) {
-    let baseBytes = 0;
-    const pages = changed.slice(first, first + groupPages).map(({ base, content, number }, at) => {
-      contents.set(content, at * pageBytes);
-      if (base !== undefined) {
-        bases.set(base, baseBytes);
-        baseBytes += pageBytes;
-      }
-      return { number, hasBase: base !== undefined };
-    });
-    const content = contents.subarray(0, pages.length * pageBytes);
-    const block = codec.compress(content, bases.subarray(0, baseBytes));
-    groups.push({ pages, checksum: checksumOf(pages, content, codec.checksum), block });
+/**
+ * Compresses pages, with their previous contents as the dictionary.
+ * @param transactions the pages of each transaction. No page may appear twice
+ */
+export function encodeDelta(
+  transactions: readonly (readonly ChangedPage[])[],
+  codec: DeltaCodec,
+): DeltaGroup[] {
+  const groups: ChangedPage[][] = [];
+  for (const pages of transactions) {
+    const last = groups.at(-1);
+    if (last !== undefined && last.length + pages.length <= sharedGroupPages) {
+      last.push(...pages);
+      continue;
+    }
+    for (let first = 0; first < pages.length; first += groupPages) {
+      groups.push(pages.slice(first, first + groupPages));
+    }
   }
-  return groups;
+  return groups.map((group) => encodeGroup(group, codec));
+}
+
+function encodeGroup(changed: readonly ChangedPage[], codec: DeltaCodec): DeltaGroup {
+  let baseBytes = 0;
+  const pages = changed.map(({ base, content, number }, at) => {
+    contents.set(content, at * pageBytes);
+    if (base !== undefined) {
+      bases.set(base, baseBytes);
+      baseBytes += pageBytes;
+    }
+    return { number, hasBase: base !== undefined };
+  });
+  const content = contents.subarray(0, pages.length * pageBytes);
+  const block = codec.compress(content, bases.subarray(0, baseBytes));
+  return { pages, checksum: checksumOf(pages, content, codec.checksum), block };
 }
 
 /**

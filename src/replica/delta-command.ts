@@ -11,20 +11,23 @@ const maxShareOfPages = 3 / 4;
 /**
  * Encodes changed pages as a `delta` command. Returns undefined if they should be logged whole.
  * @param before the version that the preceding log entries produce
+ * @param transactions the pages of each transaction. No page may appear twice
  */
 export function deltaCommand(
   database: Database,
   before: Version,
-  pages: readonly Page[],
+  transactions: readonly (readonly Page[])[],
   codec: DeltaCodec,
   allocate: Allocate,
 ): Buffer | undefined {
   // Servers differ in how they represent a database that is new or deleted, so it is no base.
   if (before.pageCount === 1) return undefined;
-  const changed = pages.map(
-    (page): ChangedPage => ({ ...page, base: residentPage(database, page.number, before) }),
-  );
-  if (changed.filter(({ base }) => base === undefined).length > maxNewPages) return undefined;
+  const withBase = ({ content, number }: Page): ChangedPage => {
+    return { number, content, base: residentPage(database, number, before) };
+  };
+  const changed = transactions.map((pages) => pages.map(withBase));
+  const pages = changed.flat();
+  if (pages.filter(({ base }) => base === undefined).length > maxNewPages) return undefined;
   const groups = encodeDelta(changed, codec);
   const blockBytes = groups.reduce((sum, { block }) => sum + block.length, 0);
   if (blockBytes >= pages.length * pageBytes * maxShareOfPages) return undefined;

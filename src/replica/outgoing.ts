@@ -89,15 +89,27 @@ export class Outgoing {
     return this.parts === 1 && this.#encoded === undefined && !shrinks && !deletes;
   }
 
-  /** Returns the latest contents of each page that the transactions changed. */
-  #pagesNow(): readonly CapturedPage[] {
-    const [first, ...others] = this.#transactions;
-    if (others.length === 0) return first.pages;
-    const newest = new Map<number, CapturedPage>();
+  /**
+   * Returns the latest contents of each changed page, listed under the first transaction that
+   * changed it.
+   */
+  #pagesNow(): readonly (readonly CapturedPage[])[] {
+    const newest = new Map<number, { number: number; content: Uint8Array }>();
+    const lists: CapturedPage[][] = [];
     for (const { pages } of this.#transactions) {
-      for (const page of pages) newest.set(page.number, page);
+      const list: CapturedPage[] = [];
+      for (const { content, number } of pages) {
+        const known = newest.get(number);
+        if (known !== undefined) known.content = content;
+        else {
+          const page = { number, content };
+          newest.set(number, page);
+          list.push(page);
+        }
+      }
+      lists.push(list);
     }
-    return [...newest.values()];
+    return lists;
   }
 
   /**
@@ -149,7 +161,7 @@ export class Outgoing {
     if (encoded !== undefined) {
       return Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
     }
-    return encodeFrames(database.name, this.#pagesNow(), allocate);
+    return encodeFrames(database.name, this.#pagesNow().flat(), allocate);
   }
 
   /** Returns the next part of a large transaction. */

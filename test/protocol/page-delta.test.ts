@@ -50,8 +50,8 @@ function transaction(random: Random, count: number): ChangedPage[] {
   });
 }
 
-function encode(pages: readonly ChangedPage[]): Buffer {
-  const groups = encodeDelta(pages, deltaCodec());
+function encode(...transactions: (readonly ChangedPage[])[]): Buffer {
+  const groups = encodeDelta(transactions, deltaCodec());
   return encodeCommand({ kind: 'delta', name: 'app', time: 0n, groups });
 }
 
@@ -87,6 +87,18 @@ t.test('a delta is small, yields its pages, and weighs as much as they do', (t) 
     t.equal(entry.length % 8, 0);
     t.equal(expandedBytesOf(entry), encodeFrames('app', pages).length);
   }
+  t.end();
+});
+
+t.test('merged transactions take no more space than separate ones', (t) => {
+  const random = seededRandom(seed);
+  const transactions = [2, 7, 0, 2, 2, 6, 3, 7, 1, 8].map((count, at) =>
+    transaction(random, count).map((page) => ({ ...page, number: 100 * at + page.number })),
+  );
+  const [entry, pages] = [encode(...transactions), transactions.flat()];
+  t.ok(areEqual(expand(entry, basesOf(pages)), pages));
+  const separateBytes = transactions.reduce((sum, one) => sum + encode(one).length, 0);
+  t.ok(entry.length <= separateBytes, `${entry.length} and ${separateBytes} bytes`);
   t.end();
 });
 
