@@ -44,8 +44,8 @@ async function buildNodeLoad(): Promise<string> {
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '7' },
-    seconds: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '10' },
     cells: { type: 'string', default: cells.map(nameOf).join() },
   },
 });

@@ -21,7 +21,7 @@ export interface RunningCluster {
   stop(): Promise<void>;
 }
 
-/** A database system that the overview benchmark (bench/overview) measures. */
+/** A database system that a benchmark measures. */
 export interface Contestant {
   readonly name: string;
   /**

@@ -36,7 +36,7 @@ const WARM_UP_MS = 2000;
 const [what = 'inserts', ...rest] = process.argv.slice(2);
 const endings: (() => Promise<void>)[] = [];
 try {
-  if (what === 'inserts') await inserts(Number(rest[0] ?? 3), Number(rest[1] ?? 5), rest[2]);
+  if (what === 'inserts') await inserts(Number(rest[0] ?? 10), Number(rest[1] ?? 5), rest[2]);
   else if (what === 'readers') await readers(Number(rest[0] ?? 10), rest[1] ?? '0,1,100,1000');
   else if (what === 'update') await update(Number(rest[0] ?? 1_000_000));
   else if (what === 'client') await client(Number(rest[0] ?? 1_000_000));

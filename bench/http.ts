@@ -40,7 +40,7 @@ const WARM_UP_SECONDS = 4;
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '2' },
+    seconds: { type: 'string', default: '10' },
     before: { type: 'string', multiple: true, default: [] },
   },
 });

@@ -23,7 +23,7 @@ const { values } = parseArgs({
   options: {
     megabytes: { type: 'string', default: '5000' },
     memory: { type: 'string', default: '512MiB' },
-    seconds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '10' },
     rounds: { type: 'string', default: '3' },
     parts: { type: 'string', default: ['nothing', ...Object.keys(otherLoads)].join() },
     directory: { type: 'string' },

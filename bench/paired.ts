@@ -1,7 +1,7 @@
 /**
- * Repeats the overview's measurements on clusters that stay up and are fully warmed up, alternating
- * between them in short rounds. A second cluster with the same code serves as the control: its
- * distance from the first shows how much of any other difference is noise.
+ * Measures a change to dqlited on small tables, alternating between clusters that stay up and are
+ * fully warmed up. A second cluster with the same code serves as the control: its distance from
+ * the first shows how much of any other difference is noise.
  *
  * Usage: node --import=tsx bench/paired.ts [--before CHECKOUT] [--tls | --http] [--rows NAME,...]
  *          [--rounds N] [--seconds N] [--warm-up-seconds N]
@@ -14,18 +14,11 @@ import { parseArgs } from 'node:util';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { nameOf } from './cells.ts';
 import { dqliteServers, type RunningCluster } from './contestant.ts';
+import { importFile, sqliteFile } from './import.ts';
 import { ourKind } from './kinds.ts';
 import { buildGo, buildLoad, dqliteLoad, environmentFor } from './load.ts';
-import { importFile, sqliteFile } from './overview/import.ts';
-import {
-  askAll,
-  askLoad,
-  createTables,
-  type Entrant,
-  restart,
-  warmUp,
-} from './overview/measure.ts';
-import { type Load, loads, questions, workloadsOf } from './overview/questions.ts';
+import { askAll, askLoad, createTables, type Entrant, restart, warmUp } from './paired/measure.ts';
+import { type Load, loads, questions, workloadsOf } from './paired/questions.ts';
 import { postgres } from './postgres.ts';
 import { spreadOf } from './report.ts';
 import { rqlite } from './rqlite.ts';
@@ -44,7 +37,7 @@ const { values } = parseArgs({
     http: { type: 'boolean', default: false },
     rows: { type: 'string' },
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '1' },
+    seconds: { type: 'string', default: '10' },
     'warm-up-seconds': { type: 'string', default: '5' },
   },
 });

@@ -13,8 +13,6 @@ import { isolationParts, measureIsolation } from './isolation.ts';
 import { cKind, type Kind, ourKind } from './kinds.ts';
 import { buildLoad } from './load.ts';
 import { type Measuring, measureAll, measureInTurns, type Sample } from './measure.ts';
-import { questions } from './overview/questions.ts';
-import { measureOverview } from './overview/run.ts';
 import { pictureOf } from './picture.ts';
 import { perSecond, summarizeCells, titleOf } from './report.ts';
 import { measureShop, shopParts, shopSystems } from './shop/run.ts';
@@ -73,7 +71,7 @@ function notNegative(text: string): number {
 const program = new Command('npm run bench --')
   .description('Measures clusters of three dqlited servers and of three C servers in turn.')
   .option('--rounds <n>', 'the number of times to measure each kind of server', positive, 5)
-  .option('--seconds <n>', 'how long a cell is measured', positive, 3)
+  .option('--seconds <n>', 'the length of a round', positive, 10)
   .option(
     '--warm-up-seconds <n>',
     'how long each workload runs before the first measurement',
@@ -83,7 +81,7 @@ const program = new Command('npm run bench --')
   .option('--workloads <list>', 'the workloads', (text) => text.split(','), [...workloads])
   .option('--connections <list>', 'the connection counts', numbers, [...connectionCounts])
   .option('--goals', 'measure only the cells that have a goal')
-  .option('--quick', 'like --goals, with two one-second rounds (about three minutes)')
+  .option('--quick', 'a smoke test: like --goals, with two one-second rounds')
   .option('--ours-only', 'skip the C servers')
   .option('--c-only', 'skip the dqlited servers')
   .option('--c-library <dir>', 'also measure C servers with the libdqlite.so.0 in DIR', collect, [])
@@ -108,30 +106,11 @@ program
       .choices(isolationParts)
       .default([...isolationParts]),
   )
-  .option('--seconds <n>', 'how long each group of endless queries runs', positive, 3)
+  .option('--seconds <n>', 'how long each group of endless queries runs', positive, 10)
   .option('--rounds <n>', 'the number of times to repeat each measurement', positive, 5)
   .option('--rows <n>', 'the number of rows that bulk statements modify', positive, 500_000)
   .option('--megabytes <n>', 'the size of the table to index', positive, 1024)
   .action(measureIsolation);
-
-program
-  .command('overview')
-  .description(
-    'compares dqlited with PostgreSQL, C dqlite, rqlite and etcd, and writes docs/reference/benchmarks.md: about 25 minutes',
-  )
-  .option('--rounds <n>', 'the number of times to measure each kind of server', positive, 5)
-  .option('--seconds <n>', 'how long each workload runs', positive, 2)
-  .option('--warm-up-seconds <n>', 'how long each workload warms up dqlited', positive, 4)
-  .option(
-    '--rows <list>',
-    'the rows of the table',
-    (text) => text.split(','),
-    questions.map(({ name }) => name),
-  )
-  .option('--megabytes <n>', 'the size of the SQLite file that is loaded', positive, 100)
-  .option('--json <file>', 'the output file for the results', join(results, 'overview.json'))
-  .option('--report <files...>', 'generate the page from these JSON files instead of measuring')
-  .action(measureOverview);
 
 program
   .command('shop')
@@ -147,7 +126,15 @@ program
       .default(['dqlited', 'postgres', 'rqlite']),
   )
   .option('--before <commit>', 'also run the dqlited of this commit, or of this built checkout')
-  .option('--speed-cells <cells...>', 'the cells of `speed`', ['insert@1', 'insert@64', 'report@4'])
+  .option('--speed-cells <cells...>', 'the cells of `speed`', [
+    'insert@1',
+    'insert@64',
+    'page@1',
+    'page@64',
+    'report@4',
+    'transfer@64',
+    'signup@16',
+  ])
   .option('--byte-cells <cells...>', 'the cells of `bytes`', [
     'insert@200/s',
     'insert@1',
@@ -158,7 +145,7 @@ program
   .option('--byte-seconds <n>', 'how long each unpaced cell of `bytes` runs', positive, 60)
   .option('--paced-seconds <n>', 'how long each paced cell of `bytes` runs', positive, 300)
   .option('--orders <n>', 'the initial number of orders', positive, 1_000_000)
-  .option('--aging-inserts <n>', 'the inserts before any measurement', notNegative, 100_000)
+  .option('--aging-inserts <n>', 'the orders added once the indexes exist', notNegative, 100_000)
   .option('--directory <dir>', 'where to create the data directories (use a real disk)', results)
   .option('--json <file>', 'the output file for the samples', join(results, 'shop.json'))
   .addOption(new Option('--isolated').hideHelp())
@@ -194,8 +181,9 @@ async function measure(options: Options): Promise<Results> {
   const newSurroundings = () => surroundingsFor(conditions, resolve(options.directory));
   const warmUpSeconds = options.quick ? 1 : options.warmUpSeconds;
   const measuring = { cells, rounds, seconds, warmUpSeconds, onSample: printSample };
+  // Only one cluster at a time can have a delayed network.
   const samples =
-    options.before === undefined && options.tls === undefined
+    networkDelayMs > 0
       ? await measureApart(kinds, newSurroundings, measuring)
       : await measureInTurns(kinds, newSurroundings, measuring);
   const names = kinds.map(({ name }) => name);

@@ -3,7 +3,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { headlineOf } from '../bench/overview/page.ts';
 import { describeErrors } from '../src/base/errors.ts';
 import { describeMetrics } from '../src/observe/metrics/metrics-docs.ts';
 import { commands } from '../src/protocol/commands.ts';
@@ -44,11 +43,6 @@ const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'roles', print: describeRoles },
   { file: wireProtocol, marker: 'peer messages', print: () => peerHeaders.describe() },
   { file: wireProtocol, marker: 'commands', print: () => commands.describe() },
-  {
-    file: 'README.md',
-    marker: 'figures',
-    print: () => headlineOf(read('docs/reference/benchmarks.md')),
-  },
   { file: 'docs/reference/commands.md', marker: 'commands', print: describeCommands },
   { file: 'docs/reference/errors.md', marker: 'errors', print: describeErrors },
   { file: 'docs/reference/configuration.md', marker: 'settings', print: describeSettings },
@@ -98,7 +92,7 @@ function read(file: string): string {
 }
 
 /** Rewrites the files that are stale. With `check`, only reports them and sets the exit code. */
-export function printDocuments(check: boolean): void {
+function printDocuments(check: boolean): void {
   for (const { file, present, wanted } of printedPages()) {
     if (present === wanted) continue;
     if (check) process.exitCode = 1;

@@ -35,9 +35,9 @@ type sqlDialect struct {
 // The driver for each server that supports transactions overrides this default.
 var dialect = sqlDialect{statement: func(statement string) string { return statement }}
 
-// transfer reads one of the `dataRows` accounts, and updates both it and a second account.
-func transfer(s *session) error {
-	from, to := 1+s.random.Int63n(dataRows), 1+s.random.Int63n(dataRows)
+// transfer reads one of the first `rows` rows, and updates both it and a second row.
+func transfer(s *session, rows int64) error {
+	from, to := 1+s.random.Int63n(rows), 1+s.random.Int63n(rows)
 	amount := int64(1)
 	// Update in key order, so that row locks cannot deadlock.
 	if from > to {
@@ -53,19 +53,19 @@ func transfer(s *session) error {
 // family inserts a parent row, and child rows that refer to its id.
 func family(s *session, begin string) error {
 	var id driver.Value
-	steps := []func() error{func() (err error) { id, err = newParent(s); return }}
+	steps := []func() error{func() (err error) { id, err = newParent(s, text); return }}
 	for range childRows {
 		steps = append(steps, func() error { return s.exec(s.statements[1], id, text) })
 	}
 	return untilCommitted(s, begin, steps...)
 }
 
-func newParent(s *session) (driver.Value, error) {
+func newParent(s *session, values ...driver.Value) (driver.Value, error) {
 	if dialect.returnsId {
-		_, err := s.query(s.statements[0], text)
+		_, err := s.query(s.statements[0], values...)
 		return s.columns[0], err
 	}
-	result, err := s.statements[0].ExecContext(s.ctx, s.bind([]driver.Value{text}))
+	result, err := s.statements[0].ExecContext(s.ctx, s.bind(values))
 	if err != nil {
 		return nil, err
 	}

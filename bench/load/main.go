@@ -12,8 +12,7 @@
 // of JSON. `leader` prints the leader's address. `first` prints "ready", waits for a line on stdin,
 // and exits after the next successful write.
 //
-// LOAD_RATE paces `run` at that many operations per second, and LOAD_OPERATIONS ends it after that
-// many.
+// LOAD_RATE paces `run` at that many operations per second.
 //
 // The program calls go-dqlite's driver directly, because database/sql would add considerable CPU
 // overhead.

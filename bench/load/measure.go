@@ -54,25 +54,18 @@ type tally struct {
 const redialPause = 10 * time.Millisecond
 
 var (
-	rate          = int64(numberIn("LOAD_RATE"))
-	maxOperations = int64(numberIn("LOAD_OPERATIONS"))
-	// The operations that all connections have begun. Counted only if one of the limits above is set.
+	rate = int64(numberIn("LOAD_RATE"))
+	// The operations that all connections have begun. Counted only if there is a rate.
 	begun atomic.Int64
 )
 
 // nextTurn waits until the next operation is due, and returns the time from which its latency
 // counts. That includes the wait for a free connection. It returns false if the run is over.
 func nextTurn(now, begin, end time.Time) (time.Time, bool) {
-	if rate == 0 && maxOperations == 0 {
+	if rate == 0 || !now.Before(end) {
 		return now, now.Before(end)
 	}
 	number := begun.Add(1)
-	if !now.Before(end) || (maxOperations > 0 && number > maxOperations) {
-		return now, false
-	}
-	if rate == 0 {
-		return now, true
-	}
 	due := begin.Add(time.Duration(number * int64(time.Second) / rate))
 	if due.After(now) {
 		time.Sleep(due.Sub(now))

@@ -28,7 +28,7 @@ func connectorTo(addresses []string) (driver.Connector, error) {
 
 // inPostgres converts a statement's placeholders to numbered parameters.
 func inPostgres(statement string) string {
-	if statement == insertParent {
+	if statement == insertParent || statement == insertCustomer {
 		statement += " RETURNING id"
 	}
 	for number := 1; strings.Contains(statement, "?"); number++ {

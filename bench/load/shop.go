@@ -26,6 +26,10 @@ const (
 	updateOrder = "UPDATE orders SET total = ? WHERE id = ?"
 	readPage    = "SELECT o.ref, o.created, o.total, c.name FROM orders o JOIN customers c ON c.id = o.customer WHERE o.customer = ? ORDER BY o.created DESC LIMIT 20"
 	readReport  = "SELECT c.region, sum(o.total) FROM orders o JOIN customers c ON c.id = o.customer WHERE o.created > ? AND o.created <= ? GROUP BY c.region"
+
+	readTotal      = "SELECT total FROM orders WHERE id = ?"
+	changeTotal    = "UPDATE orders SET total = total + ? WHERE id = ?"
+	insertCustomer = "INSERT INTO customers (name, region) VALUES (?, ?)"
 )
 
 func init() {
@@ -39,12 +43,27 @@ func init() {
 	} {
 		workloads[name] = workload{statements, operation}
 	}
+	workloads["shop-transfer"] = workload{[]string{readTotal, changeTotal}, func(s *session) error { return transfer(s, shopOrders) }}
+	workloads["shop-signup"] = workload{[]string{insertCustomer, insertOrder}, signUp}
 }
 
 func newOrder(s *session) error {
 	s.writes++
-	ref, customer := randomHex(s, 16), 1+s.random.Int63n(shopCustomers)
-	return s.exec(s.statements[0], ref, customer, time.Now().Unix(), randomTotal(s), randomHex(s, 30))
+	return placeOrder(s, s.statements[0], 1+s.random.Int63n(shopCustomers))
+}
+
+func placeOrder(s *session, insert statement, customer driver.Value) error {
+	return s.exec(insert, randomHex(s, 16), customer, time.Now().Unix(), randomTotal(s), randomHex(s, 30))
+}
+
+// signUp inserts a customer, and orders that refer to the customer's id, in one transaction.
+func signUp(s *session) error {
+	var id driver.Value
+	steps := []func() error{func() (err error) { id, err = newParent(s, "customer", s.random.Int63n(50)); return }}
+	for range childRows {
+		steps = append(steps, func() error { return placeOrder(s, s.statements[1], id) })
+	}
+	return untilCommitted(s, dialect.begin, steps...)
 }
 
 func changeOrder(s *session) error {

@@ -38,7 +38,7 @@ var workloads = map[string]workload{
 	"read":        {[]string{readRow}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
 	"range":       {[]string{readRange}, func(s *session) error { return read(s, s.statements[0], rangeRows, dataRows-rangeRows) }},
 	"mix":         {[]string{readRow, updateRow}, mix},
-	"transfer":    {[]string{readBalance, changeBalance}, transfer},
+	"transfer":    {[]string{readBalance, changeBalance}, func(s *session) error { return transfer(s, dataRows) }},
 	"family":      {[]string{insertParent, insertChild}, func(s *session) error { return family(s, dialect.begin) }},
 }
 

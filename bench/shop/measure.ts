@@ -14,15 +14,7 @@ import {
   watchDirectories,
 } from './meters.ts';
 import type { System } from './systems.ts';
-
-/** A workload of load/shop.go, and how it is driven. */
-export interface ShopCell {
-  readonly name: string;
-  readonly workload: string;
-  readonly connections: number;
-  /** Operations per second. If undefined, each connection runs as fast as it can. */
-  readonly rate?: number | undefined;
-}
+import type { ShopCell } from './workloads.ts';
 
 /** The figures that a measurement can yield. Bytes are per operation. */
 export interface Figures {
@@ -54,12 +46,9 @@ export interface Setup {
   /** The shop database as an SQLite file. */
   readonly file: string;
   readonly size: ShopSize;
-  /** The inserts that precede all measurements, and leave the indexes' pages partly filled. */
-  readonly agingInserts: number;
   readonly log: (line: string) => void;
 }
 
-const agingTimeoutMs = 3_600_000;
 /** Long enough for the last commit to reach every server and the archive. */
 const settleMs = 2000;
 
@@ -93,6 +82,10 @@ export class Shop {
     for (const close of this.#closers.splice(0).reverse()) await close();
   }
 
+  supports({ isInteractive }: ShopCell): boolean {
+    return this.#system.hasTransactions || !isInteractive;
+  }
+
   /** Measures a workload's speed and network traffic. */
   async time(cell: ShopCell, seconds: number): Promise<Sample> {
     return (await this.#run(cell, seconds * 1000)).sample;
@@ -124,7 +117,7 @@ export class Shop {
   }
 
   async #start(hasArchive: boolean): Promise<void> {
-    const { agingInserts, directory, file, log, size } = this.#setup;
+    const { directory, file, log, size } = this.#setup;
     const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, directory);
     this.#closers.push(() => surroundings.close());
     if (hasArchive) {
@@ -144,21 +137,18 @@ export class Shop {
     });
     this.#closers.push(() => this.#cluster.stop());
     await this.#system.fill(this.#cluster, file, size);
-    const aging = { name: 'aging', workload: 'shop-insert', connections: 64 };
-    if (agingInserts > 0) await this.#run(aging, agingTimeoutMs, agingInserts);
     const megabytes = (await this.#system.dataBytes(this.#cluster)) / 1e6;
     log(`${this.#system.name} holds ${megabytes.toFixed(1)} MB`);
   }
 
-  async #run(cell: ShopCell, durationMs: number, maxOperations = 0) {
+  async #run(cell: ShopCell, durationMs: number) {
     const { customers, orders } = this.#setup.size;
     const environment = {
       LOAD_ORDERS: String(orders),
       LOAD_CUSTOMERS: String(customers),
       LOAD_RATE: String(cell.rate ?? 0),
-      LOAD_OPERATIONS: String(maxOperations),
     };
-    const target = { addresses: this.#cluster.addresses, environment };
+    const target = { addresses: this.#cluster.addresses, begin: 'BEGIN CONCURRENT', environment };
     let networkBefore = 0;
     const begin = (): void => {
       networkBefore = loopbackBytes();

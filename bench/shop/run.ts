@@ -1,14 +1,17 @@
 /** The shop benchmark: speed and running costs on a database with indexes. See bench/README.md. */
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { builtRelease } from '../../test/support/built-release.ts';
 import { buildLoad } from '../load.ts';
 import { number } from '../table.ts';
+import { type Conditions, comparisonOf } from './comparison.ts';
 import { shopFile, shopSize } from './database.ts';
-import { type Sample, type Setup, Shop, type ShopCell } from './measure.ts';
+import { type Sample, type Setup, Shop } from './measure.ts';
 import { shopTable } from './report.ts';
 import { dqlitedSystem, postgresSystem, rqliteSystem, type System } from './systems.ts';
+import { cellOf, type ShopCell } from './workloads.ts';
 
 export const shopParts = ['speed', 'bytes'] as const;
 export const shopSystems = ['dqlited', 'control', 'postgres', 'rqlite'] as const;
@@ -32,9 +35,9 @@ export interface ShopOptions {
 }
 
 const root = join(import.meta.dirname, '../..');
-const workloads = ['insert', 'update', 'page', 'mix', 'report'];
-/** Enough that one slow commit does not hold up the next ones. */
-const pacedConnections = 8;
+/** V8 needs about this long to optimize a new server's code. */
+const warmUpSeconds = 10;
+const warmUpCell = cellOf('mix@64');
 
 export async function measureShop(options: ShopOptions): Promise<void> {
   const [speedCells, byteCells] = [options.speedCells.map(cellOf), options.byteCells.map(cellOf)];
@@ -47,35 +50,22 @@ export async function measureShop(options: ShopOptions): Promise<void> {
   chmodSync(directory, 0o711);
   const results: Record<string, Sample[]> = {};
   try {
-    const size = shopSize(options.orders);
-    const { agingInserts } = options;
-    const setup = { directory, file: shopFile(directory, size), size, agingInserts, log };
+    const size = shopSize(options.orders, options.agingInserts);
+    const setup = { directory, file: shopFile(dirname(directory), size), size, log };
     for (const part of options.parts) {
       const samples = await (part === 'speed'
         ? measureSpeed(systems, speedCells, setup, options)
         : measureBytes(systems, byteCells, setup, options));
       results[part] = samples;
       process.stdout.write(`\n${part}; bytes are per operation\n\n${shopTable(samples)}\n`);
+      if (part === 'speed')
+        process.stdout.write(`${comparisonOf(samples, conditionsOf(options))}\n`);
       mkdirSync(dirname(options.json), { recursive: true });
       writeFileSync(options.json, JSON.stringify({ options, ...results }, null, 1));
     }
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
-}
-
-/** Parses a name such as `insert@64`, for 64 connections, or `insert@200/s`, for a fixed rate. */
-function cellOf(name: string): ShopCell {
-  const [, workload = '', count, isPaced] = /^(\w+)@([1-9]\d*)(\/s)?$/.exec(name) ?? [];
-  if (!workloads.includes(workload)) {
-    throw new Error(
-      `${name} must look like insert@64 or insert@200/s, for ${workloads.join(', ')}`,
-    );
-  }
-  const drive = isPaced
-    ? { connections: pacedConnections, rate: Number(count) }
-    : { connections: Number(count) };
-  return { name, workload: `shop-${workload}`, ...drive };
 }
 
 async function builtSystems({ before, systems }: ShopOptions): Promise<System[]> {
@@ -126,10 +116,12 @@ async function measureSpeed(
   const samples: Sample[] = [];
   try {
     for (const system of systems) shops.push(await Shop.open(system, setup, false));
+    for (const shop of shops) await shop.time(warmUpCell, Math.min(warmUpSeconds, seconds));
     for (const cell of cells) {
-      for (const shop of shops) await shop.time(cell, seconds / 2);
+      const able = shops.filter((shop) => shop.supports(cell));
+      for (const shop of able) await shop.time(cell, seconds / 3);
       for (let round = 0; round < rounds; round++) {
-        for (const shop of round % 2 === 0 ? shops : shops.toReversed()) {
+        for (const shop of round % 2 === 0 ? able : able.toReversed()) {
           samples.push(logged(await shop.time(cell, seconds)));
         }
       }
@@ -151,7 +143,8 @@ async function measureBytes(
   for (const system of systems) {
     const shop = await Shop.open(system, setup, true);
     try {
-      for (const cell of cells) {
+      await shop.time(warmUpCell, Math.min(warmUpSeconds, byteSeconds));
+      for (const cell of cells.filter((one) => shop.supports(one))) {
         samples.push(logged(await shop.count(cell, cell.rate ? pacedSeconds : byteSeconds)));
       }
     } finally {
@@ -159,6 +152,13 @@ async function measureBytes(
     }
   }
   return samples;
+}
+
+function conditionsOf({ orders, rounds, seconds }: ShopOptions): Conditions {
+  // The servers run on the Node.js that PATH names, which need not be the one that runs this file.
+  const node = execFileSync('node', ['--print', 'process.versions.node'], { encoding: 'utf8' });
+  const machine = `${cpus().length} CPUs (${cpus()[0]?.model.trim()})`;
+  return { machine, node: Number.parseInt(node, 10), orders, rounds, seconds };
 }
 
 function logged(sample: Sample): Sample {

@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Contestant, dqliteServers, type RunningCluster } from '../contestant.ts';
+import { importFile } from '../import.ts';
 import { ourKind } from '../kinds.ts';
-import { importFile } from '../overview/import.ts';
 import { postgres } from '../postgres.ts';
 import { rqlite } from '../rqlite.ts';
 import { type ShopSize, shopInPostgres } from './database.ts';
@@ -18,6 +18,8 @@ export interface Counters {
 /** A database system that can hold the shop database. */
 export interface System {
   readonly name: string;
+  /** Whether a transaction can span several requests. */
+  readonly hasTransactions: boolean;
   /** @param archive the directory for continuous backup, if the system has that */
   contestant(archive?: string): Contestant;
   /** @param file the shop database as an SQLite file */
@@ -32,6 +34,7 @@ const sizeQuery = 'SELECT page_count * page_size FROM pragma_page_count, pragma_
 export function dqlitedSystem(name: string, checkout?: string): System {
   return {
     name,
+    hasTransactions: true,
     contestant: (archive) => dqliteServers(name, ourKind({ archive, checkout })),
     fill: (cluster, file) =>
       importFile(cluster, file, checkout && join(checkout, 'bin/dqlited'), 'bench'),
@@ -64,6 +67,7 @@ export function postgresSystem(): System {
   };
   return {
     name: contestant.name,
+    hasTransactions: true,
     contestant: () => contestant,
     fill: (cluster, _file, size) => psql(cluster, ...shopInPostgres(size)),
     async counters(cluster) {
@@ -84,6 +88,7 @@ export function rqliteSystem(): System {
   const contestant = rqlite();
   return {
     name: contestant.name,
+    hasTransactions: false,
     contestant: () => contestant,
     fill: async (cluster, file) => contestant.importFile?.(cluster, file),
     // rqlite does not count the bytes of its log.

@@ -1,9 +1,9 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { program } from '../../test/support/daemon.ts';
-import type { RunningCluster } from '../contestant.ts';
-import { tlsFlags } from '../kinds.ts';
+import { program } from '../test/support/daemon.ts';
+import type { RunningCluster } from './contestant.ts';
+import { tlsFlags } from './kinds.ts';
 
 /** Imports an SQLite file into a dqlited cluster, with the `dqlited` executable `command`. */
 export async function importFile(

@@ -1,6 +1,6 @@
 import { type Cell, nameOf } from '../cells.ts';
 
-/** One measurement, which is a row in the overview. */
+/** One measurement, which is a row of the report. */
 export interface Question {
   readonly name: string;
   readonly title: string;
@@ -17,12 +17,11 @@ const sqlWorkloads = ['insert', 'read', 'mix', 'transaction', 'transfer', 'famil
  */
 export const workloadsOf = {
   keys: ['insert', 'read'],
-  sql: sqlWorkloads,
   postgres: [...sqlWorkloads, 'family-reserved'],
   dqlited: [...sqlWorkloads, 'family-locked', 'family-reserved', 'family-client-ids'],
 } as const;
 
-/** A workload and connection count, with its title in the overview. */
+/** A workload and connection count, with its title in the report. */
 export interface Load extends Cell<(typeof workloadsOf.dqlited)[number]> {
   readonly title: string;
 }
@@ -43,7 +42,7 @@ export const loads: readonly Load[] = [
   { workload: 'family-client-ids', connections: 64, title: 'client-supplied ids, 64 clients' },
 ];
 
-/** All measurements, in the order in which the page shows them. */
+/** All measurements, in the order in which the report shows them. */
 export const questions: readonly Question[] = [
   ...loads.map((load): Question => {
     return { name: nameOf(load), title: load.title, unit: '/s', isMoreBetter: true };

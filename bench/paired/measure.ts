@@ -17,11 +17,6 @@ export interface Entrant extends Contestant {
   readonly workloads: readonly Load['workload'][];
   /** Whether this system is dqlited. */
   readonly isOurs?: boolean;
-  /**
-   * If true, only the workloads are run on this system, and the memory, restart and import
-   * measurements are skipped.
-   */
-  readonly hasOnlyLoads?: boolean;
 }
 
 export interface Measuring {
@@ -47,7 +42,7 @@ const ATTEMPTS = 3;
 
 /** Starts three servers, runs every measurement that they support, and stops them. */
 export async function askAll(entrant: Entrant, measuring: Measuring): Promise<void> {
-  const asks = (row: string): boolean => !entrant.hasOnlyLoads && measuring.rows.includes(row);
+  const asks = (row: string): boolean => measuring.rows.includes(row);
   const cluster = await entrant.start(measuring.surroundings);
   try {
     if (asks('memory')) {
