@@ -10,6 +10,7 @@
  */
 const longFiles = [
   'packaging/',
+  'docs/failover',
   'sim/',
   'judge/',
   'changes/feed/rebuild',
@@ -269,7 +270,7 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/container': 1,
   'packaging/debian-package': 1,
   'packaging/new-user': 1,
-  'packaging/real-applications': 1,
+  'packaging/real-applications': 3,
   'docs/failover': 1,
   'packaging/npm-install': 1,
   'sim/planted-bugs': 2,

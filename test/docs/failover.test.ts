@@ -32,7 +32,7 @@ async function untilStatus(machine: Machine, wanted: RegExp): Promise<void> {
   await until(isShown, () => `${wanted} in ${output}`, 3);
 }
 
-const debian = await applicationsTree();
+const debian = await applicationsTree(redmine.packages);
 const options = { skip: debian.missing ?? false, timeout: 3600_000 };
 
 t.test('Redmine fails over as the guide says', options, async (t) => {

@@ -3,13 +3,12 @@ import { until } from '../support/until.ts';
 import { debianTreeWith } from './debian.ts';
 import type { Machine } from './machine.ts';
 
-const packages = 'curl libatomic1 mediawiki nginx php-fpm php-sqlite3 puma redmine redmine-sqlite';
-
 /**
- * Returns a Debian system with Redmine, MediaWiki and their servers, none of which is enabled. It also
- * has the dependencies of our package, so that it needs no network.
+ * Returns a Debian system with these packages, whose services are not enabled. It also has curl and the
+ * dependencies of our package, so that it needs no network.
  */
-export const applicationsTree = () => debianTreeWith(packages.split(' '));
+export const applicationsTree = (packages: readonly string[]) =>
+  debianTreeWith(['curl', 'libatomic1', ...packages]);
 
 /** Asks an application to store a name, and returns its response if it does not acknowledge that. */
 export type Write = (name: string) => Promise<string | undefined>;
@@ -21,6 +20,7 @@ export async function request(machine: Machine, options: string, success: RegExp
 }
 
 export const redmine = {
+  packages: ['nginx', 'puma', 'redmine', 'redmine-sqlite', 'sqlite3'],
   file: '/var/lib/dbconfig-common/sqlite3/redmine/instances/default/redmine_default',
   /** What an administrator would do in the browser to allow the REST API. */
   enableApi: `INSERT INTO settings (name, value) VALUES ('rest_api_enabled', '1');

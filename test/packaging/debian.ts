@@ -41,7 +41,8 @@ export async function debianTreeWith(packages: readonly string[]): Promise<Debia
     await command('cp', '--archive', '--one-file-system', '--reflink=auto', base.path, tree);
     const policy = join(tree, 'usr/sbin/policy-rc.d');
     await writeFile(policy, '#!/bin/sh\nexit 101\n', { mode: 0o755 });
-    const install = `apt-get update && apt-get install --yes --no-install-recommends ${packages.join(' ')}`;
+    const options = '--yes --no-install-recommends -o Dpkg::Options::=--force-unsafe-io';
+    const install = `apt-get update && apt-get install ${options} ${packages.join(' ')}`;
     // Packages enable their units with symbolic links in this directory.
     const keepingUnits = `cp -a /etc/systemd/system /units && ${install} && rm -r /etc/systemd/system && mv /units /etc/systemd/system`;
     await command(

@@ -5,6 +5,7 @@ import { nodePackages } from '../interop/tools.ts';
 import { required } from '../sqlite-bridge/application.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { isolatedNetworks } from '../support/networks.ts';
+import { isInThisPart } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { applicationsTree, redmine, request, type Write, Writer } from './applications.ts';
 import { buildPackage } from './debian.ts';
@@ -21,6 +22,10 @@ const moveIntoCluster = (file: string, database: string) =>
   `dqlited import --servers ${servers} ${database} ${file}; rm ${file}*`;
 
 interface Application {
+  /** The Debian packages that it needs. */
+  readonly packages: readonly string[];
+  /** Installs what Debian lacks, and returns where the machine must see it. */
+  mounts?(): Record<string, string>;
   /** The systemd unit that runs it. */
   readonly unit: string;
   /** Returns once the application is ready for writes. */
@@ -41,6 +46,7 @@ async function untilServing(machine: Machine, unit: string, url: string): Promis
 
 const applications: Record<string, Application> = {
   'Redmine, on Rails': {
+    packages: redmine.packages,
     unit: 'redmine',
     names: redmine.names,
     async start(machine, database) {
@@ -57,6 +63,7 @@ const applications: Record<string, Application> = {
 
   // The unit is of Type=notify, its master runs as root, and its workers as www-data.
   "MediaWiki, under Debian's PHP-FPM": {
+    packages: ['mediawiki', 'nginx', 'php-fpm', 'php-sqlite3', 'sqlite3'],
     unit: 'php8.2-fpm',
     names: 'SELECT lower(page_title) FROM page',
     async start(machine, database) {
@@ -89,6 +96,10 @@ const applications: Record<string, Application> = {
   },
 
   "Actual's server, on Node.js": {
+    packages: ['sqlite3'],
+    mounts: () => ({
+      '/opt/actual': required(nodePackages(`${import.meta.dirname}/../interop/actual`)),
+    }),
     unit: 'actual',
     names: 'SELECT name FROM files',
     async start(machine, database) {
@@ -112,59 +123,53 @@ const applications: Record<string, Application> = {
   },
 };
 
-const debian = await applicationsTree();
-
-t.test('real applications', { skip: debian.missing ?? false, timeout: 3600_000 }, async (t) => {
-  if (debian.missing !== undefined) return;
-  const [network] = await isolatedNetworks(t, ['10.0.0.1']);
-  const machine = await Machine.start(t, debian.path, network, {
-    '/opt/dqlited.deb': (await buildPackage(await temporaryDirectory(t))).trim(),
-    '/opt/actual': required(nodePackages(`${import.meta.dirname}/../interop/actual`)),
-  });
-  await machine.must('dpkg --unpack /opt/dqlited.deb');
-  const startServer = (port: number) =>
-    machine.must(`systemd-run --collect --unit server-${port} \
-      dqlited start --address 127.0.0.1:${port} --data-dir /var/lib/server-${port} --cluster ${servers}`);
-  for (const port of ports) await startServer(port);
-
-  /** Waits until the cluster can lose a server, and returns the leader's port. */
-  const findLeader = async (): Promise<number> => {
-    let output = '';
-    const isWell = async () => {
-      ({ output } = await machine.run(`dqlited status --servers ${servers}`));
-      return output.includes('all is well');
-    };
-    await until(isWell, () => `a healthy cluster, not ${output}`, 3);
-    const address = await machine.must(`dqlited cluster leader --servers ${servers}`);
-    return Number(address.split(':')[1]);
+/** Waits until the cluster can lose a server, and returns the leader's port. */
+async function findLeader(machine: Machine): Promise<number> {
+  let output = '';
+  const isWell = async () => {
+    ({ output } = await machine.run(`dqlited status --servers ${servers}`));
+    return output.includes('all is well');
   };
+  await until(isWell, () => `a healthy cluster, not ${output}`, 3);
+  const address = await machine.must(`dqlited cluster leader --servers ${servers}`);
+  return Number(address.split(':')[1]);
+}
 
-  for (const [index, [title, application]] of Object.entries(applications).entries()) {
-    await t.test(title, { timeout: 1200_000 }, async (t) => {
-      const database = `app${index}`;
-      const { names, unit } = application;
-      await findLeader();
-      const writer = new Writer(await application.start(machine, database));
-      const mainProcess = () => machine.must(`systemctl show --value --property MainPID ${unit}`);
-      const started = await mainProcess();
-      await writer.write(WRITES);
-      t.strictSame([...writer.failed], [], 'no request fails in a healthy cluster');
+const packageFile = (await buildPackage(await temporaryDirectory(t))).trim();
 
-      const leader = await findLeader();
-      const writing = writer.write(WRITES);
-      await machine.must(`systemctl kill --signal KILL server-${leader}`);
-      await writing;
-      await writer.write(WRITES);
-      t.ok(writer.failed.size <= 1, 'at most one request fails', { failed: [...writer.failed] });
-      t.equal(await mainProcess(), started, 'the application has not restarted');
+for (const [index, [title, application]] of Object.entries(applications).entries()) {
+  if (!isInThisPart(index)) continue;
+  const { names, packages, unit } = application;
+  const debian = await applicationsTree(packages);
+  await t.test(title, { skip: debian.missing ?? false, timeout: 1800_000 }, async (t) => {
+    if (debian.missing !== undefined) return;
+    const [network] = await isolatedNetworks(t, ['10.0.0.1']);
+    const mounts = { '/opt/dqlited.deb': packageFile, ...application.mounts?.() };
+    const machine = await Machine.start(t, debian.path, network, mounts);
+    await machine.must('dpkg --unpack /opt/dqlited.deb');
+    for (const port of ports)
+      await machine.must(`systemd-run --collect --unit server-${port} \
+        dqlited start --address 127.0.0.1:${port} --data-dir /var/lib/server-${port} --cluster ${servers}`);
+    await findLeader(machine);
 
-      const dump = `/tmp/${database}.db`;
-      await machine.must(`dqlited dump --servers ${servers} ${database} ${dump}`);
-      t.equal(await machine.must(`sqlite3 ${dump} 'PRAGMA integrity_check'`), 'ok\n');
-      const stored = writer.namesIn(await machine.must(`sqlite3 ${dump} '${names}'`));
-      t.strictSame(stored, writer.acknowledged.sort(), 'each acknowledged write is stored once');
-      await machine.must(`systemctl stop ${unit}`);
-      await startServer(leader);
-    });
-  }
-});
+    const writer = new Writer(await application.start(machine, 'app'));
+    const mainProcess = () => machine.must(`systemctl show --value --property MainPID ${unit}`);
+    const started = await mainProcess();
+    await writer.write(WRITES);
+    t.strictSame([...writer.failed], [], 'no request fails in a healthy cluster');
+
+    const leader = await findLeader(machine);
+    const writing = writer.write(WRITES);
+    await machine.must(`systemctl kill --signal KILL server-${leader}`);
+    await writing;
+    await writer.write(WRITES);
+    t.ok(writer.failed.size <= 1, 'at most one request fails', { failed: [...writer.failed] });
+    t.equal(await mainProcess(), started, 'the application has not restarted');
+
+    const dump = '/tmp/app.db';
+    await machine.must(`dqlited dump --servers ${servers} app ${dump}`);
+    t.equal(await machine.must(`sqlite3 ${dump} 'PRAGMA integrity_check'`), 'ok\n');
+    const stored = writer.namesIn(await machine.must(`sqlite3 ${dump} '${names}'`));
+    t.strictSame(stored, writer.acknowledged.sort(), 'each acknowledged write is stored once');
+  });
+}
