@@ -4,6 +4,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { browserProgram } from '../interop/tools.ts';
+import { Application } from '../sqlite-bridge/application.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
 t.setTimeout(600_000);
@@ -101,6 +102,17 @@ t.test(
         (await download('JSON')).replaceAll(/\s/g, ''),
         '[{"a:1":"=1+1","a":-1,"+c":"@b;c","1":-1.5}]',
       );
+    });
+
+    await t.test('a follower shows the holder of a lease and its standby', async (t) => {
+      const flags = ['--exclusive', '--lease', '1h'];
+      const holder = await Application.start(t, servers.addresses, { flags });
+      const standby = await Application.launch(t, servers.addresses, { flags });
+      await page.goto(`http://${follower}/#/databases`);
+      const leases = page.getByRole('region', { name: 'Leases' });
+      await leases.getByText(`(process ${standby.runner.pid})`).waitFor();
+      const cells = await leases.getByRole('cell').allTextContents();
+      t.match(cells, ['app', `${holder.runner.pid})`, /active|silent/, `${standby.runner.pid})`]);
     });
   },
 );

@@ -55,80 +55,84 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
   }
   const found = value.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
   return (
-    <section class="panel">
-      <div class="heading">
-        <h1>Databases</h1>
-        {viewer.mayChange && (
-          <div class="buttons">
-            <button type="button" onClick={() => setDialog('import')}>
-              Import…
-            </button>
-            <button type="button" class="main" onClick={() => setDialog('create')}>
-              New database
-            </button>
-          </div>
-        )}
-      </div>
-      {dialog === 'create' && <CreateDatabase close={close} />}
-      {dialog === 'import' && <ImportDatabase close={close} />}
-      {problem && <Notice tone="bad">{problem}</Notice>}
-      {(value.length > MAX_ROWS || filter !== '') && (
-        <p>
-          <input
-            type="search"
-            aria-label="Filter by name"
-            placeholder="Filter by name"
-            value={filter}
-            onInput={({ currentTarget }) => setFilter(currentTarget.value)}
-          />{' '}
-          {found.length > MAX_ROWS && `Showing the ${MAX_ROWS} largest of ${number(found.length)}`}
-        </p>
-      )}
-      <Table
-        label="Databases"
-        rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, MAX_ROWS)}
-        keyOf={({ name }) => name}
-        empty={
-          value.length > 0
-            ? 'No databases match this filter.'
-            : 'No databases yet. A database is created by its first write.'
-        }
-        columns={[
-          {
-            title: 'Name',
-            cell: ({ name }) => (
-              <a class="long-name" href={addressOf('databases', name)}>
-                {name}
-              </a>
-            ),
-          },
-          { title: 'Size', isNumber: true, cell: ({ sizeBytes }) => bytes(sizeBytes) },
-          {
-            title: leads ? 'Reads' : 'Local reads',
-            isNumber: true,
-            cell: ({ reads }) => number(reads),
-          },
-          ...(leads ? [writesColumn] : []),
-          {
-            title: 'Total time',
-            isNumber: true,
-            minor: true,
-            cell: ({ spentMs }) => time(spentMs),
-          },
-        ]}
-      />
-      {leads ? (
-        <p class="quiet">Reads, writes and time are totals since this server started.</p>
-      ) : (
-        <p class="quiet">
-          Reads and time are totals for this server since it started. Only the leader counts writes.{' '}
-          {status.leader && (
-            <a href={`//${status.leader.address}/#/databases`}>View them on the leader</a>
+    <>
+      <section class="panel">
+        <div class="heading">
+          <h1>Databases</h1>
+          {viewer.mayChange && (
+            <div class="buttons">
+              <button type="button" onClick={() => setDialog('import')}>
+                Import…
+              </button>
+              <button type="button" class="main" onClick={() => setDialog('create')}>
+                New database
+              </button>
+            </div>
           )}
-        </p>
-      )}
+        </div>
+        {dialog === 'create' && <CreateDatabase close={close} />}
+        {dialog === 'import' && <ImportDatabase close={close} />}
+        {problem && <Notice tone="bad">{problem}</Notice>}
+        {(value.length > MAX_ROWS || filter !== '') && (
+          <p>
+            <input
+              type="search"
+              aria-label="Filter by name"
+              placeholder="Filter by name"
+              value={filter}
+              onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+            />{' '}
+            {found.length > MAX_ROWS &&
+              `Showing the ${MAX_ROWS} largest of ${number(found.length)}`}
+          </p>
+        )}
+        <Table
+          label="Databases"
+          rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, MAX_ROWS)}
+          keyOf={({ name }) => name}
+          empty={
+            value.length > 0
+              ? 'No databases match this filter.'
+              : 'No databases yet. A database is created by its first write.'
+          }
+          columns={[
+            {
+              title: 'Name',
+              cell: ({ name }) => (
+                <a class="long-name" href={addressOf('databases', name)}>
+                  {name}
+                </a>
+              ),
+            },
+            { title: 'Size', isNumber: true, cell: ({ sizeBytes }) => bytes(sizeBytes) },
+            {
+              title: leads ? 'Reads' : 'Local reads',
+              isNumber: true,
+              cell: ({ reads }) => number(reads),
+            },
+            ...(leads ? [writesColumn] : []),
+            {
+              title: 'Total time',
+              isNumber: true,
+              minor: true,
+              cell: ({ spentMs }) => time(spentMs),
+            },
+          ]}
+        />
+        {leads ? (
+          <p class="quiet">Reads, writes and time are totals since this server started.</p>
+        ) : (
+          <p class="quiet">
+            Reads and time are totals for this server since it started. Only the leader counts
+            writes.{' '}
+            {status.leader && (
+              <a href={`//${status.leader.address}/#/databases`}>View them on the leader</a>
+            )}
+          </p>
+        )}
+      </section>
       <Leases status={status} />
-    </section>
+    </>
   );
 }
 
