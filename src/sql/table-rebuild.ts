@@ -112,8 +112,9 @@ function planDrop(
   const references = referencesByChild(connection, withoutOwn(keys));
   const affected = firstReferrer(references);
   if (affected === undefined) return copy === undefined ? {} : { rebuilds: table };
+  const alternative = copy === undefined ? '' : 'do all steps in one transaction, or ';
   const ambiguous = foreignKeyError(
-    `${table} has the copy ${suspect}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, do all steps in one transaction, or run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
+    `${table} has the copy ${suspect}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, ${alternative}run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
   );
   if (!inTransaction) throw ambiguous;
   // Some clients wrap each statement in a transaction, which is no better than having none.
