@@ -10,8 +10,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type DeltaGroup, type Page, pageBytes } from '../protocol/commands.ts';
-import { expandDelta } from '../protocol/page-delta.ts';
-import { crc } from '../storage/disk/crc.ts';
+import { type Checksum, expandDelta } from '../protocol/page-delta.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
 import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
@@ -22,6 +23,8 @@ import { writeAll } from './whole-write.ts';
 const chunkBytes = 256 * pageBytes;
 /** Receives each page that a delta is based on. */
 const base = Buffer.alloc(pageBytes);
+/** Small commits keep changing the same few pages, so this many are collected before a write. */
+const maxPendingPages = 512;
 
 /**
  * A database that is restored into a file, so that its size is not limited by memory. The file
@@ -31,15 +34,21 @@ const base = Buffer.alloc(pageBytes);
 class DatabaseFile {
   readonly path: string;
   readonly #beforeResize: (addedPages: number) => void;
+  readonly #checksum: Checksum;
   #pageCount = 0;
+  /** The descriptor, between `keepOpen` and `close`. */
+  #file: number | undefined;
+  /** The pages from deltas that have not been written yet. */
+  readonly #pending = new Map<number, Page>();
   /**
    * The incomplete multi-part transaction. Pages beyond the end of the database are written in
    * place, up to `pageCount`, because truncation undoes that. The others wait in `held`.
    */
   #arriving: { readonly held: PartsFile; pageCount: number } | undefined;
 
-  constructor(path: string, beforeResize: (addedPages: number) => void) {
+  constructor(path: string, checksum: Checksum, beforeResize: (addedPages: number) => void) {
     this.path = path;
+    this.#checksum = checksum;
     this.#beforeResize = beforeResize;
     closeSync(openSync(path, 'wx', 0o600));
   }
@@ -49,16 +58,38 @@ class DatabaseFile {
     return this.#pageCount;
   }
 
+  /** Keeps the file open, and lets writes be deferred, until `close`. */
+  keepOpen(): void {
+    this.#file ??= openSync(this.path, 'r+');
+  }
+
+  close(): void {
+    const file = this.#file;
+    try {
+      this.#flush();
+    } finally {
+      this.#file = undefined;
+      if (file !== undefined) closeSync(file);
+    }
+  }
+
   /** Applies the pages of a transaction. `Database.applyRemote` is the in-memory equivalent. */
   applyRemote(pages: readonly Page[]): void {
+    this.#flush();
+    this.#write(this.#resizeFor(pages));
+  }
+
+  /** Gives the file its size after a transaction, and returns the pages that lie within it. */
+  #resizeFor(pages: readonly Page[]): readonly Page[] {
     const pageCount = isDeletion(pages) ? 0 : this.#pageCountAfter(pages);
+    if (pageCount < this.#pageCount) this.#flush();
     if (pageCount !== this.#pageCount) {
       this.#beforeResize(pageCount - this.#pageCount);
       // Truncated pages must read as zeros if the database grows again.
       truncateSync(this.path, pageCount * pageBytes);
       this.#pageCount = pageCount;
     }
-    this.#write(pages.filter(({ number }) => number <= pageCount));
+    return pages.filter(({ number }) => number <= pageCount);
   }
 
   /**
@@ -68,10 +99,19 @@ class DatabaseFile {
   applyDelta(groups: readonly DeltaGroup[]): void {
     const pages = this.#whileOpen((file) => {
       const baseOf = (number: number): Uint8Array | undefined =>
-        readSync(file, base, 0, pageBytes, at(number)) === pageBytes ? base : undefined;
-      return expandDelta(groups, baseOf, crc);
+        this.#pending.get(number)?.content ??
+        (readSync(file, base, 0, pageBytes, at(number)) === pageBytes ? base : undefined);
+      return expandDelta(groups, baseOf, this.#checksum);
     });
-    this.applyRemote(pages);
+    for (const page of this.#resizeFor(pages)) this.#pending.set(page.number, page);
+    if (this.#file === undefined || this.#pending.size >= maxPendingPages) this.#flush();
+  }
+
+  #flush(): void {
+    if (this.#pending.size === 0) return;
+    const pages = [...this.#pending.values()].sort((a, b) => a.number - b.number);
+    this.#pending.clear();
+    this.#write(pages);
   }
 
   /** Stores one part of a transaction. The database is unchanged until `applyParts`. */
@@ -150,6 +190,7 @@ class DatabaseFile {
   }
 
   #whileOpen<T>(use: (file: number) => T): T {
+    if (this.#file !== undefined) return use(this.#file);
     const file = openSync(this.path, 'r+');
     try {
       return use(file);
@@ -198,7 +239,10 @@ export class DatabaseFiles {
   readonly #directory: string;
   readonly #files = new Map<string, DatabaseFile>();
   readonly #skipped = new Map<string, SkippedDatabase>();
+  readonly #checksum = fastestCrc(loadNativeAddon().addon);
   #usedBytes = 0;
+  /** Set during `batch`, which keeps only the most recently used file open. */
+  #batch: { file?: DatabaseFile } | undefined;
 
   constructor(directory: string, { only, space }: DatabaseFilesOptions = {}) {
     this.only = only;
@@ -219,6 +263,29 @@ export class DatabaseFiles {
 
   /** Returns the database with this name, creating it if necessary. */
   open(name: string): ReplayedDatabase {
+    const database = this.#obtain(name);
+    const batch = this.#batch;
+    if (batch !== undefined && database instanceof DatabaseFile && database !== batch.file) {
+      batch.file?.close();
+      batch.file = database;
+      database.keepOpen();
+    }
+    return database;
+  }
+
+  /** See `Databases.batch`. */
+  batch(apply: () => void): void {
+    const batch: { file?: DatabaseFile } = {};
+    this.#batch = batch;
+    try {
+      apply();
+    } finally {
+      this.#batch = undefined;
+      batch.file?.close();
+    }
+  }
+
+  #obtain(name: string): ReplayedDatabase {
     const known = this.#files.get(name) ?? this.#skipped.get(name);
     if (known !== undefined) return known;
     if (this.only !== undefined && name !== this.only) {
@@ -229,7 +296,7 @@ export class DatabaseFiles {
     // Number the files, because database names may contain characters that are invalid in file
     // names.
     const path = join(this.#directory, String(this.#files.size + 1));
-    const file = new DatabaseFile(path, (addedPages) => {
+    const file = new DatabaseFile(path, this.#checksum, (addedPages) => {
       const totalBytes = this.#usedBytes + addedPages * pageBytes;
       if (addedPages > 0) this.space?.require(totalBytes, this.#usedBytes);
       this.#usedBytes = totalBytes;

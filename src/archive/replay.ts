@@ -27,6 +27,8 @@ export interface Databases {
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
+  /** Runs `apply`, whose changes need not reach the disk until it returns. */
+  batch(apply: () => void): void;
   /** Discards all databases, so that the restore can start over. */
   clear(): void;
   /** Reads all databases back and returns their digests. */
@@ -82,7 +84,11 @@ export class Replay {
       const isWhole = to >= entries.length;
       this.#chain = isWhole ? chain.after : await chainAfter(before, wanted);
     } else this.#chain = undefined;
-    for (const entry of wanted) {
+    this.#databases.batch(() => this.#applyAll(wanted));
+  }
+
+  #applyAll(entries: readonly Entry[]): void {
+    for (const entry of entries) {
       if (entry.term < this.#term) throw mixture(entry.index);
       if (entry.term !== this.#term) this.#dropParts();
       this.#applyOne(entry);

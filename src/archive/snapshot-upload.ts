@@ -37,7 +37,7 @@ const smallestLogBytes = 64 * 1024 ** 2;
  * Deltas are small, but take as long to replay as the pages that they change, so they count as at
  * least this share of those pages. A larger share would make snapshots most of the archive.
  */
-const deltaShare = 1 / 16;
+const deltaShare = 1 / 32;
 /** How long one attempt waits for the server to take a snapshot, or for the log to reach it. */
 const attemptMs = 10_000;
 const pollMs = 250;

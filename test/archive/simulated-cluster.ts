@@ -79,6 +79,10 @@ export class SimulatedDatabases {
     };
   }
 
+  batch(apply: () => void): void {
+    apply();
+  }
+
   async digests() {
     return [await digestOf('app', pageCount, this.pages)];
   }
