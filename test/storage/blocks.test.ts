@@ -7,10 +7,11 @@ class PlayedFile {
   readonly blocks = new Blocks(2);
   /** The block of each page. */
   readonly places: number[] = [];
-  #generation = 0;
+  generation = 1;
 
   constructor(pages: number) {
     for (let page = 0; page < pages; page++) this.places.push(this.blocks.take());
+    this.blocks.replace(this.generation, []);
   }
 
   /**
@@ -20,13 +21,13 @@ class PlayedFile {
     const replaced = pages.map((page) => this.places[page] ?? 0);
     let writes = 0;
     let before = -1;
-    for (const page of pages) {
-      const block = this.blocks.take();
+    for (const [at, page] of pages.entries()) {
+      const block = this.blocks.take(at + 1);
       if (block !== before + 1) writes++;
       before = block;
       this.places[page] = block;
     }
-    this.blocks.replace(++this.#generation, replaced);
+    this.blocks.replace(++this.generation, replaced);
     return writes;
   }
 }
@@ -55,6 +56,51 @@ t.test('pages that change again and again are written in long rows', (t) => {
   const writes = Array.from({ length: 500 }, () => file.change(pages));
   t.ok(Math.max(...writes) <= 5, `${Math.max(...writes)} writes`);
   t.ok(file.blocks.usedShare > 0.7, `${file.blocks.usedShare}`);
+  t.end();
+});
+
+t.test('large checkpoints do not make the file more than a third longer than its content', (t) => {
+  const random = seededRandom(3);
+  const file = new PlayedFile(pageCount);
+  for (let round = 0; round < 20; round++) {
+    file.change([...file.places.keys()].filter(() => random.int(0, 3) === 0));
+  }
+  t.ok(file.blocks.length < 1.36 * pageCount, `${file.blocks.length} blocks`);
+  t.end();
+});
+
+t.test('a slow reader holds only the blocks of its own checkpoint', (t) => {
+  const file = new PlayedFile(pageCount);
+  const hot = [...file.places.keys()].filter((page) => page % 10 === 0);
+  file.blocks.startReading(file.generation);
+  for (let round = 0; round < 30; round++) file.change(hot);
+  t.equal(file.blocks.heldCount, hot.length);
+  t.ok(file.blocks.length < 1.36 * pageCount, `${file.blocks.length} blocks`);
+  t.end();
+});
+
+t.test('no block is reused while it is being read, and none is lost', (t) => {
+  const random = seededRandom(4);
+  const file = new PlayedFile(300);
+  const readers: { generation: number; blocks: readonly number[] }[] = [];
+  const end = (at: number): void => {
+    for (const { generation } of readers.splice(at, 1)) file.blocks.endReading(generation);
+  };
+  let overwritten = 0;
+  for (let round = 0; round < 400; round++) {
+    for (let more = random.int(-2, 2); more > 0; more--) {
+      file.blocks.startReading(file.generation);
+      readers.push({ generation: file.generation, blocks: [...file.places] });
+    }
+    while (readers.length > random.int(0, 12)) end(random.int(0, readers.length - 1));
+    const read = new Set([...file.places, ...readers.flatMap(({ blocks }) => blocks)]);
+    const pages = [...file.places.keys()].filter(() => random.int(0, 4) === 0);
+    file.change(pages);
+    overwritten += pages.filter((page) => read.has(file.places[page] ?? 0)).length;
+  }
+  t.equal(overwritten, 0);
+  while (readers.length > 0) end(0);
+  t.same([file.blocks.usedCount, file.blocks.heldCount], [302, 0]);
   t.end();
 });
 

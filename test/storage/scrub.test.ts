@@ -12,7 +12,7 @@ import { directory, Life, Server, text } from './quick-server.ts';
 t.setTimeout(120_000);
 
 /**
- * Returns the disk of a stopped server that has two snapshots, a checkpoint and closed segments.
+ * Returns the disk of a stopped server that has a snapshot, a checkpoint and closed segments.
  */
 async function stopped(): Promise<{ disk: MemoryDisk; content: string }> {
   const server = new Server(new MemoryDisk([directory]));

@@ -8,10 +8,10 @@ const rowBits = 6;
 const longRow = 2 ** rowBits;
 
 /**
- * If more than this fraction of the file is in use and no long run of blocks is free, the allocator
- * extends the file rather than scattering writes over isolated free blocks.
+ * If the data takes more than this fraction of the file and no long run of blocks is free, the
+ * allocator extends the file rather than scattering writes over isolated free blocks.
  */
-const leastUsedToGrow = 0.75;
+export const leastUsedToGrow = 0.75;
 
 /**
  * A file with fewer blocks than this always reuses a free block instead of growing. Such a small
@@ -22,11 +22,13 @@ const shortFile = 4 * longRow;
 /**
  * The block allocator of a checkpoint file. Each checkpoint written to the file is a new
  * generation. A block that a new generation no longer needs is freed only once that generation is
- * durable and no older one is being read.
+ * durable and no generation that contains the block is being read.
  */
 export class Blocks {
   /** One byte per block, set to 1 if it is in use. The array may be longer than the file. */
   #used: Uint8Array;
+  /** For each block in use, no generation before this one contains it. */
+  #born: Uint32Array;
   /** The number of used blocks in each row of 64, which lets a search skip most of a large file. */
   #usedInRow: Uint8Array;
   #length: number;
@@ -43,11 +45,11 @@ export class Blocks {
    */
   #singlesFrom = 0;
   #compacting = false;
-  /**
-   * Blocks that are waiting to be freed, oldest first. Each element lists the blocks that the
-   * checkpoint with generation number `by` made obsolete.
-   */
-  #replaced: { readonly by: number; readonly blocks: readonly number[] }[] = [];
+  /** The latest generation that was passed to `replace`. */
+  #generation = 0;
+  /** Obsolete blocks that are still being read, by the newest generation that needs them. */
+  readonly #held = new Map<number, number[]>();
+  #heldCount = 0;
   /** The number of readers of each checkpoint, keyed by its generation number. */
   readonly #readers = new Map<number, number>();
 
@@ -58,6 +60,7 @@ export class Blocks {
   constructor(reserved: number, length = reserved) {
     this.#length = Math.max(reserved, length);
     this.#used = new Uint8Array(this.#length);
+    this.#born = new Uint32Array(this.#length);
     this.#usedInRow = new Uint8Array(rowsFor(this.#length));
     for (let block = 0; block < reserved; block++) this.#use(block);
     this.#next = reserved;
@@ -85,6 +88,11 @@ export class Blocks {
   /** The number of blocks in use. */
   get usedCount(): number {
     return this.#usedCount;
+  }
+
+  /** The number of blocks that are in use only because an older checkpoint is being read. */
+  get heldCount(): number {
+    return this.#heldCount;
   }
 
   /** The length of the file, in blocks. */
@@ -120,19 +128,24 @@ export class Blocks {
     return true;
   }
 
-  /** Allocates a block, preferring the one after the last allocation. */
-  take(): number {
-    const block = this.#place();
+  /**
+   * Allocates a block, preferring the one after the last allocation.
+   * @param replacedCount the number of blocks that the checkpoint being written has replaced so far
+   */
+  take(replacedCount = 0): number {
+    const block = this.#place(replacedCount);
     this.#use(block);
+    this.#born[block] = this.#generation + 1;
     this.#next = block + 1;
     return block;
   }
 
   /** Allocates `count` contiguous blocks and returns the first. */
-  takeRow(count: number): number {
-    let first = this.#place();
+  takeRow(count: number, replacedCount = 0): number {
+    let first = this.#place(replacedCount);
     for (let at = first; at < first + count; at++) if (this.#used[at] === 1) first = at + 1;
     for (let at = first; at < first + count; at++) this.#use(at);
+    this.#born.fill(this.#generation + 1, first, first + count);
     this.#next = first + count;
     return first;
   }
@@ -155,11 +168,11 @@ export class Blocks {
 
   /**
    * Records that the checkpoint numbered `generation` is durable and no longer uses `blocks`, which
-   * belonged to its predecessor. They are freed once no older checkpoint is being read.
+   * belonged to its predecessor. Each is freed once no checkpoint that contains it is being read.
    */
   replace(generation: number, blocks: readonly number[]): void {
-    this.#replaced.push({ by: generation, blocks });
-    this.#free();
+    this.#generation = generation;
+    this.#freeUnread(blocks, generation);
   }
 
   /**
@@ -172,23 +185,30 @@ export class Blocks {
 
   endReading(generation: number): void {
     const left = (this.#readers.get(generation) ?? 0) - 1;
-    if (left > 0) this.#readers.set(generation, left);
-    else this.#readers.delete(generation);
-    this.#free();
+    if (left > 0) {
+      this.#readers.set(generation, left);
+      return;
+    }
+    this.#readers.delete(generation);
+    const held = this.#held.get(generation) ?? [];
+    this.#held.delete(generation);
+    this.#heldCount -= held.length;
+    this.#freeUnread(held, generation);
   }
 
   /**
    * Chooses the next block to write. The aim is to avoid scattered writes without letting the file
    * grow much larger than its contents.
    */
-  #place(): number {
+  #place(replacedCount: number): number {
     const length = this.#length;
     const isFull = this.#usedCount === length;
     if (this.#compacting) return isFull ? length : this.#nextSingle();
     if (this.#next < length && this.#used[this.#next] === 0) return this.#next;
     const row = this.#nextLongRow();
     if (row !== undefined) return row;
-    const grows = isFull || (length >= shortFile && this.usedShare > leastUsedToGrow);
+    const dataCount = this.#usedCount - this.#heldCount - replacedCount;
+    const grows = isFull || (length >= shortFile && dataCount > length * leastUsedToGrow);
     return grows ? length : this.#nextSingle();
   }
 
@@ -216,6 +236,9 @@ export class Blocks {
       const longer = new Uint8Array(2 * block + 1);
       longer.set(this.#used);
       this.#used = longer;
+      const born = new Uint32Array(longer.length);
+      born.set(this.#born);
+      this.#born = born;
       const rows = new Uint8Array(rowsFor(longer.length));
       rows.set(this.#usedInRow);
       this.#usedInRow = rows;
@@ -227,11 +250,20 @@ export class Blocks {
     this.#usedCount++;
   }
 
-  #free(): void {
-    const oldest = Math.min(...this.#readers.keys());
-    while (this.#replaced[0] !== undefined && this.#replaced[0].by <= oldest) {
-      this.freeNow(this.#replaced.shift()?.blocks ?? []);
-    }
+  /**
+   * Frees blocks that no reader of generation `end` or later needs, except for those that an earlier
+   * reader needs. However long a reader takes, it thus holds at most one old copy of each page.
+   */
+  #freeUnread(blocks: readonly number[], end: number): void {
+    const reader = Math.max(-1, ...[...this.#readers.keys()].filter((one) => one < end));
+    const isRead = (block: number): boolean => (this.#born[block] ?? 0) <= reader;
+    this.freeNow(blocks.filter((block) => !isRead(block)));
+    const read = blocks.filter(isRead);
+    if (read.length === 0) return;
+    const held = this.#held.get(reader) ?? [];
+    for (const block of read) held.push(block);
+    this.#held.set(reader, held);
+    this.#heldCount += read.length;
   }
 }
 

@@ -11,7 +11,7 @@ import {
 } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 import type { StoredPage } from '../scrub/damage.ts';
-import { Blocks } from './blocks.ts';
+import { Blocks, leastUsedToGrow } from './blocks.ts';
 import {
   checkpointBlockBytes,
   encodeDirectory,
@@ -157,6 +157,22 @@ export class CheckpointFile {
   get isMostlyFree(): boolean {
     const { length, usedShare } = this.#blocks;
     return this.#hasWritten && length >= shortFile && usedShare < leastUsedShare;
+  }
+
+  /** The fraction of the file that is in use only because older checkpoints are being read. */
+  get heldShare(): number {
+    return this.#blocks.heldCount / this.#blocks.length;
+  }
+
+  /**
+   * Whether the file is clearly longer than its data and a checkpoint of `changedBytes` require, as
+   * it is after a slow reader has kept old pages alive.
+   */
+  isOversizedFor(changedBytes: number): boolean {
+    const { length, usedCount } = this.#blocks;
+    const changedCount = changedBytes / checkpointBlockBytes;
+    const needed = Math.max(shortFile, usedCount / leastUsedToGrow, usedCount + changedCount);
+    return this.#hasWritten && length > needed * oversizeFactor;
   }
 
   /** Whether a write has failed fatally, so that the file accepts no more. */
@@ -324,6 +340,9 @@ const shortFile = 256;
 
 /** A file is compacted once its utilization drops below this fraction. */
 const leastUsedShare = 0.5;
+
+/** The tolerance of `isOversizedFor`, which keeps a file of the usual size from being compacted. */
+const oversizeFactor = 1.03;
 
 const nowhere: Place = { block: 0, checksum: 0 };
 

@@ -41,10 +41,12 @@ const tablesPerTurn = 64;
  * snapshots and the log, so whenever something goes wrong with it, it is removed and the next one
  * is written from scratch.
  *
- * The exception is when the state machine depends on the file because not all pages are in memory.
- * In that case, the file is kept.
+ * The file is kept if the state machine depends on it because not all pages are in memory, and
+ * while it stands in for a damaged snapshot.
  */
 export class CheckpointKeeper {
+  /** Set while no intact snapshot exists from which the checkpoint could be rebuilt. */
+  isOnlyCopy = false;
   readonly #deps: DiskRaftStoreOptions;
   readonly #path: string;
   #file: CheckpointFile | undefined;
@@ -107,6 +109,11 @@ export class CheckpointKeeper {
     return this.#file?.meta;
   }
 
+  /** See `CheckpointFile.heldShare`. */
+  get heldShare(): number {
+    return this.#file?.heldShare ?? 0;
+  }
+
   /** The total size of the databases in the latest checkpoint. */
   get sizeBytes(): number {
     return snapshotBytes([...(this.#file?.generation.databases.values() ?? [])]);
@@ -131,7 +138,10 @@ export class CheckpointKeeper {
       hold: () => this.#hold(file),
       failed: async (error) => {
         this.#deps.logger.error({ err: error }, 'the checkpoint cannot be read');
-        await this.dropUnneeded();
+        // Even the only copy goes, so that the next checkpoint is written from memory.
+        await this.#changes.run(async () => {
+          if (this.#needed === 0) await this.#remove();
+        });
       },
     });
   }
@@ -204,11 +214,13 @@ export class CheckpointKeeper {
    * Writes an incremental checkpoint and returns the number of bytes of changed pages, or undefined
    * if no checkpoint was written. Rejects only on a disk failure.
    * @param state the state to write (see `stateOf`). If it is undefined, no checkpoint is needed,
-   * and an existing one is removed unless the state machine depends on it
+   * and an existing one is removed (see `dropUnneeded`)
+   * @param precedesSnapshot whether a full snapshot is about to need space beside the file
    */
   async writeIncremental(
     meta: SnapshotMeta,
     state: PinnedState | undefined,
+    precedesSnapshot = false,
   ): Promise<number | undefined> {
     if (state === undefined) {
       await this.dropUnneeded();
@@ -219,7 +231,11 @@ export class CheckpointKeeper {
       if (this.#closed) return undefined;
       try {
         const written = await this.#write(meta, state);
-        if (this.#file?.isMostlyFree) await this.#file.compact();
+        // Blocks that the state machine reads from cannot be given back, even if their pages move.
+        const makesRoom = precedesSnapshot && this.#needed === 0;
+        const file = this.#file;
+        if (file?.isMostlyFree || (makesRoom && file?.isOversizedFor(written)))
+          await file.compact();
         await this.#reportPlaces(state);
         return written;
       } catch (error) {
@@ -278,11 +294,13 @@ export class CheckpointKeeper {
     return this.#changes.run(() => this.#remove());
   }
 
-  /** Removes the checkpoint, unless the state machine depends on it. */
+  /** Removes the checkpoint, unless the state machine or a restart depends on it. */
   dropUnneeded(): Promise<void> {
-    return this.#changes.run(async () => {
-      if (this.#needed === 0) await this.#remove();
-    });
+    return this.#changes.run(() => this.#removeUnneeded());
+  }
+
+  async #removeUnneeded(): Promise<void> {
+    if (this.#needed === 0 && !this.isOnlyCopy) await this.#remove();
   }
 
   /** Closes the file, abandoning any checkpoint in progress. The previous one remains intact. */
@@ -369,13 +387,13 @@ export class CheckpointKeeper {
   /**
    * Handles a failed attempt to write a checkpoint. If the changed pages could not be read, the
    * previous checkpoint is kept. If the disk is full, the previous checkpoint is removed to make
-   * room for the log, unless the state machine depends on it. Any other error is rethrown.
+   * room for the log, unless it is needed. Any other error is rethrown.
    */
   async #endAttempt(error: unknown): Promise<void> {
     const isFull = error instanceof DiskFullError;
     if (!isFull && (this.#file === undefined || this.#file.failed)) throw error;
     if (!this.#closed) this.#deps.logger.warn({ err: error }, 'no checkpoint could be written');
-    if (isFull && this.#needed === 0) await this.#remove();
+    if (isFull) await this.#removeUnneeded();
   }
 
   async #remove(): Promise<void> {

@@ -193,7 +193,7 @@ export class GenerationWriter {
 
   /** Allocates a free block, writes `content` to it, and returns its number. */
   async #put(content: Uint8Array): Promise<number> {
-    const block = this.#blocks.take();
+    const block = this.#blocks.take(this.replaced.length);
     this.taken.push(block);
     await this.#append(block, content);
     return block;
@@ -201,7 +201,7 @@ export class GenerationWriter {
 
   async #writeRow(bytes: Buffer): Promise<number[]> {
     const count = Math.ceil(bytes.length / checkpointBlockBytes);
-    const first = this.#blocks.takeRow(count);
+    const first = this.#blocks.takeRow(count, this.replaced.length);
     const row = Array.from({ length: count }, (_, i) => first + i);
     for (const block of row) this.taken.push(block);
     for (const [i, block] of row.entries()) {

@@ -3,6 +3,7 @@ import { UsageError, WireError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import { decodeConfiguration } from '../../protocol/configuration.ts';
 import type { Configuration, EntryName } from '../../protocol/log.ts';
+import type { SnapshotMeta } from '../../raft/types.ts';
 import { checkCheckpoint } from '../checkpoint/check-file.ts';
 import { type Identity, readIdentity } from '../directory/app-files.ts';
 import { readAppendNote } from '../directory/append-note.ts';
@@ -55,7 +56,13 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
   // Read the notes first, so that those of a running server are not ahead of the scan.
   const committed = readCommitNote(directory);
   const appended = await readAppendNote(disk, directory, await disk.list(directory));
-  const found = await scan({ disk, directory, trailingEntries: undefined, allSnapshots: true });
+  const options = { disk, directory, trailingEntries: undefined, allSnapshots: true };
+  const whole = await scan(options);
+  const checkpointFindings: Finding[] = [];
+  const checkpoint = await checkpointOrFinding(disk, directory, checkpointFindings);
+  // If no snapshot is intact, the server can still start from the checkpoint.
+  const quick = checkpoint && !whole.snapshot ? await scan({ ...options, checkpoint }) : undefined;
+  const found = quick?.fromCheckpoint && quick.lostSnapshot ? quick : whole;
   const findings = [...found.findings];
   const { log, metadata } = found;
   const reached = findMissingEnd(found, committed?.index, appended);
@@ -81,10 +88,10 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
     lastIndex: (log.next - 1) as Index,
     lastTerm: log.lastTerm ?? found.snapshot?.term,
     configuration: newestConfiguration(found),
-    segments: [...log.segments].sort((a, b) => (a.name < b.name ? -1 : 1)),
+    segments: [...whole.log.segments].sort((a, b) => (a.name < b.name ? -1 : 1)),
     snapshots: found.snapshots,
-    checkpoint: await checkpointOrFinding(disk, directory, findings),
-    findings,
+    checkpoint: checkpoint && { index: checkpoint.index, term: checkpoint.term },
+    findings: [...findings, ...checkpointFindings],
     startable: findings.every(({ severity }) => severity !== 'error'),
   };
 }
@@ -93,11 +100,10 @@ async function checkpointOrFinding(
   disk: Disk,
   directory: string,
   findings: Finding[],
-): Promise<EntryName | undefined> {
+): Promise<SnapshotMeta | undefined> {
   if (!(await disk.list(directory)).includes(checkpointName)) return undefined;
   try {
-    const meta = await checkCheckpoint(disk, join(directory, checkpointName));
-    return meta && { index: meta.index, term: meta.term };
+    return await checkCheckpoint(disk, join(directory, checkpointName));
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
     const { path, offset, what } = error;

@@ -2,12 +2,13 @@ import { join } from 'node:path';
 import type { Index } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { parseFileName } from '../directory/file-names.ts';
+import { parseFileName, type SnapshotId } from '../directory/file-names.ts';
 import { loadMetadata, type Metadata } from '../directory/metadata.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { type Finding, type Repair, rejoin } from './findings.ts';
 import type { KeptData } from './kept-entries.ts';
+import { findLostSnapshot, spareLostSnapshot } from './lost-snapshot.ts';
 import { scanSegments } from './scan-segments.ts';
 import { type SnapshotScan, type SnapshotsToCheck, scanSnapshots } from './scan-snapshots.ts';
 import type { LogScanResult } from './segment-scan.ts';
@@ -24,6 +25,8 @@ export interface Scan {
    * from the checkpoint's last entry.
    */
   readonly fromCheckpoint: boolean;
+  /** The damaged snapshot that the checkpoint stands in for, if no snapshot is intact. */
+  readonly lostSnapshot: SnapshotId | undefined;
   readonly log: LogScanResult;
   /**
    * The problems that the scan found. A server refuses to start if any of them has the severity
@@ -69,13 +72,16 @@ export async function scan(options: ScanOptions): Promise<Scan> {
   const findings: Finding[] = [];
   const repairs: Repair[] = removeTemporary(directory, names);
   const metadata = await metadataOrFinding(disk, directory, names, findings);
-  const found = await scanSnapshots(disk, directory, names, checked(options));
-  const { chosen } = found;
+  const scanned = await scanSnapshots(disk, directory, names, checked(options));
+  const { chosen } = scanned;
+  const lostSnapshot = checkpoint && !chosen ? findLostSnapshot(names, checkpoint) : undefined;
+  const found = lostSnapshot ? spareLostSnapshot(directory, scanned, lostSnapshot) : scanned;
+  const base = chosen?.id ?? lostSnapshot;
   const log = await scanSegments({
     disk,
     directory,
     names,
-    snapshot: chosen?.id,
+    snapshot: base,
     checkpoint,
     keepBytes: options.trailingBytes,
     memoryBytes: options.memoryBytes,
@@ -90,11 +96,11 @@ export async function scan(options: ScanOptions): Promise<Scan> {
   judgeDamagedSnapshots(found, log, findings, repairs);
   findings.push(...log.findings);
   repairs.push(...log.repairs);
-  if (metadata) checkTerm(directory, metadata, found, log, findings);
-  const fromCheckpoint = checkpoint !== undefined && logContinuesFrom(checkpoint, chosen?.id, log);
+  if (metadata) checkTerm(directory, metadata, base, log, findings);
+  const fromCheckpoint = checkpoint !== undefined && logContinuesFrom(checkpoint, base, log);
   const snapshot = fromCheckpoint ? checkpoint : chosen?.meta;
   const { snapshots } = found;
-  return { metadata, snapshots, snapshot, fromCheckpoint, log, findings, repairs };
+  return { metadata, snapshots, snapshot, fromCheckpoint, lostSnapshot, log, findings, repairs };
 }
 
 /** Decides which snapshots to verify in full. With a checkpoint, none is needed. */
@@ -178,12 +184,11 @@ function olderState(found: SnapshotScan): string {
 function checkTerm(
   directory: string,
   metadata: Metadata,
-  found: SnapshotScan,
+  snapshot: EntryName | undefined,
   log: LogScanResult,
   findings: Finding[],
 ): void {
-  const snapshotTerm = found.chosen?.id.term ?? 0;
-  const highest = Math.max(log.highestTerm, snapshotTerm);
+  const highest = Math.max(log.highestTerm, snapshot?.term ?? 0);
   if (metadata.vote.term >= highest) return;
   const what =
     metadata.version === 0

@@ -12,12 +12,6 @@ import { SnapshotReader } from './snapshot-reader.ts';
 import { writeSnapshotData } from './snapshot-writer.ts';
 
 /**
- * The number of snapshots retained. If the newest is corrupt, recovery uses the older one and the
- * log that follows it.
- */
-const kept = 2;
-
-/**
  * An extra snapshot is only written to reclaim disk space if it would free at least this many
  * bytes.
  */
@@ -28,7 +22,7 @@ export function compareSnapshots(a: SnapshotId, b: SnapshotId): number {
   return a.term - b.term || a.index - b.index || a.timestamp - b.timestamp;
 }
 
-/** Manages the snapshots in a directory. Calls to `publish` must not overlap. */
+/** Manages the snapshots in a directory. Calls to `publish` and `keepNewest` must not overlap. */
 export class SnapshotFiles {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -63,8 +57,7 @@ export class SnapshotFiles {
 
   /**
    * Publishes a written snapshot by durably renaming first its metadata and then its data.
-   * Afterwards, it removes all but the two newest intact snapshots. May be retried after a
-   * DiskFullError.
+   * May be retried after a DiskFullError.
    */
   async publish(meta: SnapshotMeta, stored: StoredSnapshot, timestamp: number): Promise<void> {
     const id = this.#unique({ term: meta.term, index: meta.index, timestamp });
@@ -82,7 +75,6 @@ export class SnapshotFiles {
     await this.#disk.syncDirectory(this.#directory);
     this.#ids.push(id);
     this.#ids.sort(compareSnapshots);
-    await this.#removeOld();
   }
 
   /** The oldest intact snapshot. */
@@ -155,11 +147,13 @@ export class SnapshotFiles {
   }
 
   /**
-   * Removes old snapshots. The data file is removed before the metadata file. If a crash comes in
-   * between, recovery deletes a leftover metadata file, whereas it would keep a leftover data file.
+   * Removes all but the newest `count` intact snapshots, unless none is intact. The data file is
+   * removed before the metadata file. If a crash comes in between, recovery deletes a leftover
+   * metadata file, whereas it would keep a leftover data file.
    */
-  async #removeOld(): Promise<void> {
-    const newest = this.#undamaged().slice(-kept);
+  async keepNewest(count: number): Promise<void> {
+    const newest = this.#undamaged().slice(-count);
+    if (newest.length === 0) return;
     const old = this.#ids.filter((id) => !newest.includes(id)).map((id) => this.#pathOf(id));
     this.#ids = newest;
     for (const suffix of ['', '.meta']) {

@@ -6,6 +6,7 @@ import type { Entry, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/typ
 import { isDelta, weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import type { CheckpointPace } from '../checkpoint/checkpoint-pace.ts';
+import type { SnapshotId } from '../directory/file-names.ts';
 import type { Space } from '../disk/space.ts';
 import type { Segments } from '../log/segments.ts';
 import type { WriteQueue } from '../log/write-queue.ts';
@@ -20,15 +21,21 @@ import { leavingSpace } from './snapshot-space.ts';
 /**
  * When checkpoints are in use, a full snapshot is written only once the log has grown by this
  * fraction of the snapshot's size since the last one. Until then, that part of the log must stay on
- * disk.
+ * disk. A log that consists mostly of deltas grows so slowly that a smaller fraction is affordable.
  */
-const logShareOfSnapshot = 1 / 2;
+const logShareOfSnapshot = { pages: 1 / 2, deltas: 1 / 5 };
 
 /**
  * Deltas make the log small, but not quick to replay if the checkpoint is lost. A full snapshot is
  * therefore also due once they have changed this many times its size in pages.
  */
-const deltaShareOfSnapshot = 4;
+const deltaShareOfSnapshot = 8;
+
+/**
+ * While a slow reader, such as an upload to the archive, holds this fraction of the checkpoint file,
+ * a full snapshot waits until it is overdue by `factor`, so that the two do not need space at once.
+ */
+const postponement = { heldShare: 1 / 16, factor: 1.5 };
 
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
@@ -43,8 +50,9 @@ export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
  * removes the log segments that snapshots make obsolete.
  *
  * A snapshot contains all databases in full, so it is slow to write when they are large. A
- * checkpoint is incremental and faster to load at startup. It is only an optimization, though:
- * everything in it can be rebuilt from the snapshots and the log.
+ * checkpoint is incremental and faster to load at startup. The directory holds two copies of the
+ * data, each of which can replace the other with the help of the log: a snapshot and the checkpoint,
+ * or else two snapshots.
  */
 export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDependencies;
@@ -70,8 +78,8 @@ export class SnapshotKeeper {
   #unarchivedFrom = 0 as Index;
   /** Whether segments are being retained only for the archive. */
   #holdsUnarchived = false;
-  /** The weight of the deltas appended since startup or the last full snapshot. */
-  #deltaBytes = 0;
+  /** The weight of the entries appended since startup or the last full snapshot, by kind. */
+  #appended = { pages: 0, deltas: 0 };
   /** The number of `write` calls in progress. */
   #writes = 0;
   #started = false;
@@ -88,13 +96,18 @@ export class SnapshotKeeper {
    * Initializes from the results of recovery. If the databases may not fit in memory, a checkpoint
    * is written so that they can be restored from it.
    */
-  async start({ fromCheckpoint, names, snapshot: meta, snapshots }: Recovered): Promise<void> {
+  async start(found: Recovered): Promise<void> {
+    const { fromCheckpoint, lostSnapshot, names, snapshot: meta, snapshots } = found;
     const { checkpoint, directory, disk } = this.#deps;
     this.#arriving.found(names);
     const whole = snapshots.filter(({ damage }) => !damage).map(({ id }) => id);
-    this.#files = new SnapshotFiles(disk, directory, whole);
+    this.#files = new SnapshotFiles(disk, directory, lostSnapshot ? [lostSnapshot] : whole);
     this.#started = true;
     this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
+    if (meta !== undefined && lostSnapshot !== undefined) {
+      this.#markCorrupt(lostSnapshot);
+      this.#beginWhole(meta);
+    }
     if (meta === undefined || fromCheckpoint) return;
     const data = await this.#files.open(meta);
     try {
@@ -107,7 +120,8 @@ export class SnapshotKeeper {
 
   /** Accounts for entries that are being appended to the log. */
   recordAppend(entries: readonly Entry[]): void {
-    for (const entry of entries) if (isDelta(entry)) this.#deltaBytes += weightOf(entry);
+    for (const entry of entries)
+      this.#appended[isDelta(entry) ? 'deltas' : 'pages'] += weightOf(entry);
     this.#pace.recordAppend(entries);
     this.#deps.checkpointPace.recordAppend(entries);
   }
@@ -128,7 +142,7 @@ export class SnapshotKeeper {
     const state = checkpoint.stateOf(data);
     const isWhole = state === undefined || (await this.#isFullSnapshotDue(snapshot));
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
-      queue.watch(checkpoint.writeIncremental(meta, state)),
+      queue.watch(checkpoint.writeIncremental(meta, state, isWhole)),
     );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);
@@ -224,7 +238,7 @@ export class SnapshotKeeper {
       case 'checkpoint':
         return checkpoint.repairTables();
       case 'snapshot':
-        if (!this.#files.markCorrupt(damage.id)) return 'unneeded';
+        if (!this.#markCorrupt(damage.id)) return 'unneeded';
         break;
       case 'segment': {
         const { last } = damage.segment;
@@ -237,6 +251,13 @@ export class SnapshotKeeper {
     }
     this.#replacesDamage = true;
     return 'replacing';
+  }
+
+  /** See `SnapshotFiles.markCorrupt`. */
+  #markCorrupt(id: SnapshotId): boolean {
+    const exists = this.#files.markCorrupt(id);
+    if (exists) this.#deps.checkpoint.isOnlyCopy = this.#files.newest === undefined;
+    return exists;
   }
 
   get isWriting(): boolean {
@@ -285,9 +306,13 @@ export class SnapshotKeeper {
     if (newest === undefined || this.#replacesDamage) return true;
     if (newest.index >= meta.index) return false;
     if (await this.#files.isMuchLargerThan(data.sizeBytes)) return true;
-    if (this.#deltaBytes >= data.sizeBytes * deltaShareOfSnapshot) return true;
-    const logBytes = await this.#deps.log().bytesAfter(newest.index);
-    return logBytes >= data.sizeBytes * logShareOfSnapshot;
+    const { checkpoint, log } = this.#deps;
+    const isPostponed = checkpoint.heldShare >= postponement.heldShare;
+    const sizeBytes = data.sizeBytes * (isPostponed ? postponement.factor : 1);
+    const { deltas, pages } = this.#appended;
+    if (deltas >= sizeBytes * deltaShareOfSnapshot) return true;
+    const logShare = logShareOfSnapshot[deltas > pages ? 'deltas' : 'pages'];
+    return (await log().bytesAfter(newest.index)) >= sizeBytes * logShare;
   }
 
   /**
@@ -297,7 +322,8 @@ export class SnapshotKeeper {
   #beginWhole(meta: SnapshotMeta): void {
     const data = this.#deps.checkpoint.read(meta);
     if (data === undefined) return;
-    this.#whole = this.#writeWhole({ meta, data })
+    this.#whole = this.#makeRoom()
+      .then(() => this.#writeWhole({ meta, data }))
       .catch((error) => {
         if (!this.#stopped) this.#deps.logger.warn({ err: error }, 'no snapshot was written');
       })
@@ -307,8 +333,22 @@ export class SnapshotKeeper {
       });
   }
 
+  /**
+   * Removes the log before the newest snapshot, because the directory is at its largest while the
+   * next one is written. Lagging followers still have the log since then, which is long unless the
+   * snapshot is being written early, to replace a damaged file.
+   */
+  #makeRoom(): Promise<void> {
+    return this.#deps.queue.watch(
+      this.#publishing.run(async () => {
+        await this.#removeOldSnapshots();
+        if (!this.#replacesDamage) await this.#removeOldLog(0);
+      }),
+    );
+  }
+
   async #writeWhole({ meta, data }: Snapshot): Promise<void> {
-    this.#deltaBytes = 0;
+    this.#appended = { pages: 0, deltas: 0 };
     await this.#put(meta, data);
     if (!(await this.#files.isReserveLarge())) return;
     // The older snapshot, which is kept as a fallback, is much larger than the new one. Reclaim its
@@ -346,19 +386,32 @@ export class SnapshotKeeper {
     return this.#publishing.run(async () => {
       await log().settled();
       await this.#files.publish(meta, stored, Math.floor(clock.now()));
-      await this.#removeOldLog(meta.index);
+      this.#deps.checkpoint.isOnlyCopy = false;
+      await this.#removeOldSnapshots();
+      await this.#removeOldLog();
       await this.#arriving.drop();
     });
   }
 
   /**
-   * Removes the log segments that are of no more use to recovery, followers or the archive.
-   * @param newest the last index of the newest snapshot
+   * Keeps the newest snapshot, and the one before it as a fallback. A checkpoint that is at least as
+   * recent as the newest is a better fallback, and takes the older one's place.
    */
-  async #removeOldLog(newest = this.#files.newest?.index ?? 0): Promise<void> {
-    const { log, trailingEntries, trailingBytes = Number.POSITIVE_INFINITY } = this.#deps;
-    // Two snapshots are retained. Keep the log from the older one onward, because if the newer one
-    // turns out to be corrupt, recovery loads the older one and replays that log.
+  #removeOldSnapshots(): Promise<void> {
+    const { meta } = this.#deps.checkpoint;
+    const hasFallback = meta !== undefined && meta.index >= (this.#files.newest?.index ?? 0);
+    return this.#files.keepNewest(hasFallback ? 1 : 2);
+  }
+
+  /**
+   * Removes the log segments that are of no more use to recovery, followers or the archive.
+   * @param trailingEntries how many entries before the newest snapshot stay for lagging followers
+   */
+  async #removeOldLog(trailingEntries = this.#deps.trailingEntries): Promise<void> {
+    const { log, trailingBytes = Number.POSITIVE_INFINITY } = this.#deps;
+    const newest = this.#files.newest?.index ?? 0;
+    // Keep the log from the oldest snapshot onward, because if the newer copy of the data turns out
+    // to be corrupt, recovery loads that snapshot and replays that log.
     const older = this.#files.oldest?.index ?? newest;
     const disposable = await this.#sparingUnarchived(
       Math.min(older, this.#neededFrom ?? older) as Index,
