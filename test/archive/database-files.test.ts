@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { DatabaseFiles } from '../../src/archive/database-files.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { type Page, pageBytes } from '../../src/protocol/commands.ts';
+import { encodeDelta } from '../../src/protocol/page-delta.ts';
+import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
+import { page } from '../storage/quick-server.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+
+t.test('deferred writes of deltas keep their order with all other changes', async (t) => {
+  const files = new DatabaseFiles(join(await temporaryDirectory(t), 'files'));
+  const random = seededRandom(1);
+  const models = new Map<string, Buffer[]>();
+  const unwritten = Buffer.alloc(pageBytes);
+  let mark = 0;
+
+  const commit = (name: string): void => {
+    const before = models.get(name) ?? [];
+    const pageCount = random.int(0, 4) > 0 && before.length > 0 ? before.length : random.int(1, 20);
+    const numbers = new Set([1, random.int(1, pageCount), random.int(1, pageCount)]);
+    const pages = [...numbers].map(
+      (number): Page => ({ number, content: page(number, pageCount, ++mark) }),
+    );
+    const after = Array.from({ length: pageCount }, (_, at) => before[at] ?? unwritten);
+    for (const { content, number } of pages) after[number - 1] = Buffer.from(content);
+    const database = files.open(name);
+    const kind = before.length === 0 ? 0 : random.int(0, 9);
+    if (kind === 0) database.applyRemote(pages);
+    else if (kind > 2) {
+      const changed = pages.map((one) => ({ ...one, base: before[one.number - 1] }));
+      database.applyDelta(encodeDelta([changed], deltaCodec()));
+    } else {
+      database.applyPart(pages);
+      if (kind === 1) database.applyParts();
+      else database.dropParts();
+    }
+    if (kind !== 2) models.set(name, after);
+  };
+
+  let wrong = 0;
+  for (let round = 0; round < 100; round++) {
+    files.batch(() => {
+      for (let step = 0; step < 12; step++) commit(random.int(0, 5) === 0 ? 'a' : 'b');
+    });
+    for (const [name, { path }] of files.existing) {
+      if (!readFileSync(path).equals(Buffer.concat(models.get(name) ?? []))) wrong++;
+    }
+  }
+  t.same([files.existing.size, wrong], [2, 0]);
+});
