@@ -20,7 +20,7 @@ import type { ShopCell } from './workloads.ts';
 export interface Figures {
   readonly perSecond: number;
   readonly p99Ms: number;
-  readonly networkBytes: number;
+  readonly networkBytes?: number | undefined;
   readonly logBytes?: number | undefined;
   /** What the median server wrote. This leaves out the server that also writes the archive. */
   readonly diskBytes?: number | undefined;
@@ -50,7 +50,10 @@ export interface Setup {
 }
 
 /** Long enough for the last commit to reach every server and the archive. */
-const settleMs = 2000;
+const settleMs = 3000;
+const maxSettleMs = 30_000;
+/** A cluster that writes no more than this in `settleMs` counts as idle. */
+const idleBytes = 256 * 1024;
 
 /** A running cluster that holds the shop database. */
 export class Shop {
@@ -86,16 +89,16 @@ export class Shop {
     return this.#system.hasTransactions || !isInteractive;
   }
 
-  /** Measures a workload's speed and network traffic. */
+  /** Measures a workload's speed. */
   async time(cell: ShopCell, seconds: number): Promise<Sample> {
     return (await this.#run(cell, seconds * 1000)).sample;
   }
 
-  /** Like `time`, but also counts what is stored, which takes some CPU time itself. */
+  /** Like `time`, but also counts what is sent and stored. No other cluster may be running. */
   async count(cell: ShopCell, seconds: number): Promise<Sample> {
     const before = await this.#totals();
     const peakBytes = watchDirectories(this.#directories);
-    const { operations, sample } = await this.#run(cell, seconds * 1000);
+    const { networkBytes, operations, sample } = await this.#run(cell, seconds * 1000);
     const after = await this.#totals();
     const growth = (
       name: keyof Omit<typeof before, 'disks'>,
@@ -106,6 +109,7 @@ export class Shop {
     const deviceBytes = growth('deviceBytes');
     return {
       ...sample,
+      networkBytes: networkBytes / operations,
       deviceBytes: deviceBytes && (deviceBytes - (growth('archiveBytes') ?? 0)) / disks.length,
       logBytes: growth('logBytes'),
       diskBytes: spreadOf(disks).median / operations,
@@ -163,13 +167,24 @@ export class Shop {
       errors,
       perSecond: operations / seconds,
       p99Ms: p99Us / 1000,
-      networkBytes: (loopbackBytes() - networkBefore) / operations,
     };
-    return { operations, sample };
+    return { networkBytes: loopbackBytes() - networkBefore, operations, sample };
+  }
+
+  /** Waits for background writes, such as those of the import, which belong to what came before. */
+  async #settle(): Promise<void> {
+    const written = (): number =>
+      this.#cluster.servers.reduce((sum, { processId }) => sum + diskWriteBytes(processId), 0);
+    for (let waitedMs = 0; waitedMs < maxSettleMs; waitedMs += settleMs) {
+      const before = written();
+      await pause(settleMs);
+      if (written() - before <= idleBytes) return;
+    }
+    this.#setup.log(`${this.#system.name} is still writing, so its disk figures are inexact`);
   }
 
   async #totals() {
-    await pause(settleMs);
+    await this.#settle();
     const archived = this.#archive === undefined ? [] : filesBelow(this.#archive);
     const bytesOf = (files: typeof archived): number | undefined =>
       archived.length === 0 ? undefined : files.reduce((sum, { bytes }) => sum + bytes, 0);

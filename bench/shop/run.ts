@@ -57,7 +57,9 @@ export async function measureShop(options: ShopOptions): Promise<void> {
         ? measureSpeed(systems, speedCells, setup, options)
         : measureBytes(systems, byteCells, setup, options));
       results[part] = samples;
-      process.stdout.write(`\n${part}; bytes are per operation\n\n${shopTable(samples)}\n`);
+      process.stdout.write(
+        `\n${part === 'bytes' ? 'Bytes are per operation.\n\n' : ''}${shopTable(samples)}\n`,
+      );
       if (part === 'speed')
         process.stdout.write(`${comparisonOf(samples, conditionsOf(options))}\n`);
       mkdirSync(dirname(options.json), { recursive: true });

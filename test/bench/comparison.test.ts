@@ -4,7 +4,7 @@ import type { Sample } from '../../bench/shop/measure.ts';
 
 function rounds(system: string, cell: string, figures: readonly number[]): Sample[] {
   return figures.map((figure) => {
-    return { system, cell, errors: {}, networkBytes: 0, p99Ms: figure, perSecond: figure };
+    return { system, cell, errors: {}, p99Ms: figure, perSecond: figure };
   });
 }
 
