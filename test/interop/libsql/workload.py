@@ -1,6 +1,7 @@
 """Like ../http/workload.mjs, for Python's clients of libSQL: workload.py CLIENT URL TOKEN"""
 
 import asyncio
+import contextlib
 import json
 import select
 import sys
@@ -33,6 +34,14 @@ def with_libsql():
     for text, end in [("kept", database.commit), ("undone", database.rollback)]:
         database.execute("INSERT INTO notes VALUES (?)", (text,))
         end()
+    # The driver closes its stream after a SAVEPOINT or a failed COMMIT. What follows must not commit by itself.
+    database.execute("CREATE TABLE nodes (id INTEGER PRIMARY KEY, up REFERENCES nodes DEFERRABLE INITIALLY DEFERRED)")
+    for statements in [["SAVEPOINT a"], ["BEGIN", "INSERT INTO nodes VALUES (1, 2)", "COMMIT"]]:
+        with contextlib.suppress(ValueError):
+            for sql in statements:
+                database.execute(sql)
+        database.execute("INSERT INTO notes VALUES ('undone')")
+        database.rollback()
     tell({"texts": [text for (text,) in database.execute("SELECT text FROM notes").fetchall()]})
     for value in values():
         try:

@@ -20,7 +20,7 @@ import { whileConnected } from '../sql/while-connected.ts';
 import { stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
-import { actionOf, runPipeline, type Stream } from './pipeline.ts';
+import { actionOf, driverHeader, hidesClose, runPipeline, type Stream } from './pipeline.ts';
 import { forwardRequest, ownerOf } from './stream-owner.ts';
 import { closeStream, Streams } from './streams.ts';
 
@@ -166,7 +166,12 @@ async function answerPipeline(
   const { memory } = exchange;
   const size = new AnswerSize(maxAnswerBytes, memory);
   const results = await whileConnected(exchange, stream.session, () =>
-    runPipeline(stream, requests, { size, memory, extendedCodes }),
+    runPipeline(stream, requests, {
+      size,
+      memory,
+      extendedCodes,
+      hidesClose: hidesClose(exchange.request.headers[driverHeader], requests),
+    }),
   ).catch(closing(stream));
   const baton = JSON.stringify(streams.keep(stream));
   addSeenHeader(exchange, stream.session);

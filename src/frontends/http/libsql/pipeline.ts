@@ -1,9 +1,11 @@
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
+import { noParameters } from '../../../protocol/parameters.ts';
 import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { memoryOf } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { TransactionLost } from '../../forwarding/outcomes.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
+import { noReader } from '../../forwarding/wire-session.ts';
 import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
@@ -30,10 +32,38 @@ export interface PipelineOptions {
   readonly memory: HeldMemory;
   /** See `toClientError`. */
   readonly extendedCodes: boolean;
+  /**
+   * Whether the pipeline closes the stream, but its driver will continue on a new one as if that had
+   * not happened. A transaction must then not appear to remain open.
+   */
+  readonly hidesClose?: boolean;
 }
 
 /** The memory overhead of one result, excluding its rows. */
 const RESULT_BYTES = 200;
+
+/** The header in which some drivers name themselves. */
+export const driverHeader = 'x-libsql-client-version';
+
+const CLOSED_BY_DRIVER =
+  'the driver closes its connection after this statement, so the transaction was rolled back: start transactions with BEGIN, not SAVEPOINT';
+
+/**
+ * See `PipelineOptions.hidesClose`. The Rust driver, which Python's `libsql` wraps, closes its stream
+ * whenever it expects no transaction to be open, but keeps the autocommit state from just before.
+ * After a SAVEPOINT or a failed COMMIT, its next statements would commit one by one.
+ * @param driver the value of `driverHeader`
+ */
+export function hidesClose(driver: unknown, requests: readonly unknown[]): boolean {
+  if (typeof driver !== 'string' || !driver.startsWith('libsql-remote-')) return false;
+  const types = requests.map((request) => (request as Fields | null)?.type);
+  return (
+    types.length === 3 &&
+    types[0] === 'batch' &&
+    types[1] === 'get_autocommit' &&
+    types[2] === 'close'
+  );
+}
 
 /**
  * Executes the requests of a pipeline and returns their results as JSON. If a request fails, its
@@ -109,6 +139,10 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
         const runner = new BatchResult(session, options, steps.length);
         await runBatch(session, steps, runner);
         session.abortIfRollbackUnnoticed();
+        if (options.hidesClose && session.inTransaction) {
+          await session.run('ROLLBACK', noParameters, noReader);
+          if (!runner.hasFailed) throw malformed(CLOSED_BY_DRIVER);
+        }
         return enclosed('{"type":"batch","result":', runner.text(), '}');
       };
     }
@@ -194,6 +228,10 @@ class BatchResult implements StepRunner {
 
   failed(step: number, error: unknown): void {
     this.#errors[step] = errorText(error, this.#options);
+  }
+
+  get hasFailed(): boolean {
+    return this.#errors.some((error) => error !== 'null');
   }
 
   rewind(step: number): boolean {

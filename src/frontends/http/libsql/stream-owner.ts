@@ -7,6 +7,7 @@ import { headersFor } from '../forwarded-client.ts';
 import { aborted, type HttpError } from '../http-error.ts';
 import { seenHeader } from '../sql/accepted-age.ts';
 import { partsOfBaton } from './baton.ts';
+import { driverHeader } from './pipeline.ts';
 import { expired } from './streams.ts';
 
 /** The timeout for connecting to the other server. */
@@ -54,6 +55,7 @@ export async function forwardRequest(
       'content-length': body.length,
       ...headersFor(identity),
       ...(request.headers.authorization && { authorization: request.headers.authorization }),
+      ...(request.headers[driverHeader] && { [driverHeader]: request.headers[driverHeader] }),
       ...(sender?.forwardedFor && { 'x-forwarded-for': sender.forwardedFor }),
     },
   });
