@@ -26,8 +26,12 @@ def is_alone():
         return False
 
 
-def read(db):
+def read(db, begin=None):
+    # A transaction must see the commits that were acknowledged before it began. A process that is
+    # suspended in one rightly keeps its snapshot, and is refused when it commits.
     floor = os.fstat(acknowledged).st_size
+    if begin is not None:
+        db.execute(begin)
     [(value,)] = db.execute("SELECT coalesce(max(n), 0) FROM entries").fetchall()
     if value < floor:
         say(stale=f"{value} after {floor} commits")
@@ -35,8 +39,7 @@ def read(db):
 
 
 def write(db):
-    db.execute("BEGIN IMMEDIATE")
-    value = read(db) + 1
+    value = read(db, "BEGIN IMMEDIATE") + 1
     db.execute("INSERT INTO entries VALUES (?, ?)", (value, name))
     db.execute("COMMIT")
     os.write(acknowledged, b".")
