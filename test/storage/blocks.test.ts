@@ -59,15 +59,18 @@ t.test('pages that change again and again are written in long rows', (t) => {
   t.end();
 });
 
-t.test('large checkpoints do not make the file more than a third longer than its content', (t) => {
-  const random = seededRandom(3);
-  const file = new PlayedFile(pageCount);
-  for (let round = 0; round < 20; round++) {
-    file.change([...file.places.keys()].filter(() => random.int(0, 3) === 0));
-  }
-  t.ok(file.blocks.length < 1.36 * pageCount, `${file.blocks.length} blocks`);
-  t.end();
-});
+t.test(
+  'large checkpoints do not make the file more than a quarter longer than its content',
+  (t) => {
+    const random = seededRandom(3);
+    const file = new PlayedFile(pageCount);
+    for (let round = 0; round < 20; round++) {
+      file.change([...file.places.keys()].filter(() => random.int(0, 3) === 0));
+    }
+    t.ok(file.blocks.length < 1.28 * pageCount, `${file.blocks.length} blocks`);
+    t.end();
+  },
+);
 
 t.test('a slow reader holds only the blocks of its own checkpoint', (t) => {
   const file = new PlayedFile(pageCount);
@@ -75,7 +78,7 @@ t.test('a slow reader holds only the blocks of its own checkpoint', (t) => {
   file.blocks.startReading(file.generation);
   for (let round = 0; round < 30; round++) file.change(hot);
   t.equal(file.blocks.heldCount, hot.length);
-  t.ok(file.blocks.length < 1.36 * pageCount, `${file.blocks.length} blocks`);
+  t.ok(file.blocks.length < 1.28 * pageCount, `${file.blocks.length} blocks`);
   t.end();
 });
 

@@ -8,10 +8,13 @@ const rowBits = 6;
 const longRow = 2 ** rowBits;
 
 /**
- * If the data takes more than this fraction of the file and no long run of blocks is free, the
- * allocator extends the file rather than scattering writes over isolated free blocks.
+ * Returns the length in blocks up to which the allocator extends a file with this much data, rather
+ * than scattering writes over isolated free blocks. Below 1 GiB, scattered writes matter less, and
+ * the server's other files leave less room.
  */
-export const leastUsedToGrow = 0.75;
+export function roomyLengthFor(dataCount: number): number {
+  return dataCount * (dataCount < 2 ** 18 ? 5 / 4 : 4 / 3);
+}
 
 /**
  * A file with fewer blocks than this always reuses a free block instead of growing. Such a small
@@ -208,7 +211,7 @@ export class Blocks {
     const row = this.#nextLongRow();
     if (row !== undefined) return row;
     const dataCount = this.#usedCount - this.#heldCount - replacedCount;
-    const grows = isFull || (length >= shortFile && dataCount > length * leastUsedToGrow);
+    const grows = isFull || (length >= shortFile && length < roomyLengthFor(dataCount));
     return grows ? length : this.#nextSingle();
   }
 

@@ -11,7 +11,7 @@ import {
 } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 import type { StoredPage } from '../scrub/damage.ts';
-import { Blocks, leastUsedToGrow } from './blocks.ts';
+import { Blocks, roomyLengthFor } from './blocks.ts';
 import {
   checkpointBlockBytes,
   encodeDirectory,
@@ -171,7 +171,7 @@ export class CheckpointFile {
   isOversizedFor(changedBytes: number): boolean {
     const { length, usedCount } = this.#blocks;
     const changedCount = changedBytes / checkpointBlockBytes;
-    const needed = Math.max(shortFile, usedCount / leastUsedToGrow, usedCount + changedCount);
+    const needed = Math.max(shortFile, roomyLengthFor(usedCount), usedCount + changedCount);
     return this.#hasWritten && length > needed * oversizeFactor;
   }
 

@@ -3,6 +3,7 @@ import type { Index } from '../../base/ids.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { ArrivingContent, OwnSnapshot } from '../../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
+import type { PinnedState } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { isDelta, weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import type { CheckpointPace } from '../checkpoint/checkpoint-pace.ts';
@@ -32,10 +33,11 @@ const logShareOfSnapshot = { pages: 1 / 2, deltas: 1 / 5 };
 const deltaShareOfSnapshot = 8;
 
 /**
- * While a slow reader, such as an upload to the archive, holds this fraction of the checkpoint file,
- * a full snapshot waits until it is overdue by `factor`, so that the two do not need space at once.
+ * Work that needs more space is postponed while a reader holds `heldShare` of the checkpoint file. A
+ * full snapshot waits, for example for an upload to the archive, until it is overdue by `factor`. A
+ * checkpoint waits up to `maxMs` for a full snapshot to finish.
  */
-const postponement = { heldShare: 1 / 16, factor: 1.5 };
+const postponement = { heldShare: 1 / 16, factor: 1.5, maxMs: 10_000 };
 
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
@@ -140,6 +142,7 @@ export class SnapshotKeeper {
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
     const state = checkpoint.stateOf(data);
+    if (state !== undefined && this.#shouldWait(state)) await this.#untilWholeEnds();
     const isWhole = state === undefined || (await this.#isFullSnapshotDue(snapshot));
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
       queue.watch(checkpoint.writeIncremental(meta, state, isWhole)),
@@ -150,6 +153,26 @@ export class SnapshotKeeper {
     }
     if (isWhole) this.#beginWhole(meta);
     return changedBytes;
+  }
+
+  /**
+   * Returns whether a checkpoint would enlarge its file just when two snapshots are on disk. It must
+   * not wait if it is needed to free memory, or to store large transactions.
+   */
+  #shouldWait({ wantsPlaces }: PinnedState): boolean {
+    const { deltas, pages } = this.#appended;
+    const isHeld = this.#deps.checkpoint.heldShare >= postponement.heldShare;
+    return this.#whole !== undefined && isHeld && wantsPlaces === undefined && deltas > pages;
+  }
+
+  #untilWholeEnds(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#deps.clock.after(postponement.maxMs, resolve);
+      void this.#whole?.then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
   }
 
   /**
