@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { askControl } from '../../src/observe/control.ts';
 import { program } from '../../test/support/daemon.ts';
 import { type ServerCommand, startServer } from '../../test/support/server-process.ts';
+import { SqlConnection } from '../../test/support/sql-connection.ts';
 import type { RunningCluster } from '../contestant.ts';
 import { runLoad } from '../load.ts';
 import type { ShopSize } from '../shop/database.ts';
@@ -20,16 +21,14 @@ export interface Setup {
   readonly size: ShopSize;
 }
 
-/** How inserts are driven, and when they stop. */
+/** How inserts are driven. */
 export interface Inserts {
   readonly connections: number;
   /** Inserts per second. By default, each connection runs as fast as it can. */
   readonly rate?: number;
-  readonly count?: number;
-  readonly durationMs?: number;
 }
 
-const timeoutMs = 3_600_000;
+const timeoutMs = 60_000;
 const pollMs = 5;
 
 /** Three dqlited servers with an archive. */
@@ -84,23 +83,34 @@ export class ArchivedCluster {
   }
 
   /** Inserts orders, each in a transaction of its own, and returns how many. */
-  async insert({ connections, count = 0, durationMs = timeoutMs, rate = 0 }: Inserts) {
+  async insert({ connections, rate = 0 }: Inserts, durationMs: number): Promise<number> {
     const environment = {
       LOAD_ORDERS: String(this.#setup.size.orders),
       LOAD_CUSTOMERS: String(this.#setup.size.customers),
       LOAD_RATE: String(rate),
-      LOAD_OPERATIONS: String(count),
     };
-    const { addresses, servers } = this.running;
-    const live = addresses.filter((_, at) => servers[at]?.running);
+    const { addresses } = this.running;
     const cell = { workload: 'shop-insert', connections };
     const { errors, operations } = await runLoad(
-      { addresses: live, environment },
+      { addresses, environment },
       cell,
       durationMs,
     );
     if (operations === 0) throw new Error(`no insert succeeded: ${JSON.stringify(errors)}`);
     return operations;
+  }
+
+  /** Inserts this many orders, one commit after another. */
+  async insertInTurn(count: number): Promise<void> {
+    const port = Number((await this.running.leader()).split(':').at(-1));
+    const connection = await SqlConnection.open(port, 'bench');
+    const sql = `INSERT INTO orders (ref, customer, created, total, note) VALUES (hex(randomblob(16)),
+      1 + abs(random() % ${this.#setup.size.customers}), unixepoch(), abs(random() % 100000), hex(randomblob(30)))`;
+    try {
+      for (let done = 0; done < count; done++) await connection.exec(sql);
+    } finally {
+      connection.close();
+    }
   }
 
   /** Returns the position of a follower in `running.servers`. */

@@ -89,7 +89,7 @@ async function insertUntil(cluster: ArchivedCluster, inserts: Inserts, isOver: (
   let [commits, peakRatio] = [0, 0];
   while (!isOver()) {
     const endWatch = watchDirectories(cluster.directories);
-    commits += await cluster.insert({ ...inserts, durationMs: stepMs });
+    commits += await cluster.insert(inserts, stepMs);
     peakRatio = Math.max(peakRatio, endWatch() / (await cluster.dataBytes()));
   }
   return { commits, peakRatio, seconds: (performance.now() - beganAt) / 1000 };

@@ -36,10 +36,10 @@ async function timeRound(cluster: ArchivedCluster, phase: number): Promise<Figur
   const { servers } = cluster.running;
   const follower = await cluster.follower();
   await servers[follower]?.stop();
-  await cluster.insert({ connections: 1, count: missedCommits });
+  await cluster.insertInTurn(missedCommits);
   const catchUpMs = await cluster.timeStart(follower);
 
-  await cluster.insert({ connections: 1, count: Math.ceil(phase * checkpointCommits) });
+  await cluster.insertInTurn(Math.ceil(phase * checkpointCommits));
   await cluster.untilCurrent(follower);
   await untilArchiveRests(cluster);
   await servers[follower]?.kill();

@@ -1,8 +1,10 @@
 /** What the shop database costs in disk and archive, and in time to recover. See bench/README.md. */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { builtRelease } from '../../test/support/built-release.ts';
+import { program } from '../../test/support/daemon.ts';
 import { buildLoad } from '../load.ts';
 import { shopFile, shopSize } from '../shop/database.ts';
 import { number, table } from '../table.ts';
@@ -31,7 +33,11 @@ const options = new Command('node --import=tsx bench/storage/run.ts')
   .parse()
   .opts<Options>();
 
+// A smaller import leads to no snapshot, so no cycle would begin.
+if (!(options.orders >= 700_000)) throw new Error('--orders must be at least 700000');
 buildLoad();
+// Compile the program now, so that no server's start includes that.
+execFileSync(program, ['--version']);
 const checkouts: [string, string | undefined][] = [['dqlited', undefined]];
 if (options.before !== undefined) {
   checkouts.push(['before', join(builtRelease(options.before, { withAddon: true }), '../..')]);
