@@ -36,7 +36,7 @@ const imports = {
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
   admin: 'protocol vfs runtime/native client',
-  archive: 'protocol raft vfs/checkpoint storage vfs replica',
+  archive: 'protocol raft runtime/native vfs/checkpoint storage vfs replica',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
   'runtime/sockets': 'runtime/native runtime/process',
