@@ -91,11 +91,7 @@ export class ArchivedCluster {
     };
     const { addresses } = this.running;
     const cell = { workload: 'shop-insert', connections };
-    const { errors, operations } = await runLoad(
-      { addresses, environment },
-      cell,
-      durationMs,
-    );
+    const { errors, operations } = await runLoad({ addresses, environment }, cell, durationMs);
     if (operations === 0) throw new Error(`no insert succeeded: ${JSON.stringify(errors)}`);
     return operations;
   }

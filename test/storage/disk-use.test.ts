@@ -60,7 +60,7 @@ t.test('a checkpoint waits instead of growing while a snapshot is being written'
   await server.stop();
 });
 
-t.test('what a slow reader has added to the checkpoint goes before the next snapshot', async (t) => {
+t.test('an enlarged checkpoint shrinks before the next snapshot', async (t) => {
   const server = new Server(new MemoryDisk([directory]));
   await server.start();
   await change(server, pageCount);
