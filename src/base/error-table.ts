@@ -166,7 +166,7 @@ const ownErrors = {
   },
   notADatabase: {
     wire: 26,
-    message: 'the file is not an SQLite database with 4096-byte pages and UTF-8 text',
+    message: 'the file is not an SQLite database with 4096-byte pages and text in UTF-8',
     doc: 'A LOAD request sent a file in an unsupported format. `dqlited import` converts other page sizes.',
   },
   contentTooLarge: {

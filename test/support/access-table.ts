@@ -177,7 +177,7 @@ export const rows: Readonly<Record<string, Row>> = {
 export function isRefusal(answer: string): boolean {
   // "no database opened" also counts as a denial: the `server` role has no database permissions, so
   // it can never open one.
-  return / may (not|only) | has no entry | needs the permission |failure 12 no database opened/.test(
+  return / may (not|only) | not authorized | has no entry | needs the permission |failure 12 no database opened/.test(
     answer,
   );
 }
