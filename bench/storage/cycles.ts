@@ -12,6 +12,7 @@ const heavy = { connections: 64 };
 const paced = { connections: 8, rate: 200 };
 /** How often the inserts pause to check whether the cycle has ended. */
 const stepMs = 5000;
+const archiveWaitMs = 30_000;
 
 /** Measures the peak size of a data directory during the import and under heavy load. */
 export async function measurePeak(cluster: ArchivedCluster, cycles: number): Promise<Figures> {
@@ -74,7 +75,10 @@ export async function measureArchive(
 export async function importShop(cluster: ArchivedCluster): Promise<void> {
   const hasSnapshots = nextSnapshots(cluster);
   await cluster.importShop();
-  while (!hasSnapshots() || archivedSnapshots(cluster).length === 0) await pause(100);
+  while (!hasSnapshots()) await pause(100);
+  // Release 0.3.0 may not archive a snapshot after the import.
+  const deadline = performance.now() + archiveWaitMs;
+  while (archivedSnapshots(cluster).length === 0 && performance.now() < deadline) await pause(100);
   await untilArchiveRests(cluster);
 }
 
