@@ -25,12 +25,12 @@ export async function startEcho(file?: string): Promise<Echo> {
   const socket = connect(port, '127.0.0.1');
   await once(socket, 'connect');
   socket.setNoDelay(true);
-  let answered = (): void => {};
-  socket.on('data', () => answered());
+  let responded = (): void => {};
+  socket.on('data', () => responded());
   return {
     ask: () =>
       new Promise((resolve) => {
-        answered = resolve;
+        responded = resolve;
         socket.write('question');
       }),
     close: () => {

@@ -70,9 +70,9 @@ async function inserts(seconds: number, rounds: number, checkout?: string): Prom
   const control = contestants[0]?.rates ?? [];
   for (const { costsUs, name, rates } of contestants) {
     const ratios = rates.map((rate, round) => rate / (control[round] ?? 0));
-    const [least, median, most] = [0, 0.5, 1].map((part) => quantile(ratios, part).toFixed(2));
+    const [min, median, max] = [0, 0.5, 1].map((part) => quantile(ratios, part).toFixed(2));
     print(
-      `| ${name} | ${quantile(rates, 0.5).toFixed(0)} | ${median} (${least}-${most}) | ${quantile(costsUs, 0.5).toFixed(0)} us |`,
+      `| ${name} | ${quantile(rates, 0.5).toFixed(0)} | ${median} (${min}-${max}) | ${quantile(costsUs, 0.5).toFixed(0)} us |`,
     );
   }
 }
@@ -94,12 +94,12 @@ async function readers(seconds: number, counts: string): Promise<void> {
       await insert.exec([id]);
       acknowledgedAt.set(id, performance.now());
     };
-    const answers: IncomingMessage[] = [];
-    while (answers.length < count) answers.push(await subscribe(follower));
+    const responses: IncomingMessage[] = [];
+    while (responses.length < count) responses.push(await subscribe(follower));
     // Measure latency at the last subscriber, because the server sends each change to it last. The
     // other subscribers discard their data without parsing it.
-    for (const answer of answers) answer.resume();
-    for (const input of answers.slice(-1)) {
+    for (const response of responses) response.resume();
+    for (const input of responses.slice(-1)) {
       createInterface({ input })
         .on('error', () => {})
         .on('line', (line) => {
@@ -118,8 +118,8 @@ async function readers(seconds: number, counts: string): Promise<void> {
       () => count === 0 || [...acknowledgedAt.keys()].every((id) => heardAt.has(id)),
       () => 'the last subscriber has all writes',
     );
-    if (answers.some(({ destroyed }) => destroyed)) throw new Error('a subscription has ended');
-    for (const answer of answers) answer.destroy();
+    if (responses.some(({ destroyed }) => destroyed)) throw new Error('a subscription has ended');
+    for (const response of responses) response.destroy();
     const delaysMs = Array.from(acknowledgedAt, ([id, at]) => (heardAt.get(id) ?? 0) - at);
     const [median, p99] = [0.5, 0.99].map((part) => quantile(delaysMs, part).toFixed(1));
     const delay = count === 0 ? '' : `${median} / ${p99} ms`;
@@ -243,10 +243,10 @@ async function switchOn({ addresses }: ThreeServers): Promise<void> {
 
 async function subscribe({ address }: ServerProcess): Promise<IncomingMessage> {
   const sent = request(`http://${address}/${DATABASE}/changes`, { agent: false }).end();
-  const [answer] = await once(sent, 'response');
-  if (answer.statusCode !== 200) throw new Error(`the feed has status ${answer.statusCode}`);
+  const [response] = await once(sent, 'response');
+  if (response.statusCode !== 200) throw new Error(`the feed has status ${response.statusCode}`);
   sent.on('error', () => {});
-  return answer;
+  return response;
 }
 
 function quantile(values: readonly number[], part: number): number {

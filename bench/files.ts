@@ -14,10 +14,10 @@ import { table } from './table.ts';
 
 const what = process.argv[2] ?? '256';
 /** Larger databases skip the SQL script benchmarks, which take minutes per gigabyte. */
-const largestScriptBytes = 300e6;
-const folder = mkdtempSync(join(process.argv[3] ?? tmpdir(), 'dqlited-files-'));
-const path = (name: string): string => join(folder, name);
-process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+const maxScriptBytes = 300e6;
+const directory = mkdtempSync(join(process.argv[3] ?? tmpdir(), 'dqlited-files-'));
+const path = (name: string): string => join(directory, name);
+process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
 
 /** Runs a shell command, and returns its duration in seconds. */
 function secondsOf(command: string): number {
@@ -36,7 +36,7 @@ function measure(subject: string, command: string, bytes: number): number {
   const speed = bytes / 1e6 / seconds;
   rows.push([
     subject,
-    command.replaceAll(`${folder}/`, '').replace(program, 'dqlited'),
+    command.replaceAll(`${directory}/`, '').replace(program, 'dqlited'),
     seconds.toFixed(1),
     speed.toFixed(0),
   ]);
@@ -70,7 +70,7 @@ try {
   measure('write a file', restore, size);
   execFileSync('cmp', [path('dump.db'), path('back.db')]);
 
-  if (size <= largestScriptBytes) measureScripts();
+  if (size <= maxScriptBytes) measureScripts();
   process.stdout.write(`A database of ${(size / 1e6).toFixed(0)} MB\n\n${table(rows)}`);
 } finally {
   await daemon.kill();

@@ -60,7 +60,7 @@ try {
     ways.push({ name: `${name}, libSQL`, cluster, ...pipeline });
   }
   for (const way of ways) {
-    await checkAnswer(way);
+    await checkResponse(way);
     await measure(way, 64, WARM_UP_SECONDS);
   }
   const rows = [...(await compare(ways, 1)), ...(await compare(ways, 64))];
@@ -83,13 +83,13 @@ async function start(contestant: Contestant): Promise<RunningCluster> {
  * Verifies that the response contains the row. `wrk` checks only the HTTP status, and some errors
  * are also reported with status 200.
  */
-async function checkAnswer({ body, cluster, name, path }: Way): Promise<void> {
-  const answer = await fetch(`http://${await cluster.leader()}${path}`, {
+async function checkResponse({ body, cluster, name, path }: Way): Promise<void> {
+  const response = await fetch(`http://${await cluster.leader()}${path}`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: body.replace('%d', '1'),
   });
-  const text = await answer.text();
+  const text = await response.text();
   if (!text.includes('0123456789')) throw new Error(`${name} answers without the row: ${text}`);
 }
 

@@ -18,8 +18,8 @@ export async function importFile(
 }
 
 /** Creates an SQLite file with an indexed table whose rows are several hundred bytes each. */
-export function sqliteFile(folder: string, megabytes: number): string {
-  const file = join(folder, 'file.db');
+export function sqliteFile(directory: string, megabytes: number): string {
+  const file = join(directory, 'file.db');
   const fill = `PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
     CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT, body TEXT);
     INSERT INTO t (name, body) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${megabytes * 1500})

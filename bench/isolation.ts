@@ -173,13 +173,13 @@ const MODERATE_MS = 50;
 async function queryOf(ms: number, database: Database): Promise<string> {
   const counting = (steps: number): string => `${numbers(steps)} SELECT count(*) FROM n`;
   const steps = 150_000;
-  let leastMs = Number.POSITIVE_INFINITY;
+  let minMs = Number.POSITIVE_INFINITY;
   for (let i = 0; i < REPEATS; i++) {
     const startedAt = performance.now();
     await database.query(counting(steps)).all();
-    leastMs = Math.min(leastMs, performance.now() - startedAt);
+    minMs = Math.min(minMs, performance.now() - startedAt);
   }
-  return counting(Math.round((steps * ms) / leastMs));
+  return counting(Math.round((steps * ms) / minMs));
 }
 
 async function moderateTimes(title: string, database: Database, query: string): Promise<string[]> {

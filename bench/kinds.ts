@@ -7,7 +7,7 @@ import type { ServerCommand } from '../test/support/server-process.ts';
 const C_LIBRARY = 'libdqlite.so.0';
 
 /** Where to run one server of a cluster. */
-export interface Place {
+export interface ServerLocation {
   readonly id: number;
   readonly host: string;
   readonly port: number;
@@ -25,7 +25,7 @@ export interface Kind {
    * TLS.
    */
   readonly certificates?: string | undefined;
-  readonly commandOf: (place: Place) => ServerCommand;
+  readonly commandOf: (place: ServerLocation) => ServerCommand;
 }
 
 export interface OurOptions {
@@ -83,23 +83,23 @@ export function tlsFlags(certificates: string): string[] {
 
 /**
  * Returns the `Kind` for C dqlite servers.
- * @param folder a directory that contains a build of the C dqlite library to use instead of the
+ * @param directory a directory that contains a build of the C dqlite library to use instead of the
  * system's
  */
-export function cKind(folder?: string): Kind {
+export function cKind(directory?: string): Kind {
   const missing = cNodeMissing();
   if (missing !== undefined) throw new Error(missing);
-  if (folder !== undefined && !existsSync(join(folder, C_LIBRARY))) {
-    throw new Error(`there is no ${C_LIBRARY} in ${folder}`);
+  if (directory !== undefined && !existsSync(join(directory, C_LIBRARY))) {
+    throw new Error(`there is no ${C_LIBRARY} in ${directory}`);
   }
   return {
-    name: `C ${cLibraryVersion(folder)}`,
+    name: `C ${cLibraryVersion(directory)}`,
     isOurs: false,
     commandOf({ first: _, ...place }) {
       const command = cNodeCommand(place);
-      return folder === undefined
+      return directory === undefined
         ? command
-        : { ...command, environment: { LD_LIBRARY_PATH: folder } };
+        : { ...command, environment: { LD_LIBRARY_PATH: directory } };
     },
   };
 }

@@ -167,7 +167,7 @@ async function measureFlood(server: ServerProcess): Promise<string[]> {
     heldBytes = Math.max(heldBytes, await metricOf(address, 'dqlited_live_query_memory_bytes'));
   }
   const tookSeconds = Math.round((performance.now() - startedAt) / 1000);
-  const answers = await probes;
+  const responses = await probes;
   const served = clients.filter(({ counts }) => counts.results > 0).length;
   for (const { socket } of clients) socket.destroy();
   const [held, peak] = [heldBytes, resident()[0] ?? 0].map((bytes) =>
@@ -175,7 +175,7 @@ async function measureFlood(server: ServerProcess): Promise<string[]> {
   );
   return [
     `1000 different queries: ${served} served in ${tookSeconds} s; at most ${held} MiB of results, ${peak} MiB resident`,
-    ...answers,
+    ...responses,
   ];
 }
 

@@ -53,7 +53,7 @@ const figures = new Map<string, Map<string, number[]>>();
 const closers: (() => Promise<void>)[] = [];
 const results = join(import.meta.dirname, 'results');
 mkdirSync(results, { recursive: true });
-const folder = mkdtempSync(join(results, 'paired-'));
+const directory = mkdtempSync(join(results, 'paired-'));
 try {
   const entrants = await ourEntrants();
   if (!values.http) await measureNewClusters(entrants);
@@ -62,14 +62,14 @@ try {
   process.stdout.write(report());
 } finally {
   await stopAll();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 
 async function ourEntrants(): Promise<Entrant[]> {
   buildLoad();
   const load = values.http ? join(import.meta.dirname, 'bin/load-http') : dqliteLoad;
   if (values.http) buildGo(load, ['-tags', 'http', '.']);
-  const authority = values.tls ? await TestAuthority.create(folder) : undefined;
+  const authority = values.tls ? await TestAuthority.create(directory) : undefined;
   const certificates = authority && dirname((await authority.issue('server', true)).files.cert);
   const workloads = values.http ? workloadsOf.keys : workloadsOf.dqlited;
   const entrant = (name: string, checkout?: string): Entrant => ({
@@ -90,7 +90,7 @@ async function ourEntrants(): Promise<Entrant[]> {
 async function measureNewClusters(entrants: readonly Entrant[]): Promise<void> {
   const wanted = rows.filter((row) => row === 'memory' || row === 'import');
   if (wanted.length === 0) return;
-  const file = sqliteFile(folder, IMPORT_MEGABYTES);
+  const file = sqliteFile(directory, IMPORT_MEGABYTES);
   const measuring = {
     surroundings: await newSurroundings(),
     rows: wanted,
@@ -98,7 +98,7 @@ async function measureNewClusters(entrants: readonly Entrant[]): Promise<void> {
     warmUpSeconds,
     file,
   };
-  await inRounds(entrants, (one) => askAll(one, { ...measuring, onAnswer: recorderFor(one) }));
+  await inRounds(entrants, (one) => askAll(one, { ...measuring, onResult: recorderFor(one) }));
 }
 
 async function measureLoads(ours: readonly Entrant[]): Promise<void> {
@@ -116,7 +116,7 @@ async function measureLoads(ours: readonly Entrant[]): Promise<void> {
       .filter(({ one, cell }) => one.workloads.includes(cell.workload));
     for (const { one, cell } of runs) await warmUp(one, one.cluster, cell, warmUpSeconds);
     await inRounds(runs, ({ one, cell }) =>
-      askLoad(one, one.cluster, cell, { seconds, onAnswer: recorderFor(one) }),
+      askLoad(one, one.cluster, cell, { seconds, onResult: recorderFor(one) }),
     );
   }
 }

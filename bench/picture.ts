@@ -65,13 +65,13 @@ function row(cell: CellSummary, top: number, scale: Scale): string[] {
   const { ratio, target, verdict } = cell;
   if (ratio === undefined) return [];
   const [from, to] = [scale(1), scale(ratio.median)].sort((a, b) => a - b) as [number, number];
-  const [least, most] = [round(scale(ratio.min)), round(scale(ratio.max))];
+  const [min, max] = [round(scale(ratio.min)), round(scale(ratio.max))];
   const middle = top + ROW / 2;
   const colour = verdict === 'missed' ? '#d1885a' : '#4a86c5';
   const parts = [
     text(LEFT - 10, middle + 4, titleOf(cell), 'text-anchor="end"'),
     `<rect x="${round(from)}" y="${middle - BAR / 2}" width="${round(to - from)}" height="${BAR}" fill="${colour}"/>`,
-    `<line x1="${least}" y1="${middle}" x2="${most}" y2="${middle}" stroke="#222"/>`,
+    `<line x1="${min}" y1="${middle}" x2="${max}" y2="${middle}" stroke="#222"/>`,
     text(WIDTH - RIGHT + 12, middle + 4, `${number(ratio.median)} x`, 'font-weight="bold"'),
   ];
   if (target === undefined) return parts;

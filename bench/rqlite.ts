@@ -37,12 +37,12 @@ export function rqlite(): Contestant {
       return startTogether(commands, load);
     },
     async importFile(cluster, file) {
-      const answer = await fetch(`http://${await cluster.leader()}/db/load`, {
+      const response = await fetch(`http://${await cluster.leader()}/db/load`, {
         method: 'POST',
         headers: { 'Content-Type': 'application/octet-stream' },
         body: await openAsBlob(file),
       });
-      if (!answer.ok) throw new Error(`rqlite does not take the file: ${await answer.text()}`);
+      if (!response.ok) throw new Error(`rqlite does not take the file: ${await response.text()}`);
     },
   };
 }

@@ -221,7 +221,7 @@ function kindsOf(options: Options): Kind[] {
     return [...ours, { ...ourKind({ checkout: resolve(options.before) }), name: 'before' }];
   }
   if (options.oursOnly) return ours;
-  return [...ours, cKind(), ...options.cLibrary.map((folder) => cKind(resolve(folder)))];
+  return [...ours, cKind(), ...options.cLibrary.map((directory) => cKind(resolve(directory)))];
 }
 
 /** Returns dqlited with and without TLS. */

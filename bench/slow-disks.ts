@@ -35,7 +35,7 @@ export class SlowDisks {
       writeFileSync(image, '');
       truncateSync(image, SIZE_BYTES);
       run('mkfs.ext4', '-q', '-F', '-E', 'nodiscard', image);
-      for (const folder of [slow, this.directoryOf(id)]) mkdirSync(folder);
+      for (const directory of [slow, this.directoryOf(id)]) mkdirSync(directory);
       await startHelper(program, [slow, image, String(this.#delayUs)]);
       this.#mounted.push(slow);
       run('mount', '-o', 'loop', join(slow, 'disk'), this.directoryOf(id));

@@ -37,43 +37,43 @@ const lockName = '.addon-lock';
 const logName = 'build.log';
 
 /**
- * Builds the addon in `folder` if necessary, and waits for the build. Progress and build failures
+ * Builds the addon in `directory` if necessary, and waits for the build. Progress and build failures
  * are reported to `say` rather than thrown.
  */
-export function buildAddon(folder, say) {
-  if (stateOf(folder, say) !== 'missing') return;
-  const { release } = tryToLock(join(folder, lockName)) ?? waitForLock(folder, say);
+export function buildAddon(directory, say) {
+  if (stateOf(directory, say) !== 'missing') return;
+  const { release } = tryToLock(join(directory, lockName)) ?? waitForLock(directory, say);
   try {
     // Another process may have built the addon while this process waited for the lock.
-    if (stateOf(folder, say) !== 'missing') return;
+    if (stateOf(directory, say) !== 'missing') return;
     say('building the addon (cargo)');
-    if (!build(folder, 2)) say('the addon cannot be built, see above: servers run without it');
+    if (!build(directory, 2)) say('the addon cannot be built, see above: servers run without it');
   } finally {
     release();
   }
 }
 
-function waitForLock(folder, say) {
+function waitForLock(directory, say) {
   say('waiting for the addon, which is being built in the background');
-  return lock(join(folder, lockName));
+  return lock(join(directory, lockName));
 }
 
 /** Builds the addon if necessary, in a detached process that outlives this one. */
-export function buildAddonLater(folder, say) {
+export function buildAddonLater(directory, say) {
   try {
-    const state = stateOf(folder, say);
+    const state = stateOf(directory, say);
     if (state === 'failed') {
-      const retry = `remove ${join(folder, stampName)} to try again`;
-      say(`the addon could not be built: see ${join(folder, logName)}, and ${retry}`);
+      const retry = `remove ${join(directory, stampName)} to try again`;
+      say(`the addon could not be built: see ${join(directory, logName)}, and ${retry}`);
     }
     if (state !== 'missing') return;
     say(
       'building the addon in the background: this server runs without it, and the next start will use it',
     );
-    const held = tryToLock(join(folder, lockName));
+    const held = tryToLock(join(directory, lockName));
     if (held === undefined) return;
     // Another process may have built the addon before this one acquired the lock.
-    if (stateOf(folder, say) === 'missing') startBuilder(folder, held.file);
+    if (stateOf(directory, say) === 'missing') startBuilder(directory, held.file);
     held.release();
   } catch (error) {
     say(`the addon cannot be built: ${error.message}`);
@@ -83,63 +83,64 @@ export function buildAddonLater(folder, say) {
 /**
  * Starts the background build. The child inherits the lock file's descriptor, and with it the lock.
  */
-function startBuilder(folder, lockFile) {
+function startBuilder(directory, lockFile) {
   // Remove old builds first. A server may start while the new build is still running, and it must
   // not load an addon that was built from different sources.
-  for (const name of readdirSync(folder)) {
-    if (name.endsWith('.node')) rmSync(join(folder, name));
+  for (const name of readdirSync(directory)) {
+    if (name.endsWith('.node')) rmSync(join(directory, name));
   }
-  const log = openSync(join(folder, logName), 'w');
+  const log = openSync(join(directory, logName), 'w');
   const stdio = ['ignore', log, log, lockFile];
-  spawn(process.execPath, [program, folder], { detached: true, stdio }).unref();
+  spawn(process.execPath, [program, directory], { detached: true, stdio }).unref();
   closeSync(log);
 }
 
 /**
- * Returns the addon's state for the sources in `folder`: `there`, `missing`, `failed` if cargo
+ * Returns the addon's state for the sources in `directory`: `there`, `missing`, `failed` if cargo
  * could not build it, or `impossible` if the platform is not Linux or the sources or cargo are
  * missing.
  */
-function stateOf(folder, say) {
-  if (process.platform !== 'linux' || !existsSync(join(folder, 'build.mjs'))) return 'impossible';
-  const [digest, state] = (read(join(folder, stampName)) ?? '').split(' ');
-  const current = digestOf(folder);
-  if (digest === current && (state === 'failed' || (state === 'there' && hasFile(folder)))) {
+function stateOf(directory, say) {
+  if (process.platform !== 'linux' || !existsSync(join(directory, 'build.mjs')))
+    return 'impossible';
+  const [digest, state] = (read(join(directory, stampName)) ?? '').split(' ');
+  const current = digestOf(directory);
+  if (digest === current && (state === 'failed' || (state === 'there' && hasFile(directory)))) {
     return state;
   }
   // An existing addon of the right version is accepted as prebuilt in two cases: no build has been
   // recorded here (`digest` is empty), or cargo is not available to rebuild it. Otherwise it was
   // built here from older sources, and must be rebuilt.
   const isPrebuilt = digest === '' || !hasCargo();
-  if (isPrebuilt && isInstalled(folder)) return remember(folder, current, 'there');
+  if (isPrebuilt && isInstalled(directory)) return remember(directory, current, 'there');
   if (hasCargo()) return 'missing';
   if (digest !== current)
     say('cargo not found: servers run without the addon, and are slower until you install cargo');
-  return remember(folder, current, 'impossible');
+  return remember(directory, current, 'impossible');
 }
 
 /** @returns whether the build succeeded */
-function build(folder, output) {
-  const digest = digestOf(folder);
+function build(directory, output) {
+  const digest = digestOf(directory);
   const stdio = ['ignore', output, output];
   // biome-ignore lint/style/noProcessEnv: build.mjs expects the output in target/, regardless of the user's cargo settings
-  const env = { ...process.env, CARGO_TARGET_DIR: join(folder, 'target') };
-  const { status } = spawnSync(process.execPath, ['build.mjs'], { cwd: folder, env, stdio });
-  remember(folder, digest, status === 0 ? 'there' : 'failed');
+  const env = { ...process.env, CARGO_TARGET_DIR: join(directory, 'target') };
+  const { status } = spawnSync(process.execPath, ['build.mjs'], { cwd: directory, env, stdio });
+  remember(directory, digest, status === 0 ? 'there' : 'failed');
   return status === 0;
 }
 
-function remember(folder, digest, state) {
-  writeFileSync(join(folder, stampName), `${digest} ${state}`);
+function remember(directory, digest, state) {
+  writeFileSync(join(directory, stampName), `${digest} ${state}`);
   return state;
 }
 
-function hasFile(folder) {
-  return readdirSync(folder).some((name) => name.endsWith('.node')) || isInstalled(folder);
+function hasFile(directory) {
+  return readdirSync(directory).some((name) => name.endsWith('.node')) || isInstalled(directory);
 }
 
-function isInstalled(folder) {
-  const { addon } = createRequire(program)(join(folder, 'index.js'));
+function isInstalled(directory) {
+  const { addon } = createRequire(program)(join(directory, 'index.js'));
   return addon !== undefined;
 }
 
@@ -152,10 +153,10 @@ function hasCargo() {
  * Hashes the names and contents of the addon's source files. Timestamps cannot be used to detect
  * changes, because build.mjs touches a source file on every build.
  */
-function digestOf(folder) {
+function digestOf(directory) {
   const hash = createHash('sha256');
   const add = (name) => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     const kind = statSync(path, { throwIfNoEntry: false });
     if (kind?.isFile()) hash.update(name).update('\0').update(readFileSync(path)).update('\0');
     if (kind?.isDirectory()) for (const inner of readdirSync(path).sort()) add(join(name, inner));

@@ -129,15 +129,15 @@ function copyHooks(root, out) {
 
 /** Returns the license texts of the packages that contain `files`, which are relative to `root`. */
 export function licenses(root, files) {
-  const folders = files.map((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0]);
-  return [...new Set(folders)]
-    .filter((folder) => folder !== undefined)
+  const directories = files.map((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0]);
+  return [...new Set(directories)]
+    .filter((directory) => directory !== undefined)
     .sort()
-    .map((folder) => {
-      const name = readdirSync(join(root, folder)).find((file) => /^licen[cs]e/i.test(file));
-      const { license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
-      const text = name === undefined ? license : readFileSync(join(root, folder, name), 'utf8');
-      return `${folder.replace(/^.*node_modules\//, '')}\n\n${text.trim()}\n`;
+    .map((directory) => {
+      const name = readdirSync(join(root, directory)).find((file) => /^licen[cs]e/i.test(file));
+      const { license } = JSON.parse(readFileSync(join(root, directory, 'package.json'), 'utf8'));
+      const text = name === undefined ? license : readFileSync(join(root, directory, name), 'utf8');
+      return `${directory.replace(/^.*node_modules\//, '')}\n\n${text.trim()}\n`;
     })
     .join(`\n${'-'.repeat(80)}\n\n`);
 }

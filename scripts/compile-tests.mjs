@@ -23,8 +23,8 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, transform, version } from 'esbuild';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const sourceFolders = ['src', 'packages', 'test', 'scripts', 'bench'];
-const ignoredFolders = ['node_modules', 'dist', 'bin', 'fixtures'];
+const sourceDirectories = ['src', 'packages', 'test', 'scripts', 'bench'];
+const ignoredDirectories = ['node_modules', 'dist', 'bin', 'fixtures'];
 
 /**
  * The compiled tree is inside node_modules, so that its files can resolve the installed packages.
@@ -43,7 +43,7 @@ export const tapBundle = join(compiledRoot, 'node_modules/@tapjs/bundle.mjs');
  * the file is not compiled.
  */
 export function compiledPath(path, tree = compiledRoot) {
-  const isCompiled = path.endsWith('.ts') && sourceFolders.includes(path.split('/')[0]);
+  const isCompiled = path.endsWith('.ts') && sourceDirectories.includes(path.split('/')[0]);
   return isCompiled ? join(tree, path.replace(/\.ts$/, '.mjs')) : path;
 }
 
@@ -53,7 +53,7 @@ export async function compileTests() {
   const compiler = digest(root, version, readFileSync(import.meta.filename));
   const current = { tap: digest(compiler, readFileSync(join(root, 'package-lock.json'))) };
   const jobs = current.tap === known.tap ? [] : [bundleTap()];
-  for (const path of sourceFolders.flatMap(sourcesIn)) {
+  for (const path of sourceDirectories.flatMap(sourcesIn)) {
     const source = readFileSync(join(root, path), 'utf8');
     current[path] = digest(compiler, source);
     if (current[path] !== known[path]) jobs.push(compileFile(path, source));
@@ -76,8 +76,8 @@ export async function compileTests() {
 export async function compileVariant(path, source) {
   const tree = mkdtempSync(`${compiledRoot}-variant-`);
   const paths = Object.keys(readManifest()).filter((key) => key.endsWith('.ts'));
-  for (const folder of new Set(paths.map(dirname))) {
-    mkdirSync(join(tree, folder), { recursive: true });
+  for (const directory of new Set(paths.map(dirname))) {
+    mkdirSync(join(tree, directory), { recursive: true });
   }
   // The copy can share files with the original tree through hard links. Compiled files are always
   // replaced by a rename and never modified in place, so changing one tree does not affect the
@@ -174,10 +174,10 @@ async function bundleTap() {
   replaceFile(tapBundle, outputFiles[0].contents);
 }
 
-function sourcesIn(folder) {
-  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = `${folder}/${entry.name}`;
-    if (entry.isDirectory()) return ignoredFolders.includes(entry.name) ? [] : sourcesIn(path);
+function sourcesIn(directory) {
+  return readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${directory}/${entry.name}`;
+    if (entry.isDirectory()) return ignoredDirectories.includes(entry.name) ? [] : sourcesIn(path);
     return path.endsWith('.ts') && !path.endsWith('.d.ts') ? [path] : [];
   });
 }

@@ -26,14 +26,14 @@ const checkout = join(dirname(program), '..');
 
 /** Builds the console if its sources have changed. */
 export async function buildConsole(root = checkout) {
-  const folder = join(root, 'packages/console');
-  if (!existsSync(folder)) return;
+  const directory = join(root, 'packages/console');
+  if (!existsSync(directory)) return;
   const wanted = stateOf(root);
-  if (isCurrent(folder, wanted)) return;
+  if (isCurrent(directory, wanted)) return;
   const { build } = await import('esbuild');
   const { licenses } = await import('./build.mjs');
   const { metafile, outputFiles } = await build({
-    absWorkingDir: folder,
+    absWorkingDir: directory,
     entryPoints: { app: 'src/main.tsx' },
     outdir: 'dist',
     bundle: true,
@@ -48,9 +48,9 @@ export async function buildConsole(root = checkout) {
   });
   // Build in a temporary directory and rename it, because another build or a server may be using
   // `dist` concurrently.
-  const fresh = join(folder, `dist.${process.pid}`);
+  const fresh = join(directory, `dist.${process.pid}`);
   mkdirSync(fresh, { recursive: true });
-  let page = readFileSync(join(folder, 'src/index.html'), 'utf8');
+  let page = readFileSync(join(directory, 'src/index.html'), 'utf8');
   for (const { path, contents, hash } of outputFiles) {
     const [, name, ending] = /([^/]+)\.(\w+)$/.exec(path);
     const file = `${name}-${hash.replaceAll(/\W/g, '')}.${ending}`;
@@ -58,23 +58,23 @@ export async function buildConsole(root = checkout) {
     writeFileSync(join(fresh, `${file}.gz`), gzipSync(contents, { level: 9 }));
   }
   writeFileSync(join(fresh, 'index.html'), page);
-  writeFileSync(join(fresh, 'LICENSES'), licenses(folder, Object.keys(metafile.inputs)));
+  writeFileSync(join(fresh, 'LICENSES'), licenses(directory, Object.keys(metafile.inputs)));
   writeFileSync(join(fresh, '.stamp'), wanted);
-  const dist = join(folder, 'dist');
+  const dist = join(directory, 'dist');
   rmSync(dist, { recursive: true, force: true });
   renameSync(fresh, dist);
 }
 
 /** Like `buildConsole`, but builds in a detached process that outlives this one. */
 export function buildConsoleLater(root = checkout) {
-  const folder = join(root, 'packages/console');
-  if (!existsSync(folder) || isCurrent(folder, stateOf(root))) return;
+  const directory = join(root, 'packages/console');
+  if (!existsSync(directory) || isCurrent(directory, stateOf(root))) return;
   spawn(process.execPath, [program], { stdio: 'ignore', detached: true }).unref();
 }
 
-function isCurrent(folder, wanted) {
+function isCurrent(directory, wanted) {
   try {
-    return readFileSync(join(folder, 'dist/.stamp'), 'utf8') === wanted;
+    return readFileSync(join(directory, 'dist/.stamp'), 'utf8') === wanted;
   } catch {
     return false;
   }

@@ -69,10 +69,10 @@ function addProgram(tree, node, version) {
     program.test(path) && !/\.(map|d\.ts|rs)$|\/Cargo\.|\/build\./.test(path);
   for (const { path } of files.filter(isNeeded)) copy(join(root, path), join(tree, home, path));
   const installed = run('npm', 'ls', '--omit=dev', '--all', '--parseable').trim().split('\n');
-  for (const folder of installed.filter(
+  for (const directory of installed.filter(
     (path) => path.includes('node_modules') && !path.includes('/@dqlited/'),
   )) {
-    copy(folder, join(tree, home, relative(root, folder)), (path) => !unused.test(path));
+    copy(directory, join(tree, home, relative(root, directory)), (path) => !unused.test(path));
   }
   write(tree, `${home}/package.json`, JSON.stringify({ name: 'dqlited', version, type: 'module' }));
   copy(node, join(tree, home, 'node'));
@@ -148,12 +148,12 @@ function addControl(tree, { architecture, version }) {
 
 /** Returns the highest glibc version that any binary in the package requires. */
 function neededLibc(tree) {
-  const folder = join(tree, home);
-  const names = readdirSync(folder, { recursive: true }).filter((name) =>
+  const directory = join(tree, home);
+  const names = readdirSync(directory, { recursive: true }).filter((name) =>
     /(^node|\.node|\.so)$/.test(name),
   );
   const versions = names.flatMap((name) => [
-    ...readFileSync(join(folder, name), 'latin1').matchAll(/GLIBC_2\.(\d+)/g),
+    ...readFileSync(join(directory, name), 'latin1').matchAll(/GLIBC_2\.(\d+)/g),
   ]);
   return `2.${Math.max(...versions.map(([, minor]) => Number(minor)))}`;
 }
@@ -164,17 +164,17 @@ function neededLibc(tree) {
  */
 function nodeRelease() {
   const name = `node-linux-${process.arch}`;
-  const folder = join(root, 'node_modules/.cache/dqlited-deb', SHIPPED_NODE);
+  const directory = join(root, 'node_modules/.cache/dqlited-deb', SHIPPED_NODE);
   run(
     'npm',
     'install',
     '--prefix',
-    folder,
+    directory,
     '--no-save',
     '--prefer-offline',
     `${name}@${SHIPPED_NODE}`,
   );
-  return join(folder, 'node_modules', name, 'bin/node');
+  return join(directory, 'node_modules', name, 'bin/node');
 }
 
 function copy(from, to, filter = () => true) {

@@ -88,8 +88,8 @@ function drawBars(text: string, x: number, y: number, fill: string): string[] {
   return [...text].flatMap((character, i) => {
     const height = ((BARS.indexOf(character) + 1) / BARS.length) * (ROW - 3);
     if (height === 0) return [];
-    const place = `x="${round(x + i * COLUMN)}" y="${round(y + ROW - 2 - height)}"`;
-    return `<rect ${place} width="${COLUMN - 1}" height="${round(height)}" fill="${fill}"/>`;
+    const position = `x="${round(x + i * COLUMN)}" y="${round(y + ROW - 2 - height)}"`;
+    return `<rect ${position} width="${COLUMN - 1}" height="${round(height)}" fill="${fill}"/>`;
   });
 }
 
@@ -105,6 +105,6 @@ const prompt: Line = [
   { text: '$ ', style: 2 },
   { text: COMMAND, style: 1 },
 ];
-const folder = join(import.meta.dirname, '../docs/pictures');
-mkdirSync(folder, { recursive: true });
-writeFileSync(join(folder, 'demo.svg'), pictureOf([prompt, ...screenAfter(await record())]));
+const directory = join(import.meta.dirname, '../docs/pictures');
+mkdirSync(directory, { recursive: true });
+writeFileSync(join(directory, 'demo.svg'), pictureOf([prompt, ...screenAfter(await record())]));

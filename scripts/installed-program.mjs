@@ -8,14 +8,14 @@ import { join } from 'node:path';
 
 /** Returns the path of a `dqlited` executable that runs the build in `root` without any setup. */
 export function installedProgram(root) {
-  const folder = join(root, 'node_modules/.cache/installed');
-  mkdirSync(join(folder, 'bin'), { recursive: true });
+  const directory = join(root, 'node_modules/.cache/installed');
+  mkdirSync(join(directory, 'bin'), { recursive: true });
   const entries = { dist: symlinkSync, 'package.json': copyFileSync, 'bin/dqlited': copyFileSync };
   for (const [name, create] of Object.entries(entries)) {
     // Replace each entry atomically, because the tests of another run may be using it.
-    const temporary = join(folder, `${name}.${process.pid}`);
+    const temporary = join(directory, `${name}.${process.pid}`);
     create(join(root, name), temporary);
-    renameSync(temporary, join(folder, name));
+    renameSync(temporary, join(directory, name));
   }
-  return join(folder, 'bin/dqlited');
+  return join(directory, 'bin/dqlited');
 }

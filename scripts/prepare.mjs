@@ -34,13 +34,13 @@ function replaceLinkToClone(variables) {
   const isClone = root.startsWith(join(realpathSync(cache), '_cacache/tmp/'));
   if (!isClone || realpathSync(installed) !== root) return;
   unlinkSync(installed);
-  for (const path of dependencyFolders()) {
+  for (const path of dependencyDirectories()) {
     cpSync(join(root, path), join(installed, path), { recursive: true });
   }
 }
 
 /** Returns the directories of the installed runtime dependencies. */
-function dependencyFolders() {
+function dependencyDirectories() {
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
   return Object.entries(packages)
     .filter(([path, { dev, link }]) => path.startsWith('node_modules/') && !dev && !link)

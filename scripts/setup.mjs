@@ -120,11 +120,11 @@ const builders = ['amazon.mjs', 'build.mjs', 'load-program.cjs', 'programs.mjs']
 /** The step that compiles src/ to dist/js/. */
 function build(root) {
   const stamp = join(root, 'dist', '.stamp');
-  const folders = ['src', 'packages/client/src'].map((path) => join(root, path));
+  const directories = ['src', 'packages/client/src'].map((path) => join(root, path));
   const settings = ['tsconfig.json', ...builders.map((name) => `scripts/${name}`)].map((path) =>
     join(root, path),
   );
-  const state = () => digest([...folders.flatMap(filesBelow), ...settings].map(fileStamp));
+  const state = () => digest([...directories.flatMap(filesBelow), ...settings].map(fileStamp));
   return {
     isCurrent: () => read(stamp) === state(),
     async run() {
@@ -144,13 +144,13 @@ function build(root) {
 }
 
 /**
- * Replaces the directory `folder` with `fresh` by renaming, so that it is never seen partially
+ * Replaces the directory `directory` with `fresh` by renaming, so that it is never seen partially
  * written.
  */
-function replace(folder, fresh) {
+function replace(directory, fresh) {
   const old = `${fresh}.old`;
-  if (existsSync(folder)) renameSync(folder, old);
-  renameSync(fresh, folder);
+  if (existsSync(directory)) renameSync(directory, old);
+  renameSync(fresh, directory);
   rmSync(old, { recursive: true, force: true });
 }
 
@@ -166,11 +166,11 @@ function command(cwd, program, args) {
   });
 }
 
-function filesBelow(folder) {
-  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+function filesBelow(directory) {
+  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
     // Concatenate the path instead of calling `join`. This function runs on every server start, and
     // `join` would account for a third of its time.
-    const path = `${folder}/${entry.name}`;
+    const path = `${directory}/${entry.name}`;
     return entry.isDirectory() ? filesBelow(path) : [path];
   });
 }

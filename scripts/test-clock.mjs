@@ -27,15 +27,15 @@ const sources = fileURLToPath(new URL('../test/support/machine-clock', import.me
  */
 export async function startTestClock({ cpuCount = cpus().length || 1, diskProbe } = {}) {
   if (process.platform !== 'linux') throw new Error('it needs Linux');
-  const folder = mkdtempSync(join(tmpdir(), 'dqlited-clock-'));
-  const remove = () => rmSync(folder, { recursive: true, force: true });
+  const directory = mkdtempSync(join(tmpdir(), 'dqlited-clock-'));
+  const remove = () => rmSync(directory, { recursive: true, force: true });
   try {
     // Some tests run servers as another user.
-    chmodSync(folder, 0o755);
-    const library = compile(folder, 'preload.c', 'clock.so', ['-shared', '-fPIC', '-ldl']);
-    const program = compile(folder, 'driver.c', 'driver', ['-pthread']);
+    chmodSync(directory, 0o755);
+    const library = compile(directory, 'preload.c', 'clock.so', ['-shared', '-fPIC', '-ldl']);
+    const program = compile(directory, 'driver.c', 'driver', ['-pthread']);
     // The driver is detached so that it outlasts Ctrl+C, and releases the clock when we exit.
-    const driver = spawn(program, [String(cpuCount), diskProbe ?? join(folder, 'probe')], {
+    const driver = spawn(program, [String(cpuCount), diskProbe ?? join(directory, 'probe')], {
       stdio: ['pipe', 'pipe', 'inherit'],
       detached: true,
     });
@@ -55,17 +55,17 @@ export async function startTestClock({ cpuCount = cpus().length || 1, diskProbe 
 }
 
 /**
- * Compiles a C file into `folder`, and returns the path of the result. The location of the clock's
+ * Compiles a C file into `directory`, and returns the path of the result. The location of the clock's
  * shared memory is compiled in, so that a process needs no variable besides LD_PRELOAD.
- * @param {string} folder
+ * @param {string} directory
  * @param {string} source
  * @param {string} name
  * @param {readonly string[]} flags
  * @returns {string}
  */
-function compile(folder, source, name, flags) {
-  const output = join(folder, name);
-  const clockFile = `-DCLOCK_FILE="/dev/shm/${basename(folder)}"`;
+function compile(directory, source, name, flags) {
+  const output = join(directory, name);
+  const clockFile = `-DCLOCK_FILE="/dev/shm/${basename(directory)}"`;
   const args = [
     '-O2',
     '-Wall',

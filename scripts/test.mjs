@@ -98,7 +98,7 @@ const share =
     : [];
 const tests = isWholeRun
   ? tasksFor(plannedFiles('test'))
-  : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : fileTasks(path)));
+  : named.flatMap((path) => (isDirectory(path) ? tasksFor(plannedFiles(path)) : fileTasks(path)));
 tests.sort((a, b) => plan.rank(a.file) - plan.rank(b.file));
 const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(partTasks), ...tests] : tests;
 
@@ -121,14 +121,14 @@ if (testedCommit !== undefined && testedCommit === cleanCommit(root)) {
 }
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
-function isFolder(path) {
+function isDirectory(path) {
   return statSync(resolve(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-function testFiles(folder) {
+function testFiles(directory) {
   return (
-    readdirSync(join(root, folder), { recursive: true })
-      .map((path) => join(folder, path))
+    readdirSync(join(root, directory), { recursive: true })
+      .map((path) => join(directory, path))
       // The packages and releases that tests install may contain tests of their own.
       .filter((path) => path.endsWith('.test.ts') && !/\/(node_modules|bin)\//.test(path))
       .sort()
@@ -136,11 +136,11 @@ function testFiles(folder) {
 }
 
 /**
- * Returns the files under `folder` that belong to this run, apart from its share of the nightly
+ * Returns the files under `directory` that belong to this run, apart from its share of the nightly
  * files. Each omitted file counts as one skip.
  */
-function plannedFiles(folder) {
-  const all = testFiles(folder).filter((file) => !share.includes(file));
+function plannedFiles(directory) {
+  const all = testFiles(directory).filter((file) => !share.includes(file));
   if (isNightly) return all.filter(runsNightly);
   const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
   counts.skipped += omitted.length;
@@ -162,12 +162,14 @@ function runsNightly(file) {
  * each such directory is one task. Every other file is a task of its own.
  */
 function tasksFor(files) {
-  const folders = new Set(files.map(plan.sharedFolder).filter((folder) => folder !== undefined));
-  const shared = [...folders].map((folder) => {
-    const members = files.filter((file) => plan.sharedFolder(file) === folder);
-    return testTask(folder, ['scripts/shared-process.mjs', ...members]);
+  const directories = new Set(
+    files.map(plan.sharedDirectory).filter((directory) => directory !== undefined),
+  );
+  const shared = [...directories].map((directory) => {
+    const members = files.filter((file) => plan.sharedDirectory(file) === directory);
+    return testTask(directory, ['scripts/shared-process.mjs', ...members]);
   });
-  return [...shared, ...files.filter((file) => !plan.sharedFolder(file)).flatMap(fileTasks)];
+  return [...shared, ...files.filter((file) => !plan.sharedDirectory(file)).flatMap(fileTasks)];
 }
 
 function fileTasks(file) {

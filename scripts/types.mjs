@@ -23,17 +23,17 @@ const modules = {
 
 /** Returns the declarations of each module in `modules`, keyed by name. */
 export function declarations() {
-  const folder = mkdtempSync(join(tmpdir(), 'dqlited-types-'));
+  const directory = mkdtempSync(join(tmpdir(), 'dqlited-types-'));
   try {
     const tsc = join(root, 'node_modules/typescript/bin/tsc');
-    const args = [tsc, '-p', join(root, 'tsconfig.types.json'), '--noCheck', '--outDir', folder];
+    const args = [tsc, '-p', join(root, 'tsconfig.types.json'), '--noCheck', '--outDir', directory];
     const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
     if (status !== 0) throw new Error('tsc failed, see above');
-    const fileOf = (path) => join(folder, `${path}.d.ts`);
+    const fileOf = (path) => join(directory, `${path}.d.ts`);
     const names = new Map(Object.entries(modules).map(([name, path]) => [fileOf(path), name]));
     return Object.fromEntries([...names].map(([file, name]) => [name, joined(file, names)]));
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -76,10 +76,10 @@ function joined(index, names) {
 
 /** Writes the declarations of the `dqlited` package to dist/types/. */
 export function writeDeclarations() {
-  const folder = join(root, 'dist/types');
-  mkdirSync(folder, { recursive: true });
+  const directory = join(root, 'dist/types');
+  mkdirSync(directory, { recursive: true });
   const { kysely: _, ...own } = declarations();
   for (const [name, text] of Object.entries(own)) {
-    writeFileSync(join(folder, `${name}.d.ts`), text);
+    writeFileSync(join(directory, `${name}.d.ts`), text);
   }
 }

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import loadWabt from 'wabt';
 
-const folder = join(import.meta.dirname, '../src/sql/engines');
+const directory = join(import.meta.dirname, '../src/sql/engines');
 
 /** The generated source file. */
-export const bytesFile = join(folder, 'small-modules-bytes.ts');
+export const bytesFile = join(directory, 'small-modules-bytes.ts');
 
 /** Returns the expected contents of `bytesFile`. */
 export async function printedModules(): Promise<string> {
   const wabt = await loadWabt();
-  const files = readdirSync(folder).filter((file) => file.endsWith('.wat'));
+  const files = readdirSync(directory).filter((file) => file.endsWith('.wat'));
   const lines = files.sort().map((file) => {
-    const module = wabt.parseWat(file, readFileSync(join(folder, file), 'utf8'));
+    const module = wabt.parseWat(file, readFileSync(join(directory, file), 'utf8'));
     module.validate();
     const { buffer } = module.toBinary({});
     return `  ${nameOf(file)}:\n    '${Buffer.from(buffer).toString('base64')}',\n`;

@@ -323,7 +323,7 @@ const filesOnRealClock = ['serializability/real-clock'];
  * Directories whose short files run sequentially in a single process, so that modules are loaded
  * and SQLite is compiled only once.
  */
-const sharedFolders = [
+const sharedDirectories = [
   'gateway/',
   'storage/',
   'sql/',
@@ -337,7 +337,7 @@ const sharedFolders = [
 ];
 
 /**
- * Files under `sharedFolders` that modify or measure their whole process, and therefore need a
+ * Files under `sharedDirectories` that modify or measure their whole process, and therefore need a
  * process of their own.
  */
 const filesWithOwnProcess = ['cluster/raft-thread/shared-memory-account'];
@@ -375,7 +375,7 @@ export const plannedPaths = [
   ...filesThatDependOnNode,
   ...filesForOneNode,
   ...filesOnRealClock,
-  ...sharedFolders,
+  ...sharedDirectories,
   ...filesWithOwnProcess,
   ...filesThatDownload,
   ...allowedSkips.map(([file]) => file),
@@ -398,7 +398,7 @@ function isIn(table: readonly string[], file: string): boolean {
  * process. Lower ranks start first.
  */
 export function rank(name: string): number {
-  const order = [...longFiles, ...sharedFolders.map((folder) => `test/${folder}`)];
+  const order = [...longFiles, ...sharedDirectories.map((directory) => `test/${directory}`)];
   const index = order.findIndex((entry) => entry === name || names(entry, name));
   return index < 0 ? order.length : index;
 }
@@ -422,11 +422,11 @@ export function runsNightly(file: string): boolean {
  * Returns the directory whose test files share a process with `file`, or undefined if `file` runs
  * in a process of its own.
  */
-export function sharedFolder(file: string): string | undefined {
+export function sharedDirectory(file: string): string | undefined {
   if (isLong(file) || runsAlone(file) || isIn(filesWithOwnProcess, file)) return undefined;
   if (dependsOnNode(file)) return undefined;
-  const folder = sharedFolders.find((entry) => names(entry, file));
-  return folder && `test/${folder}`;
+  const directory = sharedDirectories.find((entry) => names(entry, file));
+  return directory && `test/${directory}`;
 }
 
 /** Returns the number of parts into which a nightly run splits the file. */

@@ -96,16 +96,16 @@ const mayImport: Readonly<Record<string, readonly string[]>> = Object.fromEntrie
  * may import any of them.
  */
 function moduleOf(path: string): string | undefined {
-  const [, folder = '', inner = ''] = path.split('/');
-  if (folder === 'server') return undefined;
-  return `${folder}/${inner}` in imports ? `${folder}/${inner}` : folder;
+  const [, directory = '', inner = ''] = path.split('/');
+  if (directory === 'server') return undefined;
+  return `${directory}/${inner}` in imports ? `${directory}/${inner}` : directory;
 }
 
 /**
  * The source directories whose code does no I/O. The clock, randomness and everything external are
  * injected.
  */
-const pureFolders = [
+const pureDirectories = [
   'runtime/rpc',
   'protocol',
   'raft',
@@ -119,9 +119,9 @@ const pureFolders = [
 const root = join(import.meta.dirname, '..');
 
 /** Lists the files under a directory, excluding generated and installed ones. */
-function filesUnder(folder: string): string[] {
-  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name);
+function filesUnder(directory: string): string[] {
+  return readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
     if (entry.isFile()) return [path];
     const isMade = ['node_modules', 'dist', 'target', 'fixtures', '.git', '.tap', 'bin'].includes(
       entry.name,
@@ -208,7 +208,7 @@ t.test('signals are combined in one place, which keeps their time limits alive',
 t.test('pure modules import nothing from Node.js', (t) => {
   const wrong = sources.filter(
     (path) =>
-      pureFolders.some((folder) => path.startsWith(`src/${folder}/`)) &&
+      pureDirectories.some((directory) => path.startsWith(`src/${directory}/`)) &&
       /from 'node:/.test(read(path)),
   );
   t.strictSame(wrong, []);
@@ -281,7 +281,8 @@ t.test('the architecture page names files that exist, and every module', (t) => 
   t.end();
 });
 
-const markdownUnder = (folder: string) => filesUnder(folder).filter((path) => path.endsWith('.md'));
+const markdownUnder = (directory: string) =>
+  filesUnder(directory).filter((path) => path.endsWith('.md'));
 const manual = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...markdownUnder('docs')];
 
 t.test('links between the documents lead to a file, and to a heading in it', (t) => {

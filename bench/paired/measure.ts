@@ -32,7 +32,7 @@ export interface Measuring {
   /** The SQLite file to import. */
   readonly file: string;
   /** Called with the name and the value of each measurement. */
-  readonly onAnswer: (question: string, figure: number) => void;
+  readonly onResult: (question: string, figure: number) => void;
 }
 
 /** Servers written in C or Go need only a short warm-up, to fill their caches. */
@@ -47,15 +47,15 @@ export async function askAll(entrant: Entrant, measuring: Measuring): Promise<vo
   try {
     if (asks('memory')) {
       await pause(SETTLE_MS);
-      measuring.onAnswer('memory', idleMemory(cluster));
+      measuring.onResult('memory', idleMemory(cluster));
     }
     await askLoads(entrant, cluster, measuring);
     const { importFile, load = dqliteLoad } = entrant;
-    const { file, onAnswer } = measuring;
-    if (asks('restart')) onAnswer('restart', await restart(load, cluster));
+    const { file, onResult } = measuring;
+    if (asks('restart')) onResult('restart', await restart(load, cluster));
     if (asks('import') && importFile !== undefined) {
       const ms = await timeOf(() => importFile(cluster, file));
-      onAnswer('import', statSync(file).size / 1000 / ms);
+      onResult('import', statSync(file).size / 1000 / ms);
     }
   } finally {
     await cluster.stop();
@@ -70,14 +70,14 @@ function idleMemory({ servers }: RunningCluster): number {
 async function askLoads(
   entrant: Entrant,
   cluster: RunningCluster,
-  { onAnswer, rows, seconds, warmUpSeconds }: Measuring,
+  { onResult, rows, seconds, warmUpSeconds }: Measuring,
 ): Promise<void> {
   await createTables(entrant, cluster);
   const wanted = loads.filter(
     (cell) => entrant.workloads.includes(cell.workload) && rows.includes(nameOf(cell)),
   );
   for (const cell of wanted) await warmUp(entrant, cluster, cell, warmUpSeconds);
-  for (const cell of wanted) await askLoad(entrant, cluster, cell, { onAnswer, seconds });
+  for (const cell of wanted) await askLoad(entrant, cluster, cell, { onResult, seconds });
 }
 
 /** Creates the tables that the workloads use. */
@@ -102,7 +102,7 @@ export async function askLoad(
   entrant: Entrant,
   cluster: RunningCluster,
   cell: Load,
-  { onAnswer, seconds }: Pick<Measuring, 'onAnswer' | 'seconds'>,
+  { onResult, seconds }: Pick<Measuring, 'onResult' | 'seconds'>,
 ): Promise<void> {
   const report = await run(entrant, cluster, cell, seconds);
   const { conflicts, errors, operations } = report;
@@ -111,9 +111,9 @@ export async function askLoad(
     process.stdout.write(`${entrant.name}, ${row}: ${count} times ${error}\n`);
   }
   if (operations === 0) return;
-  onAnswer(row, operations / report.seconds);
-  if (row === 'insert@64') onAnswer('wait', report.p99WaitUs / 1000);
-  if (row === 'transfer@16') onAnswer('conflicts', (100 * conflicts) / (operations + conflicts));
+  onResult(row, operations / report.seconds);
+  if (row === 'insert@64') onResult('wait', report.p99WaitUs / 1000);
+  if (row === 'transfer@16') onResult('conflicts', (100 * conflicts) / (operations + conflicts));
 }
 
 async function run(

@@ -16,9 +16,9 @@ const archiveWaitMs = 30_000;
 
 /** Measures the peak size of a data directory during the import and under heavy load. */
 export async function measurePeak(cluster: ArchivedCluster, cycles: number): Promise<Figures> {
-  const endWatch = watchDirectories(cluster.directories);
+  const endMonitor = watchDirectories(cluster.directories);
   await importShop(cluster);
-  const figures: Figures = { 'peak / data, import': endWatch() / (await cluster.dataBytes()) };
+  const figures: Figures = { 'peak / data, import': endMonitor() / (await cluster.dataBytes()) };
   for (let cycle = 1; cycle <= cycles; cycle++) {
     const { peakRatio } = await insertUntil(cluster, heavy, nextSnapshots(cluster));
     figures[`peak / data, 64 clients, cycle ${cycle}`] = peakRatio;
@@ -92,9 +92,9 @@ async function insertUntil(cluster: ArchivedCluster, inserts: Inserts, isOver: (
   const beganAt = performance.now();
   let [commits, peakRatio] = [0, 0];
   while (!isOver()) {
-    const endWatch = watchDirectories(cluster.directories);
+    const endMonitor = watchDirectories(cluster.directories);
     commits += await cluster.insert(inserts, stepMs);
-    peakRatio = Math.max(peakRatio, endWatch() / (await cluster.dataBytes()));
+    peakRatio = Math.max(peakRatio, endMonitor() / (await cluster.dataBytes()));
   }
   return { commits, peakRatio, seconds: (performance.now() - beganAt) / 1000 };
 }

@@ -7,7 +7,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { directoryUntilExit, program } from '../../test/support/daemon.ts';
-import { releases, releasesFolder } from '../../test/support/releases.ts';
+import { releases, releasesDirectory } from '../../test/support/releases.ts';
 import { recordStoredData } from './stored-data.ts';
 import { surface } from './surface.ts';
 
@@ -32,6 +32,6 @@ const fresh = directoryUntilExit();
 await recordStoredData(program, fresh);
 writeFileSync(join(fresh, 'surface.txt'), `${surface().join('\n')}\n`);
 writeFileSync(join(fresh, 'version'), `${version}\n`);
-const folder = join(releasesFolder, git('rev-parse', '--short=8', 'HEAD'));
-cpSync(fresh, folder, { recursive: true });
-process.stdout.write(`${folder}\n`);
+const directory = join(releasesDirectory, git('rev-parse', '--short=8', 'HEAD'));
+cpSync(fresh, directory, { recursive: true });
+process.stdout.write(`${directory}\n`);

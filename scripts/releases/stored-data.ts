@@ -61,12 +61,12 @@ const queries = [
 ];
 
 /**
- * Writes a fixture for each kind in `names` (by default, all kinds) to `folder`. `program` is the
+ * Writes a fixture for each kind in `names` (by default, all kinds) to `directory`. `program` is the
  * release's `dqlited` executable.
  */
 export async function recordStoredData(
   program: string,
-  folder: string,
+  directory: string,
   names: readonly string[] = Object.keys(kinds),
 ): Promise<void> {
   for (const [name, kind] of Object.entries(kinds)) {
@@ -74,7 +74,7 @@ export async function recordStoredData(
     const content = directoryUntilExit();
     await record(program, kind, content);
     const owner = ['--owner=0', '--group=0', '--exclude=control.sock'];
-    run('tar', ['-czf', join(folder, `${name}.tar.gz`), ...owner, '-C', content, '.']);
+    run('tar', ['-czf', join(directory, `${name}.tar.gz`), ...owner, '-C', content, '.']);
   }
 }
 

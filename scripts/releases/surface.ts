@@ -96,8 +96,8 @@ interface Manifest {
   readonly bin?: object;
 }
 
-function packageLines(folder: string): string[] {
-  const text = readFileSync(join(root, folder, 'package.json'), 'utf8');
+function packageLines(directory: string): string[] {
+  const text = readFileSync(join(root, directory, 'package.json'), 'utf8');
   const { bin = {}, exports, name }: Manifest = JSON.parse(text);
   const entries = Object.entries(exports).flatMap(([path, conditions]) =>
     Object.keys(conditions).map((condition) => `package ${name}${path.slice(1)} ${condition}`),

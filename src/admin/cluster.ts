@@ -38,12 +38,12 @@ export class Cluster {
 
   /** Returns the leader, and the members in the order in which they were added. */
   async members(signal?: AbortSignal): Promise<{ leader: string; members: readonly Member[] }> {
-    const { address, answer } = await this.#askLeader(
+    const { address, response } = await this.#askLeader(
       { kind: 'cluster', format: 1n },
       'servers',
       signal,
     );
-    return { leader: address, members: answer.servers };
+    return { leader: address, members: response.servers };
   }
 
   /**
@@ -52,8 +52,8 @@ export class Cluster {
    */
   async logs(signal?: AbortSignal): Promise<readonly MemberLog[]> {
     try {
-      const { answer } = await this.#askLeader({ kind: 'logs', format: 1n }, 'logs', signal);
-      return answer.logs;
+      const { response } = await this.#askLeader({ kind: 'logs', format: 1n }, 'logs', signal);
+      return response.logs;
     } catch (error) {
       if (isUnknownRequest(error)) return [];
       throw error;
@@ -130,10 +130,10 @@ export class Cluster {
     request: Request,
     kind: K,
     signal: AbortSignal | undefined,
-  ): Promise<{ address: string; answer: ResponseOf<K> }> {
+  ): Promise<{ address: string; response: ResponseOf<K> }> {
     const connection = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
     try {
-      return { address: connection.address, answer: await connection.ask(request, kind, signal) };
+      return { address: connection.address, response: await connection.ask(request, kind, signal) };
     } finally {
       connection.close();
     }
@@ -214,8 +214,14 @@ export async function membersKnownBy(
   signal?: AbortSignal,
   dial?: Dial,
 ): Promise<readonly Member[]> {
-  const answer = await askServer(address, { kind: 'cluster', format: 1n }, 'servers', signal, dial);
-  return answer.servers;
+  const response = await askServer(
+    address,
+    { kind: 'cluster', format: 1n },
+    'servers',
+    signal,
+    dial,
+  );
+  return response.servers;
 }
 
 /**

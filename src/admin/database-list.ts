@@ -32,9 +32,9 @@ export async function listDatabases(
   const connection = await Connection.open(address, signal, dial);
   try {
     connection.send({ kind: 'list', format: 2n });
-    const answer = await connection.receive(signal);
+    const response = await connection.receive(signal);
     const { databases } =
-      answer.kind === 'databases' ? answer : connection.expect(answer, 'databasesWithTables');
+      response.kind === 'databases' ? response : connection.expect(response, 'databasesWithTables');
     const listed = databases.map((database) => ({
       name: textOfName(database.name),
       exactName: database.name,

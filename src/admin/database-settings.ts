@@ -25,10 +25,10 @@ export function askForSettings(
     leader.withConnection(async (connection) => {
       if (change === undefined) connection.send({ kind: 'settings', ...named });
       else connection.send({ kind: 'changeSetting', ...named, ...change });
-      const answer = await connection.receive(leader.signal);
-      if (answer.kind === 'metadata') throw unsupportedBy(connection.address);
+      const response = await connection.receive(leader.signal);
+      if (response.kind === 'metadata') throw unsupportedBy(connection.address);
       try {
-        const { settings } = connection.expect(answer, 'settings');
+        const { settings } = connection.expect(response, 'settings');
         return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;

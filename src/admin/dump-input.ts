@@ -40,17 +40,17 @@ export class DumpInput {
    * Reads a response and returns its kind. If the response carries files, only its header is read.
    * @throws ClientError with the error code of a FAILURE response
    */
-  async answer(): Promise<Response['kind']> {
+  async readResponse(): Promise<Response['kind']> {
     const header = await this.#take(wordBytes);
     const bodyBytes = header.readUInt32LE(0) * wordBytes;
     const [type = 0, schema = 0] = [header[4], header[5]];
     const { checkedFiles, files } = responseTable;
     if (type === files.type) return schema === checkedFiles.schemas[0] ? 'checkedFiles' : 'files';
     if (bodyBytes > MAX_ANSWER_BYTES) throw this.unexpected();
-    const answer = this.#decoded({ type, schema, body: await this.#take(bodyBytes) });
-    if (answer === undefined) throw this.unexpected();
-    if (answer.kind === 'failure') throw ClientError.ofFailure(answer.code, answer.message);
-    return answer.kind;
+    const response = this.#decoded({ type, schema, body: await this.#take(bodyBytes) });
+    if (response === undefined) throw this.unexpected();
+    if (response.kind === 'failure') throw ClientError.ofFailure(response.code, response.message);
+    return response.kind;
   }
 
   /** Reads the next file's name and size, and leaves its contents to be streamed. */

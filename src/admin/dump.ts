@@ -66,7 +66,7 @@ export class DumpConnection {
     if (dial.login === undefined) return connection;
     try {
       connection.#send({ kind: 'logIn', ...dial.login });
-      await connection.#input.answer();
+      await connection.#input.readResponse();
       return connection;
     } catch (error) {
       connection.close();
@@ -100,7 +100,7 @@ export class DumpConnection {
   /** See `dumpFiles`. */
   async *files(filename: string): AsyncGenerator<DumpedFile> {
     this.#send({ kind: 'dump', filename });
-    if ((await this.#input.answer()) !== 'files') throw this.#input.unexpected();
+    if ((await this.#input.readResponse()) !== 'files') throw this.#input.unexpected();
     for (let left = await this.#input.word(); left > 0; left--) yield await this.#input.file();
   }
 
@@ -128,7 +128,7 @@ export class DumpConnection {
       this.#knowsDigests = false;
     }
     this.#send({ kind: 'dump', filename });
-    return this.#input.answer();
+    return this.#input.readResponse();
   }
 
   async *#checkedChunks(
@@ -158,7 +158,7 @@ export class DumpConnection {
    */
   async #responseIfSupported(): Promise<string | undefined> {
     try {
-      return await this.#input.answer();
+      return await this.#input.readResponse();
     } catch (error) {
       const isUnknown =
         error instanceof ClientError && error.wire === errorTable.unrecognizedSchema.wire;

@@ -163,10 +163,10 @@ class Upload {
   /** Reads responses until only `count` requests remain in flight. */
   async #receiveUntil(count: number): Promise<void> {
     for (const sent of this.#inFlight.splice(0, this.#inFlight.length - count)) {
-      const answer = await this.#connection.receive(this.#to.leader.signal);
-      if (answer.kind === 'empty') this.isCompared = false;
+      const response = await this.#connection.receive(this.#to.leader.signal);
+      if (response.kind === 'empty') this.isCompared = false;
       else {
-        const { digest, pageCount } = this.#connection.expect(answer, 'loaded');
+        const { digest, pageCount } = this.#connection.expect(response, 'loaded');
         if (digest !== sent.digest || pageCount !== sent.pageCount) {
           throw new Failure(errorTable.pagesDiffer.message);
         }

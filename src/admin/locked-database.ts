@@ -93,9 +93,9 @@ export class LockedDatabase {
    * same error.
    */
   #enqueue<T>(request: () => Promise<T>): Promise<T> {
-    const answer = this.#previous.then(request);
-    this.#previous = answer;
-    return answer;
+    const response = this.#previous.then(request);
+    this.#previous = response;
+    return response;
   }
 
   #keepAlive(): void {

@@ -11,7 +11,7 @@ const TIMEOUT_MS = 2000;
  * The outcome of asking the other members for their reports, by member id. Each field is documented
  * under the same name in `OverviewDependencies`.
  */
-export interface MemberAnswers {
+export interface MemberResponses {
   readonly reports: ReadonlyMap<bigint, Report | null>;
   readonly empty: ReadonlySet<bigint>;
   readonly expired: ReadonlySet<bigint>;
@@ -23,7 +23,7 @@ export async function reportsOfMembers(
   servers: readonly Pick<Server, 'id' | 'address'>[],
   self: Report,
   dial: Dial,
-): Promise<MemberAnswers> {
+): Promise<MemberResponses> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const reports = new Map<bigint, Report | null>([[self.id, self]]);
   const empty = new Set<bigint>();
@@ -43,8 +43,8 @@ export async function reportsOfMembers(
     } catch (error) {
       if (hasExpiredCertificate(error)) expired.add(id);
       if (!isUnknownRequest(error)) return;
-      const answers = await describeServer(address, signal, dial).catch(() => undefined);
-      if (answers !== undefined) reports.set(id, null);
+      const responses = await describeServer(address, signal, dial).catch(() => undefined);
+      if (responses !== undefined) reports.set(id, null);
     }
   };
   await Promise.all(servers.filter(({ id }) => id !== self.id).map(ask));

@@ -41,14 +41,14 @@ export interface ArchiveProgress {
 const readingMs = 1000;
 /**
  * The fraction of the archive interval (`intervalMs`) that is reserved for uploading entries rather
- * than collecting them. The reserved time is capped at `longestStoringMs`.
+ * than collecting them. The reserved time is capped at `maxStoringMs`.
  */
 const partForStoring = 1 / 5;
-const longestStoringMs = 200;
+const maxStoringMs = 200;
 /** A server that has not heard from the leader for this long gives up the writer lease. */
 const staleMs = 10_000;
 /** The minimum interval between requests for the leader's latest index. */
-const shortestConfirmMs = 500;
+const minConfirmMs = 500;
 /** Servers retain this many archived entries, so that the next writer can compare its log. */
 const overlapEntries = 32;
 /**
@@ -111,7 +111,7 @@ export class ArchiveWriter {
     this.#deps = { ...deps, archive: deps.archive.through(store) };
     this.#planner = new TenurePlanner(this.#deps);
     this.#firstOffsetMs = wallClockMs() - clock.now();
-    const waitMs = intervalMs - Math.min(partForStoring * intervalMs, longestStoringMs);
+    const waitMs = intervalMs - Math.min(partForStoring * intervalMs, maxStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
     this.#pace = { pauseMs, waitMs };
     const repeat = (everyMs: number, work: () => Promise<void>): RepeatedWork =>
@@ -128,7 +128,7 @@ export class ArchiveWriter {
       repeat(readingMs, () => this.#keepSnapshots()),
       repeat(readingMs, async () => this.#tenure()?.keepDigests()),
       repeat(readingMs, async () => this.#tenure()?.merge()),
-      repeat(Math.max(pauseMs, shortestConfirmMs), async () => this.#tenure()?.confirm()),
+      repeat(Math.max(pauseMs, minConfirmMs), async () => this.#tenure()?.confirm()),
       repeat(formatCheckMs, () => this.#upgrade()),
       repeat(readingMs, async () => this.#upkeep()?.check()),
       repeat(readingMs, async () => this.#upkeep()?.verify()),

@@ -46,7 +46,7 @@ export class Archive {
    * Returns the restorable timelines, oldest first. An empty archive has just the first timeline.
    */
   async timelines(): Promise<Timeline[]> {
-    const later = (await this.#folders()).filter(({ isPublished }) => isPublished);
+    const later = (await this.#directories()).filter(({ isPublished }) => isPublished);
     const first = this.timeline(firstTimeline);
     const hasFirst = later.length === 0 || (await first.beginsMs()) !== undefined;
     return [...(hasFirst ? [first] : []), ...later.map(({ timeline }) => timeline)];
@@ -65,21 +65,21 @@ export class Archive {
    * restores.
    */
   async unpublishedTimelines(): Promise<Timeline[]> {
-    const folders = await this.#folders();
-    return folders.filter(({ isPublished }) => !isPublished).map(({ timeline }) => timeline);
+    const directories = await this.#directories();
+    return directories.filter(({ isPublished }) => !isPublished).map(({ timeline }) => timeline);
   }
 
   /** Returns the timelines that have a directory of their own, published or not, oldest first. */
   async laterTimelines(): Promise<Timeline[]> {
     const found = [];
-    for await (const folder of this.store.list(`${this.cluster}/timelines`)) {
-      const name = parseTimelineName(folder);
+    for await (const directory of this.store.list(`${this.cluster}/timelines`)) {
+      const name = parseTimelineName(directory);
       if (name !== undefined) found.push(this.timeline(name));
     }
     return found;
   }
 
-  async #folders(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {
+  async #directories(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {
     const found = [];
     for (const timeline of await this.laterTimelines()) {
       found.push({ timeline, isPublished: await timeline.isPublished() });

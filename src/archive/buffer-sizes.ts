@@ -8,15 +8,15 @@ export interface BufferSizes {
   readonly mergedBytes: number;
 }
 
-const largestQueueBytes = 64 * 1024 ** 2;
+const maxQueueBytes = 64 * 1024 ** 2;
 
 /**
  * Returns the buffer sizes for a server. Readers of the archive accept pieces of any size, so
  * servers with different memory limits can take turns writing it.
  * @param budgetBytes the archive's share of the server's memory limit, if there is one
  */
-export function bufferSizes(budgetBytes = largestQueueBytes): BufferSizes {
-  const queueBytes = Math.min(budgetBytes, largestQueueBytes);
+export function bufferSizes(budgetBytes = maxQueueBytes): BufferSizes {
+  const queueBytes = Math.min(budgetBytes, maxQueueBytes);
   return {
     queueBytes,
     pieceBytes: queueBytes / 8,

@@ -49,24 +49,24 @@ export class JumpDetector {
   see(index: Index, timeMs: number, window: CommitWindow, nowMs: number): ClockJump | undefined {
     const previous = this.#previous;
     const beforeMs = this.newestMs;
-    const leastMs = previous ? Math.max(0, window.earliest - previous.latest) : 0;
-    const mostMs = previous ? window.latest - previous.earliest : Number.POSITIVE_INFINITY;
+    const minMs = previous ? Math.max(0, window.earliest - previous.latest) : 0;
+    const maxMs = previous ? window.latest - previous.earliest : Number.POSITIVE_INFINITY;
     const stepMs = timeMs - beforeMs;
     const isPossible =
-      stepMs >= Math.max(-skewMs, leastMs * (1 - drift) - commitMs) &&
-      stepMs <= mostMs * (1 + drift) + commitMs;
+      stepMs >= Math.max(-skewMs, minMs * (1 - drift) - commitMs) &&
+      stepMs <= maxMs * (1 + drift) + commitMs;
     // When catching up on old entries, a forward clock jump is hard to tell from an idle period,
     // since both leave a gap between timestamps. Treat the gap as a jump if it ends in the future,
     // which an idle period never does, or if it cancels out an earlier jump, which an idle period
     // rarely does.
     const crosses = (limitMs: number): boolean => beforeMs < limitMs && limitMs <= timeMs;
     const isUnseenJump =
-      stepMs > leastMs + 2 * commitMs && (crosses(nowMs + commitMs) || crosses(this.#lostMs));
+      stepMs > minMs + 2 * commitMs && (crosses(nowMs + commitMs) || crosses(this.#lostMs));
     // If the leader shares this machine's clock, a jump of the local wall clock also affects the
     // log's timestamps, so watch for local jumps too.
     const hasOwnJumped = Math.abs(nowMs - window.latest - this.#offsetMs) > commitMs;
     const isOwnJump =
-      hasOwnJumped && mostMs === Number.POSITIVE_INFINITY && Math.abs(timeMs - nowMs) < commitMs;
+      hasOwnJumped && maxMs === Number.POSITIVE_INFINITY && Math.abs(timeMs - nowMs) < commitMs;
     this.#previous = window;
     this.#offsetMs = nowMs - window.latest;
     if (beforeMs === 0 || (isPossible && !isUnseenJump && !isOwnJump)) {
@@ -75,7 +75,7 @@ export class JumpDetector {
     }
     this.newestMs = timeMs;
     this.#lostMs = beforeMs;
-    return { index, fromMs: Math.floor(beforeMs + leastMs), toMs: timeMs };
+    return { index, fromMs: Math.floor(beforeMs + minMs), toMs: timeMs };
   }
 }
 

@@ -4,11 +4,11 @@ import type { ServerDigests } from './page-digests.ts';
 import type { Timeline } from './timeline.ts';
 
 /**
- * The initial interval between digest uploads. It doubles up to `longestPauseMs`, so that a new
+ * The initial interval between digest uploads. It doubles up to `maxPauseMs`, so that a new
  * archive gets its first digests quickly and a long-lived one does not accumulate too many.
  */
 const firstPauseMs = 2000;
-const longestPauseMs = 600_000;
+const maxPauseMs = 600_000;
 
 export interface DigestUploadDependencies {
   /**
@@ -57,7 +57,7 @@ export class DigestUpload {
     await this.#timeline.writeDigests(digests, wallClockMs());
     this.#waiting = undefined;
     this.#lastIndex = digests.index;
-    this.#pauseMs = Math.min(longestPauseMs, 2 * this.#pauseMs);
+    this.#pauseMs = Math.min(maxPauseMs, 2 * this.#pauseMs);
     this.#notBefore = (clock.now() + this.#pauseMs) as Instant;
   }
 }

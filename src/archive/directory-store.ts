@@ -21,8 +21,10 @@ export class DirectoryStore implements ObjectStore {
     this.#root = root;
   }
 
-  async *list(folder: string, after = ''): AsyncGenerator<string> {
-    const found = await readdir(join(this.#root, folder), { withFileTypes: true }).catch(ifMissing);
+  async *list(directory: string, after = ''): AsyncGenerator<string> {
+    const found = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
+      ifMissing,
+    );
     const names = (found ?? [])
       .filter(({ name }) => !name.startsWith('.'))
       .map((one) => (one.isDirectory() ? `${one.name}/` : one.name))
@@ -30,10 +32,10 @@ export class DirectoryStore implements ObjectStore {
     yield* names.sort((a, b) => (a < b ? -1 : 1));
   }
 
-  async sizeOf(folder: string): Promise<number> {
+  async sizeOf(directory: string): Promise<number> {
     let bytes = 0;
-    for await (const name of this.list(folder)) {
-      const path = join(folder, name);
+    for await (const name of this.list(directory)) {
+      const path = join(directory, name);
       if (name.endsWith('/')) bytes += await this.sizeOf(path);
       else bytes += (await stat(join(this.#root, path)).catch(ifMissing))?.size ?? 0;
     }
@@ -47,9 +49,9 @@ export class DirectoryStore implements ObjectStore {
 
   async put(name: string, bytes: Buffer): Promise<void> {
     const path = join(this.#root, name);
-    const folder = dirname(path);
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    const temporary = join(folder, `${temporaryPrefix}${randomUUID()}`);
+    const directory = dirname(path);
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const temporary = join(directory, `${temporaryPrefix}${randomUUID()}`);
     try {
       const file = await open(temporary, 'wx', 0o600);
       try {
@@ -63,7 +65,7 @@ export class DirectoryStore implements ObjectStore {
       await rm(temporary, { force: true });
       throw error;
     }
-    await syncFolder(folder);
+    await syncDirectory(directory);
   }
 
   /**
@@ -84,9 +86,9 @@ export class DirectoryStore implements ObjectStore {
     await rm(join(this.#root, name), { force: true });
     // Remove directories that are now empty, to match a bucket, where a prefix disappears with its
     // last object. A concurrent write into such a directory fails and is retried.
-    for (let folder = dirname(name); folder.includes('/'); folder = dirname(folder)) {
+    for (let directory = dirname(name); directory.includes('/'); directory = dirname(directory)) {
       try {
-        await rmdir(join(this.#root, folder));
+        await rmdir(join(this.#root, directory));
       } catch {
         return;
       }
@@ -98,12 +100,12 @@ function tagOf(bytes: Buffer): string {
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r');
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
   try {
-    await folder.sync();
+    await directory.sync();
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 

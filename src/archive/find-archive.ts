@@ -1,14 +1,14 @@
 import { UsageError } from '../base/errors.ts';
 import { Archive } from './archive.ts';
-import { type ArchivePlace, openPlace, readKey } from './place.ts';
+import { type ArchiveLocation, openLocation, readKey } from './place.ts';
 
 /** Lists the archives at a location, one per cluster. */
-export async function findArchives(place: ArchivePlace): Promise<Archive[]> {
-  const store = await openPlace(place);
-  const key = readKey(place.keyFile);
+export async function findArchives(location: ArchiveLocation): Promise<Archive[]> {
+  const store = await openLocation(location);
+  const key = readKey(location.keyFile);
   const found: Archive[] = [];
-  for await (const folder of store.list('')) {
-    if (folder.endsWith('/')) found.push(new Archive(store, folder.slice(0, -1), key));
+  for await (const directory of store.list('')) {
+    if (directory.endsWith('/')) found.push(new Archive(store, directory.slice(0, -1), key));
   }
   return found;
 }
@@ -19,19 +19,21 @@ export async function findArchives(place: ArchivePlace): Promise<Archive[]> {
  * @throws UsageError if there is no matching archive, or more than one
  */
 export async function findArchive(
-  place: ArchivePlace,
+  location: ArchiveLocation,
   cluster: string | undefined,
 ): Promise<Archive> {
-  const all = await findArchives(place);
+  const all = await findArchives(location);
   const found = all.filter((one) => cluster === undefined || one.cluster === cluster);
   const [archive] = found;
   if (archive !== undefined && found.length === 1) return archive;
   const names = all.map((one) => one.cluster).join(', ');
-  if (all.length === 0) throw new UsageError(`there is no archive in ${place.to}`);
+  if (all.length === 0) throw new UsageError(`there is no archive in ${location.to}`);
   if (cluster !== undefined) {
-    throw new UsageError(`${place.to} has no archive of the cluster ${cluster}; it has: ${names}`);
+    throw new UsageError(
+      `${location.to} has no archive of the cluster ${cluster}; it has: ${names}`,
+    );
   }
   throw new UsageError(
-    `${place.to} has archives of several clusters: choose one with --cluster (${names}); \`dqlited backup list\` shows their times`,
+    `${location.to} has archives of several clusters: choose one with --cluster (${names}); \`dqlited backup list\` shows their times`,
   );
 }

@@ -3,11 +3,11 @@ import type { ObjectStore } from './object-store.ts';
 /** Returns a view of a store that awaits `guard` before each request, and fails if that does. */
 export function guardedStore(store: ObjectStore, guard: () => Promise<void>): ObjectStore {
   return {
-    async *list(folder, after) {
+    async *list(directory, after) {
       await guard();
-      yield* store.list(folder, after);
+      yield* store.list(directory, after);
     },
-    sizeOf: (folder) => guard().then(() => store.sizeOf(folder)),
+    sizeOf: (directory) => guard().then(() => store.sizeOf(directory)),
     get: (name) => guard().then(() => store.get(name)),
     put: (name, bytes) => guard().then(() => store.put(name, bytes)),
     replace: (name, bytes, expected) => guard().then(() => store.replace(name, bytes, expected)),

@@ -42,7 +42,7 @@ export function decodeHeartbeat(text: string): Heartbeat | undefined {
  * Decides whether a member may believe the writer's heartbeats. It does so only after it has found
  * the same lease in its own store, because the two may not share their storage.
  */
-export class HeartbeatWatch {
+export class HeartbeatMonitor {
   /** The last heartbeat from a member of this cluster. */
   latest: ReceivedHeartbeat | undefined;
   readonly #clock: Clock;

@@ -91,16 +91,16 @@ export function numberOf(name: TimelineName): number {
  * Extracts a timeline's name from the name of its directory. Returns undefined if the directory is
  * not named like a timeline.
  */
-export function parseTimelineName(folder: string): TimelineName | undefined {
-  return /^(\d{6}-[0-9a-f]{8})\/$/.exec(folder)?.[1];
+export function parseTimelineName(directory: string): TimelineName | undefined {
+  return /^(\d{6}-[0-9a-f]{8})\/$/.exec(directory)?.[1];
 }
 
-export function folderOf(cluster: string, name: TimelineName): string {
+export function directoryOf(cluster: string, name: TimelineName): string {
   return name === firstTimeline ? cluster : `${cluster}/timelines/${name}`;
 }
 
-export function logName(folder: string, { first, last, timeMs }: LogName): string {
-  return `${folder}/log/${digits(first)}-${digits(last)}-${timeText(timeMs)}`;
+export function logName(directory: string, { first, last, timeMs }: LogName): string {
+  return `${directory}/log/${digits(first)}-${digits(last)}-${timeText(timeMs)}`;
 }
 
 /**
@@ -119,8 +119,8 @@ export function parseLogName(name: string): LogName | undefined {
   return { first: Number(first) as Index, last: Number(last) as Index, timeMs };
 }
 
-export function snapshotName(folder: string, { index, timeMs, id }: SnapshotName): string {
-  return `${folder}/snapshots/${digits(index)}-${timeText(timeMs)}-${id}`;
+export function snapshotName(directory: string, { index, timeMs, id }: SnapshotName): string {
+  return `${directory}/snapshots/${digits(index)}-${timeText(timeMs)}-${id}`;
 }
 
 /** Parses the name of a snapshot. Returns undefined if it is not one. */
@@ -140,12 +140,12 @@ export function uploadTimeOf(id: string): number {
   return Number.parseInt(id, 10);
 }
 
-export function partName(folder: string, id: string, number: number): string {
-  return `${folder}/parts/${id}/${String(number).padStart(6, '0')}`;
+export function partName(directory: string, id: string, number: number): string {
+  return `${directory}/parts/${id}/${String(number).padStart(6, '0')}`;
 }
 
-export function digestsName(folder: string, { index, timeMs }: MarkName): string {
-  return `${folder}/digests/${digits(index)}-${timeText(timeMs)}`;
+export function digestsName(directory: string, { index, timeMs }: MarkName): string {
+  return `${directory}/digests/${digits(index)}-${timeText(timeMs)}`;
 }
 
 /** Parses the name of a digests object. Returns undefined if it is not one. */
@@ -155,8 +155,8 @@ export function parseDigestsName(name: string): MarkName | undefined {
   return timeMs === undefined ? undefined : { index: Number(index) as Index, timeMs };
 }
 
-export function jumpName(folder: string, { fromMs, index, toMs }: ClockJump): string {
-  return `${folder}/jumps/${digits(index)}-${timeText(fromMs)}-${timeText(toMs)}`;
+export function jumpName(directory: string, { fromMs, index, toMs }: ClockJump): string {
+  return `${directory}/jumps/${digits(index)}-${timeText(fromMs)}-${timeText(toMs)}`;
 }
 
 /** Parses the name of a clock jump object. Returns undefined if it is not one. */

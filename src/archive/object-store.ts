@@ -15,12 +15,12 @@ export interface ObjectStore {
    */
   readonly lacksConditions?: boolean;
   /**
-   * Lists, in lexicographic order, the names in the directory `folder` that sort after the name
+   * Lists, in lexicographic order, the names in the directory `directory` that sort after the name
    * `after`. Names of subdirectories end with `/`.
    */
-  list(folder: string, after?: string): AsyncIterable<string>;
+  list(directory: string, after?: string): AsyncIterable<string>;
   /** Returns the total size of the objects in a directory and its subdirectories. */
-  sizeOf(folder: string): Promise<number>;
+  sizeOf(directory: string): Promise<number>;
   /** Reads an object. Resolves to undefined if it does not exist. */
   get(name: string): Promise<StoredObject | undefined>;
   /** Creates or overwrites an object. The write is durable once this resolves. */

@@ -72,11 +72,11 @@ export class Packer {
   readonly #buffer: Buffer;
   #end = nonceEnd + frameHeaderBytes;
 
-  constructor(hashing: XXHashAPI, mostContentBytes: number) {
+  constructor(hashing: XXHashAPI, maxContentBytes: number) {
     this.#encoder = new FrameEncoder(hashing, style);
     // The extra block leaves room for the frame's end mark.
-    const framingBytes = (Math.ceil(mostContentBytes / blockBytes) + 1) * blockOverheadBytes;
-    this.#buffer = Buffer.allocUnsafe(this.#end + mostContentBytes + framingBytes + tagBytes);
+    const framingBytes = (Math.ceil(maxContentBytes / blockBytes) + 1) * blockOverheadBytes;
+    this.#buffer = Buffer.allocUnsafe(this.#end + maxContentBytes + framingBytes + tagBytes);
   }
 
   get contentBytes(): number {

@@ -7,7 +7,7 @@ import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
  */
 const smallBytes = 64 * 1024;
 /** Small pieces are held in memory, and merged at the latest once there are this many. */
-const mostPieces = 256;
+const maxPieces = 256;
 const removalsAtOnce = 8;
 
 /**
@@ -19,18 +19,18 @@ const removalsAtOnce = 8;
  */
 export class PieceMerger {
   readonly #timeline: Timeline;
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   /** The current run of consecutive small pieces. */
   #run: PackedPiece[] = [];
   #runBytes = 0;
   readonly #complete: PackedPiece[][] = [];
 
   /**
-   * @param mostBytes the maximum uncompressed size of a merged piece. The compressed size would not
+   * @param maxBytes the maximum uncompressed size of a merged piece. The compressed size would not
    * bound the memory of a merge, because database pages can compress a hundredfold.
    */
-  constructor(timeline: Timeline, mostBytes: number) {
-    this.#mostBytes = mostBytes;
+  constructor(timeline: Timeline, maxBytes: number) {
+    this.#maxBytes = maxBytes;
     this.#timeline = timeline;
   }
 
@@ -40,12 +40,12 @@ export class PieceMerger {
     const follows = piece.first === (this.#run.at(-1)?.last ?? Number.NaN) + 1;
     const fits =
       piece.last - (this.#run[0]?.first ?? piece.first) < maxEntriesOfPiece &&
-      this.#runBytes + piece.contentBytes <= this.#mostBytes;
+      this.#runBytes + piece.contentBytes <= this.#maxBytes;
     if (!(isSmall && follows && fits)) this.#endRun();
     if (!isSmall) return;
     this.#run.push(piece);
     this.#runBytes += piece.contentBytes;
-    if (this.#run.length >= mostPieces) this.#endRun();
+    if (this.#run.length >= maxPieces) this.#endRun();
   }
 
   /**

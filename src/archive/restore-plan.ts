@@ -18,7 +18,7 @@ const wakeMs = 5000;
  * last transaction, but one that was merged from smaller pieces may also hold transactions from
  * several minutes earlier.
  */
-const longestPieceMs = 600_000;
+const maxPieceMs = 600_000;
 
 /** The target of a restore. */
 export interface RestoreTarget {
@@ -99,16 +99,16 @@ const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
 /** Finds the timeline, and the part of its log, that contains the requested state. */
 export async function planRestore(
   archive: Archive,
-  wish: RestoreTarget,
+  restoreOptions: RestoreTarget,
   clock: Clock,
 ): Promise<RestorePlan> {
-  const { beforeMs, force = false, nowMs = Number.POSITIVE_INFINITY } = wish;
+  const { beforeMs, force = false, nowMs = Number.POSITIVE_INFINITY } = restoreOptions;
   for (let waitedMs = 0; ; waitedMs += retryMs) {
     // Read the lease object before the timeline, so that everything it reports as archived is
     // visible when the timeline is read.
     const holder = await holderOf(archive);
     const timelines = await archive.timelines();
-    const timeline = await chooseTimeline(timelines, holder, wish);
+    const timeline = await chooseTimeline(timelines, holder, restoreOptions);
     const found = await extentOf(timeline, timelines, holder);
     const isAhead = found.completeMs > nowMs + catchUpTimeoutMs;
     const extent = isAhead ? { ...found, completeMs: 0, idleUntilMs: undefined } : found;
@@ -120,7 +120,8 @@ export async function planRestore(
       return { ...plan, unfinished };
     }
     const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
-    const hasHadTimeToWake = !mayGrow || beforeMs + wakeMs <= (wish.nowMs ?? 0) + waitedMs;
+    const hasHadTimeToWake =
+      !mayGrow || beforeMs + wakeMs <= (restoreOptions.nowMs ?? 0) + waitedMs;
     const { completeMs: idleSinceMs, idleUntilMs = 0 } = extent;
     if (idleSinceMs < beforeMs && beforeMs <= idleUntilMs && hasHadTimeToWake) {
       const idle = { ...plan, extent: { ...extent, completeMs: beforeMs }, idleSinceMs };
@@ -232,7 +233,7 @@ async function chooseStretch(
   if (fitting.length > 1 && timeMs > extent.completeMs && extent.completeMs > 0) {
     fitting = fitting.filter((stretch) => stretch !== all.at(-1));
   }
-  if (fitting.length > 1 && timeMs + longestPieceMs <= ((await timeline.beginsMs()) ?? 0)) {
+  if (fitting.length > 1 && timeMs + maxPieceMs <= ((await timeline.beginsMs()) ?? 0)) {
     fitting = fitting.filter((stretch) => stretch !== all[0]);
   }
   const chosen = fitting.at(-1);

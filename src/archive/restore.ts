@@ -90,18 +90,22 @@ class SnapshotDamage extends Failure {
  */
 export async function restore(
   archive: Archive,
-  wish: RestoreTarget,
+  restoreOptions: RestoreTarget,
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
-  const plan = await planRestore(archive, wish, clock);
+  const plan = await planRestore(archive, restoreOptions, clock);
   try {
     return await restoreFromIntact(plan, databases, clock);
   } catch (error) {
-    const { beforeMs } = wish;
+    const { beforeMs } = restoreOptions;
     if (!(error instanceof GapError && error.isAtStart) || beforeMs === undefined) throw error;
     // A timeline may count as current from the very millisecond of its predecessor's last write.
-    const earlier = await planRestore(archive, { ...wish, beforeMs: beforeMs - 1 }, clock);
+    const earlier = await planRestore(
+      archive,
+      { ...restoreOptions, beforeMs: beforeMs - 1 },
+      clock,
+    );
     if (earlier.timeline.name === plan.timeline.name) throw error;
     return restoreFromIntact({ ...earlier, beforeMs }, databases, clock);
   }

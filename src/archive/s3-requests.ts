@@ -17,7 +17,7 @@ const credentialsLastMs = 600_000;
  */
 const downloadAttempts = 3;
 const firstPauseMs = 500;
-const longestPauseMs = 10_000;
+const maxPauseMs = 10_000;
 /** The HTTP statuses that indicate a busy store, where a retry may succeed. */
 const busyStatuses = [429, 500, 502, 503, 504];
 const staleCredentials = ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired'];
@@ -46,7 +46,7 @@ export interface S3Request {
 }
 
 /** A response from the store: the object's ETag and, for a GET, its contents. */
-export interface S3Answer {
+export interface S3Response {
   readonly tag: string | undefined;
   readonly body: Buffer;
 }
@@ -55,7 +55,7 @@ export interface S3Answer {
  * The position at which a listing resumes. `Marker` is for stores that support only version 1 of
  * ListObjects.
  */
-export type ListPlace =
+export type ListPosition =
   | { readonly StartAfter?: string; readonly ContinuationToken?: string }
   | { readonly Marker: string };
 
@@ -100,7 +100,7 @@ export class S3Requests {
   readonly #bucket: Bucket;
   readonly #findCredentials: () => Promise<AwsCredentials>;
   readonly #transport: S3Transport;
-  readonly #patience: BusyRetry | undefined;
+  readonly #busyRetry: BusyRetry | undefined;
   /**
    * The region in use. It differs from the configured one if the store has redirected a request.
    */
@@ -114,17 +114,17 @@ export class S3Requests {
     bucket: Bucket,
     findCredentials: () => Promise<AwsCredentials>,
     transport = new S3Transport(),
-    patience?: BusyRetry,
+    busyRetry?: BusyRetry,
   ) {
     this.#bucket = bucket;
     this.#region = bucket.region;
     this.#findCredentials = findCredentials;
     this.#transport = transport;
-    this.#patience = patience;
+    this.#busyRetry = busyRetry;
   }
 
   /** @throws Refusal if the store responds with an error, or Failure if it does not respond */
-  send({ body = Buffer.alloc(0), condition, key, method }: S3Request): Promise<S3Answer> {
+  send({ body = Buffer.alloc(0), condition, key, method }: S3Request): Promise<S3Response> {
     const object = { Bucket: this.#bucket.name, Key: key };
     return this.#withRetries(async (client, amazon) => {
       if (method === 'GET') {
@@ -147,11 +147,11 @@ export class S3Requests {
   /**
    * Fetches one page of the listing of the directory `prefix`. Throws the same errors as `send`.
    */
-  list(prefix: string, place: ListPlace): Promise<ListPage> {
-    const input = { Bucket: this.#bucket.name, Prefix: prefix, Delimiter: '/', ...place };
+  list(prefix: string, location: ListPosition): Promise<ListPage> {
+    const input = { Bucket: this.#bucket.name, Prefix: prefix, Delimiter: '/', ...location };
     return this.#withRetries(async (client, amazon) => {
       const page =
-        'Marker' in place
+        'Marker' in location
           ? await client.send(new amazon.ListObjectsCommand(input))
           : await client.send(new amazon.ListObjectsV2Command(input));
       const { CommonPrefixes = [], Contents = [], IsTruncated, Name } = page;
@@ -197,9 +197,9 @@ export class S3Requests {
           done.renewal = true;
         } else if (error instanceof BrokenDownload) {
           if (++done.downloads >= downloadAttempts) throw this.#explain(error);
-        } else if (busyStatuses.includes(status) && done.waitedMs < (this.#patience?.forMs ?? 0)) {
-          const pauseMs = Math.min(longestPauseMs, Math.max(firstPauseMs, done.waitedMs));
-          this.#patience?.onWait(this.#explain(error).message);
+        } else if (busyStatuses.includes(status) && done.waitedMs < (this.#busyRetry?.forMs ?? 0)) {
+          const pauseMs = Math.min(maxPauseMs, Math.max(firstPauseMs, done.waitedMs));
+          this.#busyRetry?.onWait(this.#explain(error).message);
           done.waitedMs += pauseMs;
           await setTimeout(pauseMs);
         } else throw this.#explain(error);
@@ -245,8 +245,8 @@ export class S3Requests {
     if (reason === 'NoSuchBucket') {
       return new Failure(`there is no bucket ${name} at ${this.#where()}: create it`);
     }
-    const said = reason === '' ? '' : ` ${reason} ${error.message.replace(/^UnknownError$/, '')}`;
-    const message = `the bucket ${name} rejected a request: ${status}${said}`.trim();
+    const detail = reason === '' ? '' : ` ${reason} ${error.message.replace(/^UnknownError$/, '')}`;
+    const message = `the bucket ${name} rejected a request: ${status}${detail}`.trim();
     return new Refusal(message, status, reason);
   }
 

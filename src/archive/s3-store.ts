@@ -1,6 +1,6 @@
 import { Failure } from '../base/errors.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
-import { type ListPlace, Refusal, type S3Request, type S3Requests } from './s3-requests.ts';
+import { type ListPosition, Refusal, type S3Request, type S3Requests } from './s3-requests.ts';
 
 /**
  * How a store expects the ETag in `If-Match`. Ceph and DigitalOcean require it unquoted, and some
@@ -30,25 +30,28 @@ export class S3Store implements ObjectStore {
     return this.#dialect === 'none';
   }
 
-  async *list(folder: string, after = ''): AsyncGenerator<string> {
-    for await (const { name } of this.#entries(folder, after)) yield name;
+  async *list(directory: string, after = ''): AsyncGenerator<string> {
+    for await (const { name } of this.#entries(directory, after)) yield name;
   }
 
-  async sizeOf(folder: string): Promise<number> {
+  async sizeOf(directory: string): Promise<number> {
     let total = 0;
-    for await (const { bytes, name } of this.#entries(folder, '')) {
-      total += name.endsWith('/') ? await this.sizeOf(`${folder}/${name.slice(0, -1)}`) : bytes;
+    for await (const { bytes, name } of this.#entries(directory, '')) {
+      total += name.endsWith('/') ? await this.sizeOf(`${directory}/${name.slice(0, -1)}`) : bytes;
     }
     return total;
   }
 
-  async *#entries(folder: string, after: string): AsyncGenerator<{ name: string; bytes: number }> {
-    const prefix = this.#prefix + (folder === '' ? '' : `${folder}/`);
+  async *#entries(
+    directory: string,
+    after: string,
+  ): AsyncGenerator<{ name: string; bytes: number }> {
+    const prefix = this.#prefix + (directory === '' ? '' : `${directory}/`);
     let last = prefix + after;
-    let place: ListPlace = after === '' ? {} : { StartAfter: last };
-    if (!this.#listsHaveTokens) place = { Marker: last };
+    let location: ListPosition = after === '' ? {} : { StartAfter: last };
+    if (!this.#listsHaveTokens) location = { Marker: last };
     for (;;) {
-      const { isTruncated, keys, sizes, token } = await this.#requests.list(prefix, place);
+      const { isTruncated, keys, sizes, token } = await this.#requests.list(prefix, location);
       for (const key of keys) {
         if (key <= last || !key.startsWith(prefix)) continue;
         last = key;
@@ -56,20 +59,21 @@ export class S3Store implements ObjectStore {
       }
       if (!isTruncated) return;
       if (token === undefined) this.#listsHaveTokens = false;
-      const next: ListPlace = token === undefined ? { Marker: last } : { ContinuationToken: token };
-      if (JSON.stringify(next) === JSON.stringify(place)) {
+      const next: ListPosition =
+        token === undefined ? { Marker: last } : { ContinuationToken: token };
+      if (JSON.stringify(next) === JSON.stringify(location)) {
         throw new Failure(
           `the bucket truncated the listing of ${prefix}, without a continuation token`,
         );
       }
-      place = next;
+      location = next;
     }
   }
 
   async get(name: string): Promise<StoredObject | undefined> {
     const key = this.#prefix + name;
-    const answer = await unlessRefused([404], this.#requests.send({ method: 'GET', key }));
-    return answer && { bytes: answer.body, tag: answer.tag ?? '' };
+    const response = await unlessRefused([404], this.#requests.send({ method: 'GET', key }));
+    return response && { bytes: response.body, tag: response.tag ?? '' };
   }
 
   async put(name: string, bytes: Buffer): Promise<void> {

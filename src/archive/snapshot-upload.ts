@@ -21,18 +21,18 @@ export interface SnapshotUploadDependencies {
 }
 
 /**
- * A new snapshot is uploaded after `longestMs`, or after the fraction `partOfKeep` of the retention
+ * A new snapshot is uploaded after `maxIntervalMs`, or after the fraction `partOfKeep` of the retention
  * period if that is shorter. Older archived data can expire only once a newer snapshot exists.
  */
-const longestMs = 30 * 24 * 3_600_000;
+const maxIntervalMs = 30 * 24 * 3_600_000;
 const partOfKeep = 1 / 4;
 /**
- * A new snapshot is also due once the log archived since the last snapshot is `largestRatio` times
- * the size of that snapshot, and at least `smallestLogBytes`. This keeps restores fast by limiting
+ * A new snapshot is also due once the log archived since the last snapshot is `maxLogRatio` times
+ * the size of that snapshot, and at least `minLogBytes`. This keeps restores fast by limiting
  * how much log they must replay.
  */
-const largestRatio = 2;
-const smallestLogBytes = 64 * 1024 ** 2;
+const maxLogRatio = 2;
+const minLogBytes = 64 * 1024 ** 2;
 /**
  * Deltas are small, but take as long to replay as the pages that they change, so they count as at
  * least this share of those pages. A larger share would make snapshots most of the archive.
@@ -109,7 +109,7 @@ export class SnapshotUpload {
   ) {
     this.#deps = deps;
     this.#plan = plan;
-    this.#pauseMs = Math.min(longestMs, deps.keepMs * partOfKeep);
+    this.#pauseMs = Math.min(maxIntervalMs, deps.keepMs * partOfKeep);
     this.#logEnd = plan.after.index;
     this.newest = newest;
     this.timeMs = newest?.timeMs;
@@ -241,7 +241,7 @@ export class SnapshotUpload {
   }
 
   #isDue(): boolean {
-    const enoughBytes = Math.max(smallestLogBytes, largestRatio * this.#storedBytes);
+    const enoughBytes = Math.max(minLogBytes, maxLogRatio * this.#storedBytes);
     return this.#logBytes >= enoughBytes || this.#deps.wallClockMs() >= this.#dueMs;
   }
 

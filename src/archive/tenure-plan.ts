@@ -173,10 +173,10 @@ export class TenurePlanner {
   async #isShorter(end: TimelineEnd): Promise<boolean> {
     const { clock, newestEntry, source } = this.#deps;
     const askedAt = clock.now();
-    const answer = await newestEntry().catch(() => undefined);
+    const response = await newestEntry().catch(() => undefined);
     const { commitIndex, knownAt } = await source.read(0 as Index, 0);
-    const isKnown = answer !== undefined || knownAt > askedAt - applyMs;
-    if (!isKnown || Math.max(answer ?? 0, commitIndex) >= end.index) {
+    const isKnown = response !== undefined || knownAt > askedAt - applyMs;
+    if (!isKnown || Math.max(response ?? 0, commitIndex) >= end.index) {
       this.#shorterSince = undefined;
       return false;
     }

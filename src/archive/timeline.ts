@@ -115,26 +115,26 @@ export class Timeline {
   onRead: ((bytes: Buffer) => void) | undefined;
   readonly #store: ObjectStore;
   readonly #cluster: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #key: ArchiveKey;
 
   constructor(store: ObjectStore, cluster: string, name: names.TimelineName, key: ArchiveKey) {
     this.name = name;
     this.#store = store;
     this.#cluster = cluster;
-    this.#folder = names.folderOf(cluster, name);
+    this.#directory = names.directoryOf(cluster, name);
     this.#key = key;
   }
 
   /** Returns true if restores may use this timeline. Does not apply to the first timeline. */
   async isPublished(): Promise<boolean> {
-    return (await this.#store.get(`${this.#folder}/timeline`)) !== undefined;
+    return (await this.#store.get(`${this.#directory}/timeline`)) !== undefined;
   }
 
   /** Reads the record of how this timeline started. Returns undefined for the first timeline. */
   async start(): Promise<TimelineStart | undefined> {
     if (this.name === names.firstTimeline) return undefined;
-    return this.#readJson<TimelineStart>(`${this.#folder}/timeline`);
+    return this.#readJson<TimelineStart>(`${this.#directory}/timeline`);
   }
 
   /**
@@ -146,8 +146,8 @@ export class Timeline {
     const fence = { first: names.fenceIndex, last: names.fenceIndex, timeMs: 0 };
     const unknownFormat = await pack([Buffer.alloc(24, 0xff)], this.#key);
     await this.#store.put(names.logName(this.#cluster, fence), unknownFormat);
-    await this.#writeJson(`${this.#folder}/timeline`, { format: 2, ...start });
-    await this.#writeJson(`${this.#folder}/timeline-copy`, { format: 2, ...start });
+    await this.#writeJson(`${this.#directory}/timeline`, { format: 2, ...start });
+    await this.#writeJson(`${this.#directory}/timeline-copy`, { format: 2, ...start });
   }
 
   /**
@@ -155,7 +155,7 @@ export class Timeline {
    * timeline depends on this one small object. If both are lost, the timeline becomes unpublished.
    */
   async repairStart(nowMs: number): Promise<void> {
-    const name = `${this.#folder}/timeline`;
+    const name = `${this.#directory}/timeline`;
     const read = (one: string): Promise<TimelineStart | undefined> =>
       this.#readJson<TimelineStart>(one).catch(async (error) => {
         if (!(await this.isDamage(error))) throw error;
@@ -184,7 +184,7 @@ export class Timeline {
       samples.push(...all.slice(-keySamples));
     }
     for (const name of samples) {
-      const bytes = (await this.#store.get(`${this.#folder}/${name}`))?.bytes;
+      const bytes = (await this.#store.get(`${this.#directory}/${name}`))?.bytes;
       if (bytes === undefined || !isEncrypted(bytes)) continue;
       if (await unpack(name, bytes, this.#key).catch(() => undefined)) return true;
     }
@@ -199,9 +199,9 @@ export class Timeline {
     object: names.LogName | names.SnapshotName | names.MarkName,
     nowMs: number,
   ): Promise<boolean> {
-    if ('first' in object) return this.#setAside(names.logName(this.#folder, object), nowMs);
-    if ('id' in object) return this.#setAside(names.snapshotName(this.#folder, object), nowMs);
-    return this.#setAside(names.digestsName(this.#folder, object), nowMs);
+    if ('first' in object) return this.#setAside(names.logName(this.#directory, object), nowMs);
+    if ('id' in object) return this.#setAside(names.snapshotName(this.#directory, object), nowMs);
+    return this.#setAside(names.digestsName(this.#directory, object), nowMs);
   }
 
   /** Removes the objects that were set aside before `timeMs`. */
@@ -218,7 +218,7 @@ export class Timeline {
   /** Lists, in order, the log pieces that hold entries at or after `from`. */
   async *log(from: Index): AsyncGenerator<names.LogName> {
     const after = names.logNamesFrom(Math.max(0, from - maxEntriesOfPiece) as Index);
-    for await (const name of this.#store.list(`${this.#folder}/log`, after)) {
+    for await (const name of this.#store.list(`${this.#directory}/log`, after)) {
       const piece = names.parseLogName(name);
       if (piece !== undefined && piece.last >= from && piece.first < names.fenceIndex) yield piece;
     }
@@ -257,7 +257,7 @@ export class Timeline {
    * @throws Damage if the entries do not match the piece's name or its recorded hash
    */
   async unpackLog(piece: names.LogName, bytes: Buffer): Promise<Run> {
-    const name = names.logName(this.#folder, piece);
+    const name = names.logName(this.#directory, piece);
     const run = decodeRun(name, await unpack(name, bytes, this.#key));
     const { chain, entries } = run;
     if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
@@ -270,18 +270,18 @@ export class Timeline {
   }
 
   writeLog(piece: names.LogName, bytes: Buffer): Promise<void> {
-    return this.#store.put(names.logName(this.#folder, piece), bytes);
+    return this.#store.put(names.logName(this.#directory, piece), bytes);
   }
 
   /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
   async readLog(piece: names.LogName): Promise<Run | undefined> {
-    const object = await this.#store.get(names.logName(this.#folder, piece));
+    const object = await this.#store.get(names.logName(this.#directory, piece));
     if (object !== undefined) this.onRead?.(object.bytes);
     return object && this.unpackLog(piece, object.bytes);
   }
 
   removeLog(piece: names.LogName): Promise<void> {
-    return this.#store.remove(names.logName(this.#folder, piece));
+    return this.#store.remove(names.logName(this.#directory, piece));
   }
 
   /** Returns the contents of a piece that holds entry `index`, or undefined if there is none. */
@@ -350,7 +350,7 @@ export class Timeline {
       digests.push(digest);
       sizeBytes += contentBytes;
       storedBytes += bytes.length;
-      await put(names.partName(this.#folder, id, digests.length), bytes);
+      await put(names.partName(this.#directory, id, digests.length), bytes);
     }
     const { anchor, chain, index } = at;
     const sizes = { parts: digests.length, sizeBytes, anchor };
@@ -359,7 +359,7 @@ export class Timeline {
         ? { format: 1, ...sizes }
         : { format: 2, ...sizes, index, chain: chain.toString(16), digests };
     const name = { index, timeMs: at.timeMs, id };
-    await put(names.snapshotName(this.#folder, name), await this.#packJson(list));
+    await put(names.snapshotName(this.#directory, name), await this.#packJson(list));
     return { name, storedBytes };
   }
 
@@ -367,7 +367,7 @@ export class Timeline {
   async describeSnapshot(
     snapshot: names.SnapshotName,
   ): Promise<Omit<SnapshotManifest, 'chain'> & { readonly chain: Chain | undefined }> {
-    const name = names.snapshotName(this.#folder, snapshot);
+    const name = names.snapshotName(this.#directory, snapshot);
     const list = await this.#readJson<SnapshotManifest>(name);
     if ((list.index ?? snapshot.index) !== snapshot.index) {
       throw new Damage(name, 'its log index does not match its name');
@@ -390,7 +390,7 @@ export class Timeline {
     digests: SnapshotManifest['digests'],
   ): Promise<Buffer> {
     const { h64Raw } = await loadHashing();
-    const name = names.partName(this.#folder, id, number);
+    const name = names.partName(this.#directory, id, number);
     const part = await this.#read(name);
     if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
     throw new Damage(name, 'it is not the part that its snapshot lists');
@@ -414,13 +414,13 @@ export class Timeline {
    * complete.
    */
   async removeSnapshot(snapshot: names.SnapshotName): Promise<void> {
-    await this.#store.remove(names.snapshotName(this.#folder, snapshot));
+    await this.#store.remove(names.snapshotName(this.#directory, snapshot));
     await this.removeParts(snapshot.id);
   }
 
   /** Lists the ids of all snapshots that have parts, including unfinished ones. */
   idsOfParts(): Promise<string[]> {
-    return this.#named('parts', (folder) => /^(\w+)\/$/.exec(folder)?.[1]);
+    return this.#named('parts', (directory) => /^(\w+)\/$/.exec(directory)?.[1]);
   }
 
   removeParts(id: string): Promise<void> {
@@ -435,7 +435,7 @@ export class Timeline {
   }
 
   writeJump(jump: names.ClockJump): Promise<void> {
-    return this.#store.put(names.jumpName(this.#folder, jump), Buffer.alloc(0));
+    return this.#store.put(names.jumpName(this.#directory, jump), Buffer.alloc(0));
   }
 
   /** Lists the log indexes for which database digests have been archived, oldest first. */
@@ -444,22 +444,22 @@ export class Timeline {
   }
 
   writeDigests(digests: ServerDigests, timeMs: number): Promise<void> {
-    const name = names.digestsName(this.#folder, { index: digests.index, timeMs });
+    const name = names.digestsName(this.#directory, { index: digests.index, timeMs });
     return this.#writeJson(name, { format: 2, ...digests });
   }
 
   readDigests(mark: names.MarkName): Promise<ServerDigests> {
-    return this.#readJson(names.digestsName(this.#folder, mark));
+    return this.#readJson(names.digestsName(this.#directory, mark));
   }
 
   removeDigests(mark: names.MarkName): Promise<void> {
-    return this.#store.remove(names.digestsName(this.#folder, mark));
+    return this.#store.remove(names.digestsName(this.#directory, mark));
   }
 
   /** Removes the database digests and clock jump records whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
-    for (const folder of ['digests', 'jumps']) {
-      await this.#removeBelow(folder, (name) => Number.parseInt(name, 10) < index);
+    for (const directory of ['digests', 'jumps']) {
+      await this.#removeBelow(directory, (name) => Number.parseInt(name, 10) < index);
     }
   }
 
@@ -468,8 +468,8 @@ export class Timeline {
    * an incorrect restore, and are removed later.
    */
   async removeAll(): Promise<void> {
-    await this.#store.remove(`${this.#folder}/timeline-copy`);
-    await this.#store.remove(`${this.#folder}/timeline`);
+    await this.#store.remove(`${this.#directory}/timeline-copy`);
+    await this.#store.remove(`${this.#directory}/timeline`);
     await this.#removeBelow('damaged');
     await this.#removeBelow('snapshots');
     for (const id of await this.idsOfParts()) await this.removeParts(id);
@@ -480,24 +480,24 @@ export class Timeline {
   async #setAside(name: string, nowMs: number): Promise<boolean> {
     const object = await this.#store.get(name);
     if (object === undefined) return false;
-    const flatName = name.slice(this.#folder.length + 1).replaceAll('/', '-');
-    await this.#store.put(`${this.#folder}/damaged/${nowMs}-${flatName}`, object.bytes);
+    const flatName = name.slice(this.#directory.length + 1).replaceAll('/', '-');
+    await this.#store.put(`${this.#directory}/damaged/${nowMs}-${flatName}`, object.bytes);
     await this.#store.remove(name);
     return true;
   }
 
-  async #named<T>(folder: string, parse: (name: string) => T | undefined): Promise<T[]> {
+  async #named<T>(directory: string, parse: (name: string) => T | undefined): Promise<T[]> {
     const found: T[] = [];
-    for await (const name of this.#store.list(`${this.#folder}/${folder}`)) {
+    for await (const name of this.#store.list(`${this.#directory}/${directory}`)) {
       const parsed = parse(name);
       if (parsed !== undefined) found.push(parsed);
     }
     return found;
   }
 
-  async #removeBelow(folder: string, isMeant = (_name: string) => true): Promise<void> {
-    for await (const name of this.#store.list(`${this.#folder}/${folder}`)) {
-      if (isMeant(name)) await this.#store.remove(`${this.#folder}/${folder}/${name}`);
+  async #removeBelow(directory: string, isMeant = (_name: string) => true): Promise<void> {
+    for await (const name of this.#store.list(`${this.#directory}/${directory}`)) {
+      if (isMeant(name)) await this.#store.remove(`${this.#directory}/${directory}/${name}`);
     }
   }
 

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
-import { type Heartbeat, HeartbeatWatch, type ReceivedHeartbeat } from './heartbeat.ts';
+import { type Heartbeat, HeartbeatMonitor, type ReceivedHeartbeat } from './heartbeat.ts';
 import { type ArchiveHealth, decodeHolder, encodeHolder, type Holder } from './holder.ts';
 import { hasNews, LeaseRest } from './lease-rest.ts';
 import { firstTimeline, type TimelineName, writerName } from './names.ts';
@@ -128,7 +128,7 @@ export class WriterLease {
   /** Rules out resting until a renewal has succeeded. */
   #mustRenew = false;
   readonly #rest: LeaseRest;
-  readonly #heartbeats: HeartbeatWatch;
+  readonly #heartbeats: HeartbeatMonitor;
   #members: readonly string[] = [];
   /**
    * Set once this server has found that taking over might leave a gap. While the `#positions` stay the
@@ -156,7 +156,7 @@ export class WriterLease {
   constructor(deps: LeaseDependencies) {
     this.#deps = deps;
     this.#rest = new LeaseRest(deps.clock, deps.archive.store);
-    this.#heartbeats = new HeartbeatWatch(deps.clock);
+    this.#heartbeats = new HeartbeatMonitor(deps.clock);
   }
 
   /** Whether this server holds the lease. */

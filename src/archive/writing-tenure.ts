@@ -13,7 +13,7 @@ import type { Proof } from './writer-lease.ts';
  * The archive writer periodically asks the leader for its latest log index, and queues each
  * response until the archive has reached that index. This is the maximum length of that queue.
  */
-const maxHeard = 600;
+const maxQueuedResponses = 600;
 /** Pieces are merged at the latest after this long, or after this fraction of the retention period. */
 const maxMergeDelayMs = 3_600_000;
 const mergePartOfKeep = 1 / 4;
@@ -259,7 +259,7 @@ export class WritingTenure {
     // because the previous writer may already have confirmed that the archive is complete up to a
     // later time.
     if (heard.before < this.#beganAt) return;
-    if (this.#pendingIndexes.length >= maxHeard) this.#pendingIndexes.pop();
+    if (this.#pendingIndexes.length >= maxQueuedResponses) this.#pendingIndexes.pop();
     this.#pendingIndexes.push(heard);
     this.#advance();
   }

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import type { ArchivePlace } from '../archive/place.ts';
+import type { ArchiveLocation } from '../archive/place.ts';
 import { backupSettings } from '../settings/backup-settings.ts';
 import { variableOf } from '../settings/options.ts';
 import { integer } from '../settings/setting-kinds.ts';
@@ -23,11 +23,11 @@ export interface ArchiveOptions extends AccessOptions {
  * How long to keep retrying failed requests. This is generous because an object store can be
  * unavailable for minutes, and a failed restore has to start from scratch.
  */
-const patienceMs = 600_000;
+const retryTimeoutMs = 600_000;
 
 /** Adds the options that locate the archive. */
 export function withArchive(command: Command): Command {
-  const from = placeOption(
+  const from = locationOption(
     '--from <DIR|URL>',
     'the location of the archive, as given to --backup-to',
   );
@@ -48,7 +48,7 @@ export function timelineOption(otherwise: string): Option {
  * Creates an option for the archive's location. It defaults to the environment variable that the
  * server uses for the same purpose.
  */
-export function placeOption(flags: string, doc: string): Option {
+export function locationOption(flags: string, doc: string): Option {
   return new Option(flags, doc)
     .env(variableOf('backupTo'))
     .argParser(parserOf(backupSettings.backupTo.kind));
@@ -68,12 +68,12 @@ export function withAccess(command: Command): Command {
  * Returns the archive location that the options describe.
  * @param terminal provides the environment, which may hold the S3 credentials
  */
-export function placeOf(options: ArchiveOptions, terminal: Terminal): ArchivePlace {
-  let said: string | undefined;
+export function archiveLocationOf(options: ArchiveOptions, terminal: Terminal): ArchiveLocation {
+  let lastReported: string | undefined;
   const onWait = (problem: string): void => {
-    if (problem !== said)
-      say(terminal, `${problem}; retrying for up to ${patienceMs / 60_000} minutes`);
-    said = problem;
+    if (problem !== lastReported)
+      say(terminal, `${problem}; retrying for up to ${retryTimeoutMs / 60_000} minutes`);
+    lastReported = problem;
   };
   return {
     to: options.from,
@@ -81,6 +81,6 @@ export function placeOf(options: ArchiveOptions, terminal: Terminal): ArchivePla
     endpoint: options.backupEndpoint,
     region: options.backupRegion,
     environment: terminal.environment,
-    patience: { forMs: patienceMs, onWait },
+    busyRetry: { forMs: retryTimeoutMs, onWait },
   };
 }

@@ -2,7 +2,12 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { openSocket } from '../../packages/client/src/socket.ts';
 import { Failure, UsageError } from '../base/errors.ts';
-import { type Answer, askControl, NotRunningError, type Question } from '../observe/control.ts';
+import {
+  askControl,
+  NotRunningError,
+  type OperationName,
+  type OperationResult,
+} from '../observe/control.ts';
 import type { Operations } from '../observe/operations.ts';
 import type { Status } from '../observe/status.ts';
 import { type Config, loadConfig } from '../settings/config.ts';
@@ -41,16 +46,16 @@ export interface LocalServerOptions {
  *
  * @throws Failure if no server is running there, or it doesn't respond
  */
-export async function askLocalServer<Q extends Question>(
+export async function askLocalServer<Q extends OperationName>(
   { dataDir, timeout }: LocalServerOptions,
   environment: Environment,
-  question: Q,
+  operation: Q,
   ...given: Parameters<Operations[Q]>
-): Promise<Answer<Q>> {
+): Promise<OperationResult<Q>> {
   const directories = dataDir === undefined ? dataDirectories(environment) : [dataDir];
   for (const directory of directories) {
     try {
-      return await askControl(directory, question, timeout, ...given);
+      return await askControl(directory, operation, timeout, ...given);
     } catch (error) {
       if (!(error instanceof NotRunningError)) throw error;
     }

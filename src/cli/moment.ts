@@ -3,7 +3,7 @@ import { parseTime } from '../base/quantities.ts';
 
 const minuteMs = 60_000;
 const dayMs = 24 * 60 * minuteMs;
-const longestSpanMs = 36_500 * dayMs;
+const maxSpanMs = 36_500 * dayMs;
 
 const namedOffsetsHours: Readonly<Record<string, number>> = {
   Z: 0,
@@ -28,7 +28,7 @@ const examples = 'It must be like "2026-12-17 14:03", 2026-12-17T14:03:20.5Z or 
  * local time.
  * @throws InvalidArgumentError if the time is invalid or ambiguous
  */
-export function parseMoment(text: string, nowMs: number): number {
+export function parsePointInTime(text: string, nowMs: number): number {
   const ago = /^(.+) ago$/i.exec(text.trim())?.[1];
   if (ago !== undefined) return nowMs - spanMs(ago);
   const found = dateAndTime.exec(text.trim());
@@ -51,7 +51,7 @@ export function parseMoment(text: string, nowMs: number): number {
 /** Parses a duration such as `10 minutes`, `1h 30m` or `an hour`. */
 function spanMs(text: string): number {
   const ms = parseTime(text.replace(/^an? /i, '1 '));
-  if (ms === undefined || ms > longestSpanMs) throw new InvalidArgumentError(examples);
+  if (ms === undefined || ms > maxSpanMs) throw new InvalidArgumentError(examples);
   return Math.round(ms);
 }
 

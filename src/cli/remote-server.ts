@@ -6,7 +6,7 @@ import { connectionError, type Dial, openSocket } from '../../packages/client/sr
 import { basicAuthorization } from '../../packages/client/src/subscription.ts';
 import { Failure } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
-import type { Answer } from '../observe/control.ts';
+import type { OperationResult } from '../observe/control.ts';
 import type { Operations } from '../observe/operations.ts';
 
 /** The HTTP request that stands in for a method of `Operations`. */
@@ -49,7 +49,7 @@ const calls = {
 } satisfies { readonly [Q in keyof Operations]?: (...given: Parameters<Operations[Q]>) => Call };
 
 /** The methods of `Operations` that can be called from another machine. */
-export type RemoteQuestion = keyof typeof calls;
+export type RemoteOperation = keyof typeof calls;
 
 /** A server's refusal of a request. `code` is that of its `HttpError`. */
 export class Refusal extends Failure {
@@ -75,13 +75,13 @@ const nextSteps: { readonly [code: string]: string } = {
  * Calls a method on the server at `address`, through the HTTP API on its main port.
  * @throws Refusal if the server rejects the request, or else Failure or ClientError
  */
-export async function askRemoteServer<Q extends RemoteQuestion>(
+export async function askRemoteServer<Q extends RemoteOperation>(
   address: string,
   { dial, timeout }: { readonly dial: Dial; readonly timeout: number },
-  question: Q,
+  operation: Q,
   ...given: Parameters<Operations[Q]>
-): Promise<Answer<Q>> {
-  const call = (calls[question] as (...given: unknown[]) => Call)(...given);
+): Promise<OperationResult<Q>> {
+  const call = (calls[operation] as (...given: unknown[]) => Call)(...given);
   const signal = AbortSignal.timeout(timeout);
   let socket: Socket | undefined;
   try {
@@ -90,7 +90,12 @@ export async function askRemoteServer<Q extends RemoteQuestion>(
       throw new Failure(`this command needs TLS to ${address}: ${nameCertificate}`);
     }
     const response = await send(socket, call, dial, signal);
-    return parseResponse(address, call, response.statusCode, await text(response)) as Answer<Q>;
+    return parseResponse(
+      address,
+      call,
+      response.statusCode,
+      await text(response),
+    ) as OperationResult<Q>;
   } catch (error) {
     if (error instanceof Failure) throw error;
     if (signal.aborted) throw new Failure(`${address} did not respond within ${timeout} ms`);

@@ -1,12 +1,12 @@
 import { type Command, Option } from 'commander';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { Failure, UsageError } from '../base/errors.ts';
-import type { Answer } from '../observe/control.ts';
+import type { OperationResult } from '../observe/control.ts';
 import type { Operations } from '../observe/operations.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
-import { askRemoteServer, type RemoteQuestion } from './remote-server.ts';
+import { askRemoteServer, type RemoteOperation } from './remote-server.ts';
 import {
   parsePath,
   type ServersOptions,
@@ -24,10 +24,10 @@ export type RunningServerOptions = LocalServerOptions &
 export interface RunningServer {
   /** The address from `--servers`. Undefined for the local server. */
   readonly address: string | undefined;
-  ask<Q extends RemoteQuestion>(
-    question: Q,
+  ask<Q extends RemoteOperation>(
+    operation: Q,
     ...given: Parameters<Operations[Q]>
-  ): Promise<Answer<Q>>;
+  ): Promise<OperationResult<Q>>;
 }
 
 /** One server's result. */

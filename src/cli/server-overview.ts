@@ -51,10 +51,10 @@ async function overviewAround(status: AnyStatus): Promise<ClusterOverview> {
     leader: leader && { id: leader.id as ServerId, address: leader.address },
     member: { state, unreachable: [] },
   };
-  const answers = await reportsOfMembers(servers, self, connectTo);
-  const told = leader === undefined ? [] : await logsFromLeader(leader.address, connectTo);
-  const logs = told.length > 0 ? told : logsInStatus(status);
-  return overviewOf({ cluster: undefined, servers, ...answers, logs, waitsBecause: undefined });
+  const responses = await reportsOfMembers(servers, self, connectTo);
+  const reported = leader === undefined ? [] : await logsFromLeader(leader.address, connectTo);
+  const logs = reported.length > 0 ? reported : logsInStatus(status);
+  return overviewOf({ cluster: undefined, servers, ...responses, logs, waitsBecause: undefined });
 }
 
 /**

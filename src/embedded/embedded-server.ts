@@ -7,7 +7,7 @@ import { type Endpoint, parseAddress } from '../base/address.ts';
 import { threadSocket } from '../runtime/native/thread-socket.ts';
 import { connect } from './client.ts';
 import type { LogLine } from './log-line.ts';
-import type { FromServer, ServerEntrance, ToServer } from './messages.ts';
+import type { ConnectionDetails, FromServer, ToServer } from './messages.ts';
 
 /** The events that an `EmbeddedServer` emits. */
 export interface ServerEvents {
@@ -28,7 +28,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   readonly #ended: Promise<unknown>;
   #settle: ((failure: Error | undefined) => void) | undefined;
   #failure: Error | undefined;
-  #entrance: ServerEntrance | undefined;
+  #connectionDetails: ConnectionDetails | undefined;
   #leader: string | undefined;
   #isStopping = false;
   #hasExited = false;
@@ -63,7 +63,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
 
   /** The address at which clients and other servers reach this server. */
   get address(): string {
-    return this.#entrance?.address ?? '';
+    return this.#connectionDetails?.address ?? '';
   }
 
   /** The leader's address, or undefined if this server knows of no leader. */
@@ -77,12 +77,12 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
    * over.
    */
   get isLeader(): boolean {
-    return this.#leader !== undefined && this.#leader === this.#entrance?.address;
+    return this.#leader !== undefined && this.#leader === this.#connectionDetails?.address;
   }
 
   /** The URL of this server's web console, or undefined if HTTP is disabled. */
   get consoleUrl(): string | undefined {
-    return this.#entrance?.consoleUrl;
+    return this.#connectionDetails?.consoleUrl;
   }
 
   /**
@@ -94,7 +94,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
     database: string,
     options: Omit<ConnectOptions, 'servers' | 'database'> = {},
   ): Promise<Database> {
-    const tls = this.#entrance?.tls;
+    const tls = this.#connectionDetails?.tls;
     const inProcess = (endpoint: Endpoint) => this.#streamTo(endpoint);
     const servers = [this.address];
     return connect({ servers, database, inProcess, ...(tls && { tls }), ...options });
@@ -139,7 +139,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
   #receive(message: FromServer): void {
     switch (message.type) {
       case 'ready':
-        this.#entrance = message.entrance;
+        this.#connectionDetails = message.connectionDetails;
         this.#settle?.(undefined);
         return;
       case 'leader':
@@ -160,7 +160,7 @@ export class EmbeddedServer extends EventEmitter<ServerEvents> {
     this.#hasExited = true;
     this.#leader = undefined;
     const failure = this.#failure ?? new Error(`the server thread exited with code ${code}`);
-    if (this.#entrance === undefined) this.#settle?.(failure);
+    if (this.#connectionDetails === undefined) this.#settle?.(failure);
     else if (!this.#isStopping || this.#failure !== undefined) this.emit('error', failure);
   }
 }

@@ -19,7 +19,7 @@ export interface TestControls {
 }
 
 /** The details that clients need to connect to a server. */
-export interface ServerEntrance {
+export interface ConnectionDetails {
   readonly address: string;
   readonly consoleUrl: string | undefined;
   /**
@@ -31,7 +31,7 @@ export interface ServerEntrance {
 
 /** A message from a server's thread to the application. */
 export type FromServer =
-  | { readonly type: 'ready'; readonly entrance: ServerEntrance }
+  | { readonly type: 'ready'; readonly connectionDetails: ConnectionDetails }
   | { readonly type: 'leader'; readonly address: string | undefined }
   | { readonly type: 'log'; readonly line: LogLine }
   /** The server is exiting because of this error. */

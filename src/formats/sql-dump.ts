@@ -199,12 +199,12 @@ function wouldBeRenumbered(source: DumpSource, table: string, rowid: string): Pr
 }
 
 async function queryBoolean(source: DumpSource, sql: string, isLong = false): Promise<boolean> {
-  let answer = '';
+  let response = '';
   const take = ([value]: readonly Value[]): void => {
-    answer = textIn(value);
+    response = textIn(value);
   };
   await source.query(sql, take, isLong);
-  return answer === '1';
+  return response === '1';
 }
 
 function textIn(value: Value | undefined): string {

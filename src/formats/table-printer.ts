@@ -71,7 +71,7 @@ export class TablePrinter implements RowPrinter {
     const rows = this.#waiting;
     this.#waiting = [];
     this.#widths = this.#header.map(({ width }, i) => {
-      const widest = rows.reduce((most, row) => Math.max(most, row[i]?.width ?? 0), 0);
+      const widest = rows.reduce((max, row) => Math.max(max, row[i]?.width ?? 0), 0);
       return Math.max(Math.min(MEASURED_LENGTH, width), Math.min(WIDEST_COLUMN, widest));
     });
     const header = this.#header.map((cell, i) => ({

@@ -133,7 +133,7 @@ export class Gateway implements LeadershipListener {
   }
 
   transition(): void {
-    this.shared.leaderWatch.changed();
+    this.shared.leaderMonitor.changed();
     this.shared.readyQueue.changed();
   }
 

@@ -11,7 +11,7 @@ import type { ClientStage } from './sessions/input.ts';
 import type { OpenDatabase } from './sessions/open-database.ts';
 import { errorOf } from './sessions/replies.ts';
 import type { RequestTrace } from './sessions/request-trace.ts';
-import { RequestWatch } from './sessions/request-watch.ts';
+import { RequestMonitor } from './sessions/request-watch.ts';
 import { type Client, Session, type SessionEvents } from './sessions/session.ts';
 import type { Shared } from './sessions/shared.ts';
 import type { Steps } from './waiting/task.ts';
@@ -29,7 +29,7 @@ const flushBytes = 16 * 1024;
 export class RequestLoop {
   readonly session: Session;
   readonly #output: Output;
-  readonly #watch: RequestWatch;
+  readonly #watch: RequestMonitor;
   /**
    * The database that the current request uses. The loop keeps its own reference because the
    * session drops its reference when leadership is lost.
@@ -56,7 +56,7 @@ export class RequestLoop {
     };
     this.session = new Session(shared, client, { requestEnded, admit, ended }, trace);
     this.#output = client.output;
-    this.#watch = new RequestWatch(shared, this.session.phases, trace);
+    this.#watch = new RequestMonitor(shared, this.session.phases, trace);
   }
 
   /** The SQL request in flight, if any. */
@@ -108,7 +108,7 @@ export class RequestLoop {
   /** Called when the network has accepted everything that was written. */
   drained(): void {
     this.session.updateMemory();
-    this.session.answers.drained();
+    this.session.responses.drained();
     if (!this.#paused) return;
     this.#paused = false;
     this.#work();
@@ -124,9 +124,9 @@ export class RequestLoop {
     if (this.#working || this.#paused || session.ended) return;
     this.#working = true;
     try {
-      if (session.input.version() !== undefined) this.#answerWaiting();
+      if (session.input.version() !== undefined) this.#serveWaiting();
       if (!session.ended) {
-        session.answers.flush();
+        session.responses.flush();
         this.#waitForMore();
       }
     } catch (error) {
@@ -137,16 +137,16 @@ export class RequestLoop {
     }
   }
 
-  #answerWaiting(): void {
-    const { answers, input, task, trace } = this.session;
-    for (let answered = 0; !this.session.ended && !task.busy; answered++) {
-      if (answers.writer.length > flushBytes) answers.flush();
-      if (answers.full) {
+  #serveWaiting(): void {
+    const { responses, input, task, trace } = this.session;
+    for (let served = 0; !this.session.ended && !task.busy; served++) {
+      if (responses.writer.length > flushBytes) responses.flush();
+      if (responses.full) {
         this.#paused = true;
-        trace?.pausedForClient(answers.unreadBytes);
+        trace?.pausedForClient(responses.unreadBytes);
         return;
       }
-      if (answered === requestsPerTurn) return void this.#restForTurn();
+      if (served === requestsPerTurn) return void this.#restForTurn();
       const frame = input.next();
       if (frame === undefined) return;
       this.#serve(frame);
@@ -188,7 +188,7 @@ export class RequestLoop {
       steps = this.#fail(error);
     }
     if (steps === undefined) {
-      this.#answered(false);
+      this.#responded(false);
       return;
     }
     session.requestBytes = frame.body.length;
@@ -206,14 +206,14 @@ export class RequestLoop {
       failed = true;
       yield* this.#fail(error);
     }
-    this.#answered(failed);
+    this.#responded(failed);
   }
 
-  #answered(failed: boolean): void {
+  #responded(failed: boolean): void {
     const { session } = this;
     this.#open = undefined;
     if (session.ended) return;
-    session.answered();
+    session.responded();
     this.#watch.end(session.open, failed);
   }
 
@@ -229,7 +229,7 @@ export class RequestLoop {
     if (open !== undefined && !open.lost) {
       try {
         if (!revealsData(failure)) yield* open.conditions.untilCommitted();
-        else if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
+        else if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
       } catch (unsettled) {
         failure = errorOf(unsettled, session.open, session.shared.engine);
       }

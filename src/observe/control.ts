@@ -9,12 +9,12 @@ import { keepOwner } from '../storage/disk/node-disk.ts';
 import type { Operations } from './operations.ts';
 
 /** The name of a method of `Operations`. */
-export type Question = keyof Operations;
+export type OperationName = keyof Operations;
 /** The result type of the `Operations` method named `Q`. */
-export type Answer<Q extends Question> = Awaited<ReturnType<Operations[Q]>>;
+export type OperationResult<Q extends OperationName> = Awaited<ReturnType<Operations[Q]>>;
 
 /** The methods that can be called over the control socket. */
-const questions: { readonly [Q in Question]: true } = {
+const operationNames: { readonly [Q in OperationName]: true } = {
   status: true,
   overview: true,
   health: true,
@@ -58,7 +58,7 @@ export async function serveControl(
   logger: Logger,
 ): Promise<{ close(): void }> {
   const path = socketPath(directory);
-  const server = createServer((socket) => answer(socket, operations, logger));
+  const server = createServer((socket) => serveConnection(socket, operations, logger));
   server.maxConnections = MAX_CONTROL_CONNECTIONS;
   await listenForOwner(server, path);
   await keepOwner(path);
@@ -77,18 +77,18 @@ export async function serveControl(
 async function listenForOwner(server: Server, path: string): Promise<void> {
   // Unix socket paths are limited in length. The temporary directory and socket have short names,
   // so that the temporary path is no longer than the final one.
-  const folder = join(dirname(path), '.control');
-  const inside = join(folder, 's');
+  const directory = join(dirname(path), '.control');
+  const inside = join(directory, 's');
   // A server that was killed may have left this directory behind.
-  await rm(folder, { recursive: true, force: true });
-  await mkdir(folder, { mode: 0o700 });
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory, { mode: 0o700 });
   await listening(server, inside);
   await chmod(inside, 0o600);
   await rename(inside, path);
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 }
 
-function answer(socket: Socket, operations: Operations, logger: Logger): void {
+function serveConnection(socket: Socket, operations: Operations, logger: Logger): void {
   const asked = new UnpackrStream(packing());
   const answers = new PackrStream(packing());
   const drop = (error: Error): void => {
@@ -98,9 +98,12 @@ function answer(socket: Socket, operations: Operations, logger: Logger): void {
   for (const stream of [socket, asked, answers]) stream.on('error', drop);
   answers.pipe(socket);
   socket.pipe(asked).on('data', (message: unknown) => {
-    const [question, ...given] = Array.isArray(message) ? message : [message];
-    if (!Object.hasOwn(questions, String(question))) return drop(new Error('unknown question'));
-    const carryOut = operations[question as Question] as (...given: unknown[]) => Promise<unknown>;
+    const [operation, ...given] = Array.isArray(message) ? message : [message];
+    if (!Object.hasOwn(operationNames, String(operation)))
+      return drop(new Error('unknown question'));
+    const carryOut = operations[operation as OperationName] as (
+      ...given: unknown[]
+    ) => Promise<unknown>;
     carryOut.apply(operations, given).then((reply) => answers.write(reply), drop);
   });
 }
@@ -118,12 +121,12 @@ export class NotRunningError extends Failure {
  * @throws NotRunningError if no server is running there, Failure if it doesn't respond within
  * `timeoutMs`
  */
-export function askControl<Q extends Question>(
+export function askControl<Q extends OperationName>(
   directory: string,
-  question: Q,
+  operation: Q,
   timeoutMs: number,
   ...given: Parameters<Operations[Q]>
-): Promise<Answer<Q>> {
+): Promise<OperationResult<Q>> {
   return new Promise((succeed, reject) => {
     const socket = connect(socketPath(directory));
     const asked = new PackrStream(packing());
@@ -149,10 +152,10 @@ export function askControl<Q extends Question>(
     answers.on('data', (reply: unknown) => {
       if (typeof reply !== 'object' || reply === null) return fail(foreign);
       end();
-      succeed(reply as Answer<Q>);
+      succeed(reply as OperationResult<Q>);
     });
     asked.pipe(socket).pipe(answers);
-    asked.write([question, ...given]);
+    asked.write([operation, ...given]);
   });
 }
 

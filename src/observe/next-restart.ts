@@ -87,7 +87,7 @@ function nextOf({ leader, members }: ClusterOverview): MemberOverview | undefine
       .at(-1) ?? '';
   const older = [
     ...known.filter(({ version = '' }) => compareVersions(version, newest) < 0),
-    ...members.filter(tellsNoVersion),
+    ...members.filter(reportsNoVersion),
   ];
   const candidates = older.length > 0 ? older : known;
   return candidates.find(({ id }) => id !== leader?.id) ?? candidates[0];
@@ -97,7 +97,7 @@ function nextOf({ leader, members }: ClusterOverview): MemberOverview | undefine
  * Returns true if a member responds but reports no version. That is the case for C dqlite and for
  * an early dqlited release (0.1.0, commit bad6df6a).
  */
-function tellsNoVersion({ answers, version }: MemberOverview): boolean {
+function reportsNoVersion({ answers, version }: MemberOverview): boolean {
   return answers && !version;
 }
 
@@ -112,7 +112,7 @@ function remarksOn({ leader, members }: ClusterOverview, next: MemberOverview): 
     .map(
       ({ address }) => `; ${address} is reachable, but it is unknown whether it has the whole log`,
     );
-  const origin = tellsNoVersion(next)
+  const origin = reportsNoVersion(next)
     ? '; it runs an early build of dqlited 0.1.0, or C dqlite'
     : '';
   return origin + unchecked.join('');

@@ -138,15 +138,15 @@ function quorumConditions(
   next: string,
 ): Condition[] {
   const voters = members.filter(({ role }) => role === 'voter');
-  const answering = `${voters.filter(({ answers }) => answers).length} of ${voters.length} voters are reachable`;
+  const reachable = `${voters.filter(({ answers }) => answers).length} of ${voters.length} voters are reachable`;
   if (leader === undefined) {
-    return [condition('no_leader', { cause: `no leader is reachable, and ${answering}`, next })];
+    return [condition('no_leader', { cause: `no leader is reachable, and ${reachable}`, next })];
   }
   // Do not warn about a single-server cluster, which is not expected to survive a failure.
   if ((survives ?? 0) > 0 || members.length === 1) return [];
   const effect =
     survives === 0 ? 'the next failure stops all writes' : 'too few voters can commit writes';
-  return [condition('no_spare_voter', { cause: `${effect}; ${answering}`, next })];
+  return [condition('no_spare_voter', { cause: `${effect}; ${reachable}`, next })];
 }
 
 function memberOf(

@@ -21,7 +21,7 @@ export interface OwnFacts {
   /** Undefined if the file system doesn't report it. */
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The number of corrupt regions found in the server's files since it started. */
-  readonly damagedPlaces: number;
+  readonly damagedRegions: number;
   readonly archive: ArchiveStatus | undefined;
   readonly certificateEnds: CertificateEnds;
   readonly hasSetAside: boolean;
@@ -34,9 +34,9 @@ const DAY_MS = 24 * 3_600_000;
 
 /**
  * A disk is nearly full when its free space drops below a threshold. The threshold is a tenth of
- * the disk's size (`share`), but at least `leastBytes` and at most `mostBytes`.
+ * the disk's size (`share`), but at least `minBytes` and at most `maxBytes`.
  */
-const nearlyFull = { share: 0.1, leastBytes: 16 * MIB, mostBytes: 5 * 1024 * MIB } as const;
+const nearlyFull = { share: 0.1, minBytes: 16 * MIB, maxBytes: 5 * 1024 * MIB } as const;
 
 const certificates = {
   ca: {
@@ -127,8 +127,8 @@ function diskConditions({ address, lacksSpace, space }: OwnFacts): Condition[] {
   }
   if (space === undefined) return [];
   const { freeBytes, totalBytes } = space;
-  const { leastBytes, mostBytes, share } = nearlyFull;
-  if (freeBytes >= Math.max(leastBytes, Math.min(totalBytes * share, mostBytes))) return [];
+  const { minBytes, maxBytes, share } = nearlyFull;
+  if (freeBytes >= Math.max(minBytes, Math.min(totalBytes * share, maxBytes))) return [];
   const cause = `only ${Math.floor(freeBytes / MIB)} of ${Math.floor(totalBytes / MIB)} MiB are free on its disk`;
   const next = `free space on the disk of ${address}, or enlarge it, before writes fail`;
   return [condition('disk_nearly_full', { address, cause, next })];
@@ -148,9 +148,9 @@ function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[
   return [condition('awaiting_admission', { address, cause, next })];
 }
 
-function damageConditions({ address, damagedPlaces }: OwnFacts): Condition[] {
-  if (damagedPlaces === 0) return [];
-  const places = damagedPlaces === 1 ? '1 place' : `${damagedPlaces} places`;
+function damageConditions({ address, damagedRegions }: OwnFacts): Condition[] {
+  if (damagedRegions === 0) return [];
+  const places = damagedRegions === 1 ? '1 place' : `${damagedRegions} places`;
   const cause = `its files have been found corrupt in ${places} since it started`;
   const next = `replace the disk of ${address}: its log says which files were damaged, and whether they were repaired`;
   return [condition('disk_damaged', { address, cause, next })];

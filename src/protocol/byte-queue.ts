@@ -9,8 +9,8 @@ const smallChunkBytes = 4096;
  * The tail, the buffer in which small chunks are coalesced, starts at this size. It is small
  * because many connections may each be buffering a few bytes.
  */
-const smallestTailBytes = 256;
-const largestTailBytes = 32 * 1024;
+const minTailBytes = 256;
+const maxTailBytes = 32 * 1024;
 
 /**
  * Buffers the bytes received on a connection until they form a complete message. Each byte is
@@ -130,8 +130,8 @@ export class ByteQueue {
   }
 
   #startTail(chunk: Buffer): void {
-    const wanted = Math.max(smallestTailBytes, 2 * Math.max(this.#length, chunk.length));
-    const tail = Buffer.allocUnsafe(Math.min(largestTailBytes, wanted));
+    const wanted = Math.max(minTailBytes, 2 * Math.max(this.#length, chunk.length));
+    const tail = Buffer.allocUnsafe(Math.min(maxTailBytes, wanted));
     tail.set(chunk);
     this.#chunks.push(tail.subarray(0, chunk.length));
     this.#tail = tail;

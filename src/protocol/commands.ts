@@ -251,11 +251,11 @@ export interface PartPosition {
  * `addTime` to fill in.
  */
 export function encodePart(
-  place: PartPosition,
+  position: PartPosition,
   pages: readonly Page[],
   allocate: Allocate = Buffer.allocUnsafeSlow,
 ): Buffer {
-  return encodeCommand({ kind: 'part', time: 0n, ...place, pages }, allocate);
+  return encodeCommand({ kind: 'part', time: 0n, ...position, pages }, allocate);
 }
 
 /**

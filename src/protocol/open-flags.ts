@@ -43,7 +43,7 @@ export const openFlag = {
  * The bits of the `described` field in the OPEN response. They tell the client which of its flags
  * the server honors.
  */
-export const heededFlag = { describedRows: 1, toldState: 2 } as const;
+export const supportedFlag = { describedRows: 1, toldState: 2 } as const;
 
 /** Renders the flags as a Markdown table for docs/wire-protocol.md. */
 export function describeOpenFlags(): string {

@@ -108,7 +108,7 @@ const lacksSpaceMark = 2 ** 48;
 /** The round field of AppendEntries. */
 const roundWord = numberWithMagic(maxRound);
 /** The round field of the response, which may include `hasReadersMark` and `lacksSpaceMark`. */
-const answerWord = numberWithMagic(lacksSpaceMark + maxRound);
+const responseWord = numberWithMagic(lacksSpaceMark + maxRound);
 
 /**
  * Returns the encoding for a number of at most `largest`, sent in a word whose upper 16 bits are
@@ -116,7 +116,7 @@ const answerWord = numberWithMagic(lacksSpaceMark + maxRound);
  * for speed it is handled as two 32-bit halves rather than as a BigInt.
  */
 function numberWithMagic(largest: number): Kind<number> {
-  const most = Math.floor(largest / 0x1_0000_0000);
+  const max = Math.floor(largest / 0x1_0000_0000);
   return {
     name: 'uint64',
     write(to, value) {
@@ -129,7 +129,7 @@ function numberWithMagic(largest: number): Kind<number> {
     read(from) {
       const at = from.take(wordBytes);
       const high = from.bytes.readUInt32LE(at + 4) - roundMagic * 0x1_0000;
-      return high < 0 || high > most ? 0 : high * 0x1_0000_0000 + from.bytes.readUInt32LE(at);
+      return high < 0 || high > max ? 0 : high * 0x1_0000_0000 + from.bytes.readUInt32LE(at);
     },
     sample: (random) => random.int(0, largest),
   };
@@ -192,7 +192,7 @@ export const peerTable = {
       term: count64,
       rejected: count64,
       lastIndex: count64,
-      features: optional(answerWord),
+      features: optional(responseWord),
       standing: afterRound(standingWord),
     },
   },

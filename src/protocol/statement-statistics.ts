@@ -53,7 +53,7 @@ export type StatementRow = Statement & {
 };
 
 /** A member whose statistics are missing from a result, or were not reset. */
-export type Unanswered = {
+export type UnreachableMember = {
   readonly address: string;
   readonly reason: string;
 };
@@ -63,7 +63,7 @@ export type StatementReport = {
   /** The number and the total time of all matching statements, regardless of the limit. */
   readonly count: number;
   readonly totalMs: number;
-  readonly unanswered: readonly Unanswered[];
+  readonly unanswered: readonly UnreachableMember[];
 };
 
 /** The orders in which statements can be listed, and the field that each sorts by, descending. */

@@ -10,7 +10,7 @@ export function noContact(): Contact {
  * Heartbeats are far more frequent, so a longer gap indicates a network partition or a pause of
  * this process.
  */
-export function longestGapMs(core: Core): number {
+export function maxGapMs(core: Core): number {
   return core.options.electionTimeoutMs / 2;
 }
 
@@ -26,7 +26,7 @@ export function noteContact(core: Core, leader: ServerId, term: Term): void {
     if (core.silentLeader === leader) core.silentLeader = undefined;
     return;
   }
-  if (now > after(contact.heardAt, longestGapMs(core))) contact.resumedAt = now;
+  if (now > after(contact.heardAt, maxGapMs(core))) contact.resumedAt = now;
   core.timing.noteStall(now - contact.heardAt, now);
   contact.heardAt = now;
 }
@@ -38,6 +38,6 @@ export function noteContact(core: Core, leader: ServerId, term: Term): void {
  */
 export function hasFreshContact(core: Core): boolean {
   const { contact, now } = core;
-  const gapMs = longestGapMs(core);
+  const gapMs = maxGapMs(core);
   return now <= after(contact.heardAt, gapMs) && now >= after(contact.resumedAt, gapMs);
 }

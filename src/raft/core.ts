@@ -325,7 +325,7 @@ interface Transfer {
    * Whether the target has responded since the transfer began or, if later, since the last
    * TimeoutNow. A response shows that its process is running.
    */
-  answered: boolean;
+  responded: boolean;
 }
 
 export const never = Number.NEGATIVE_INFINITY as Instant;
@@ -381,7 +381,7 @@ export function isSoleVoter(core: Core): boolean {
 export function mayCampaign(core: Core): boolean {
   const { commitIndex, log, options } = core;
   if (core.admission !== undefined) return false;
-  if (log.lastTerm < (options.leastLastTerm ?? 0)) return false;
+  if (log.lastTerm < (options.minLastTerm ?? 0)) return false;
   if (isVoter(core)) return true;
   if (log.configuration.index <= commitIndex) return false;
   return formerServer(core, options.id)?.role === 'voter';

@@ -6,13 +6,13 @@ import type { Configuration, Entry, SnapshotMeta, Vote } from './types.ts';
 export const READ_ENTRIES = 'read entries';
 
 /** Formats an index and term as `3/1`. The pair identifies the same entry on every server. */
-export function describePlace({ index, term }: Pick<Entry, 'index' | 'term'>): string {
+export function describeEntryId({ index, term }: Pick<Entry, 'index' | 'term'>): string {
   return `${index}/${term}`;
 }
 
 /** Formats an entry's index, term, type and size: `3/1 command 16B`. */
 export function describeEntry(entry: Entry): string {
-  return `${describePlace(entry)} ${entry.type} ${entry.data.length}B`;
+  return `${describeEntryId(entry)} ${entry.type} ${entry.data.length}B`;
 }
 
 /**
@@ -83,7 +83,7 @@ export function describeEvent(event: Event): string {
     case 'read':
       return `read ${event.ticket}`;
     case 'committed':
-      return `${describePlace(event.entry)} is committed, for read ${event.ticket}`;
+      return `${describeEntryId(event.entry)} is committed, for read ${event.ticket}`;
     case 'change': {
       const { change, ticket } = event;
       const role = change.kind === 'assign' ? ` ${change.role}` : '';
@@ -170,11 +170,11 @@ export function describeDecisions(event: Event, effects: Effects): string[] {
     const entries = persist?.append.slice(0, event.proposals.length) ?? [];
     const tickets = event.proposals.map(({ ticket }) => String(ticket));
     if (entries.length > 0) {
-      lines.push(`${named('proposal', 'proposals', tickets)} became ${describePlaces(entries)}`);
+      lines.push(`${named('proposal', 'proposals', tickets)} became ${describeEntryIds(entries)}`);
     }
   } else if (!hiddenEvents.includes(event.type)) lines.push(describeEvent(event));
   if (persist?.vote !== undefined) lines.push(describeVote(persist.vote));
-  if (apply.length > 0) lines.push(`commits ${describePlaces(apply.map(({ entry }) => entry))}`);
+  if (apply.length > 0) lines.push(`commits ${describeEntryIds(apply.map(({ entry }) => entry))}`);
   return [...lines, ...describeEffects({ ...effects, persist: undefined, send: [], apply: [] })];
 }
 
@@ -191,8 +191,8 @@ const hiddenEvents: readonly Event['type'][] = [
   'snapshotKeepalive',
 ];
 
-function describePlaces(entries: readonly Entry[]): string {
-  return named('entry', 'entries', entries.map(describePlace));
+function describeEntryIds(entries: readonly Entry[]): string {
+  return named('entry', 'entries', entries.map(describeEntryId));
 }
 
 /** Formats a single item as `entry 3/1`, and several as `entries 3/1 .. 9/1`. */

@@ -103,7 +103,7 @@ export class Driver implements TransportEvents {
    * machine.
    */
   #leads = false;
-  #writesUnderWay = 0;
+  #writesInFlight = 0;
   /** The number of snapshot restores in progress. */
   #restoring = 0;
   /** Resolves a pending `stop` once the last write completes. */
@@ -139,7 +139,7 @@ export class Driver implements TransportEvents {
     this.#stopped = true;
     this.#timer?.cancel();
     this.#deps.store.space?.giveUp();
-    if (this.#writesUnderWay === 0) return Promise.resolve();
+    if (this.#writesInFlight === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#idle = resolve;
     });
@@ -327,9 +327,9 @@ export class Driver implements TransportEvents {
     // entries. It must first discard the transactions that it proposed and is still waiting on.
     // Entries committed by the new leader carry no tickets, so it could not match them to those
     // transactions.
-    const givesWay = this.#leads && transition !== undefined && transition.state !== 'leader';
+    const yields = this.#leads && transition !== undefined && transition.state !== 'leader';
     const hearsFirst =
-      givesWay && apply.length > 0 && apply.every(({ ticket }) => ticket === undefined);
+      yields && apply.length > 0 && apply.every(({ ticket }) => ticket === undefined);
     if (hearsFirst) {
       for (const settlement of effects.settle) onSettle(settlement);
       this.#changed(transition);
@@ -373,7 +373,7 @@ export class Driver implements TransportEvents {
 
   async #persist(write: Persist): Promise<void> {
     const { fatal, store, transport } = this.#deps;
-    this.#writesUnderWay++;
+    this.#writesInFlight++;
     try {
       await store.persist(write);
     } catch (error) {
@@ -384,12 +384,12 @@ export class Driver implements TransportEvents {
       if (!wasGivenUp) fatal(error);
       return;
     } finally {
-      this.#writesUnderWay--;
-      if (this.#writesUnderWay === 0) this.#idle?.();
+      this.#writesInFlight--;
+      if (this.#writesInFlight === 0) this.#idle?.();
     }
     if (this.#stopped) return;
     for (const outbound of write.then) transport.send(outbound);
-    if (this.#writesUnderWay === 0 && write.then.length > 0) transport.flush();
+    if (this.#writesInFlight === 0 && write.then.length > 0) transport.flush();
     this.#handle({ type: 'persisted', write: write.write });
   }
 

@@ -177,18 +177,18 @@ function requestVotes(core: Core, candidate: Candidate): void {
  */
 export function onRequestVote(core: Core, from: Sender, message: RequestVote): void {
   if (core.admission !== undefined) {
-    answer(core, from, message, false);
+    respond(core, from, message, false);
     return;
   }
   if (!message.disruptLeader && followsLeader(core)) {
     // Do not adopt the candidate's term: a server that is cut off from the leader must not depose
     // it (Raft dissertation, section 4.2.3). The leader's lease also relies on this rejection.
-    answer(core, from, message, false);
+    respond(core, from, message, false);
     return;
   }
   if (message.preVote) {
     const granted = message.term >= currentTerm(core) && isUpToDate(core, message);
-    answer(core, from, message, granted);
+    respond(core, from, message, granted);
     if (granted) yieldToCandidate(core, message);
     else if (!isUpToDate(core, message)) expediteElection(core);
     return;
@@ -204,7 +204,7 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
     if (votedFor === undefined) setVote(core, { term, votedFor: message.candidate });
     restartTimer(core);
   }
-  answer(core, from, message, granted);
+  respond(core, from, message, granted);
 }
 
 /**
@@ -273,7 +273,7 @@ function followsLeader(core: Core): boolean {
  */
 function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
   const { lastIndex, lastTerm } = core.log;
-  if (candidate.lastTerm < (core.options.leastLastTerm ?? 0)) return false;
+  if (candidate.lastTerm < (core.options.minLastTerm ?? 0)) return false;
   if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;
   return candidate.lastIndex >= lastIndex;
 }
@@ -282,7 +282,7 @@ function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term })
  * Responds to a vote request. A pre-vote response carries the request's term or the current term,
  * whichever is higher.
  */
-function answer(core: Core, to: Sender, request: RequestVote, granted: boolean): void {
+function respond(core: Core, to: Sender, request: RequestVote, granted: boolean): void {
   const own = currentTerm(core);
   const term = request.preVote && request.term > own ? request.term : own;
   const { preVote } = request;

@@ -18,7 +18,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     // Reject the message, and respond with round 0 (none) instead of echoing its round number.
     // Round numbers restart in each term, so if the sender has since been reelected, it could
     // mistake the old number for one from its new term.
-    answer(core, from, message.prevIndex, core.log.lastIndex, 0, message);
+    respond(core, from, message.prevIndex, core.log.lastIndex, 0, message);
     return;
   }
   if (!mayFollow(core, from, message)) return;
@@ -31,7 +31,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   // check is skipped if that entry is committed, because every later leader must have it, and
   // `mayFollow` has already looked for a conflict among the committed entries.
   if (prevIndex > core.commitIndex && log.termAt(prevIndex) !== prevTerm) {
-    answer(core, from, prevIndex, log.conflictHintIndex(prevIndex, prevTerm), round, message);
+    respond(core, from, prevIndex, log.conflictHintIndex(prevIndex, prevTerm), round, message);
     return;
   }
   const entries = core.lacksSpace ? essentialEntries(core, message) : message.entries;
@@ -43,7 +43,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   // them. Set it only if the leader's message has the `hasShortLease` flag. A leader that omits
   // that flag runs an older version, which would misread `hasReaders`.
   const hasReaders = message.hasShortLease && core.now < core.hasReadersUntil;
-  answer(core, from, 0 as Index, durable, round, message, hasReaders);
+  respond(core, from, 0 as Index, durable, round, message, hasReaders);
 }
 
 /**
@@ -79,7 +79,7 @@ function essentialEntries(
  * from the cluster because of a conflicting history.
  */
 function mayFollow(core: Core, from: Sender, message: AppendEntries | InstallSnapshot): boolean {
-  const wrong = flaw(core, from, message);
+  const wrong = reasonToIgnore(core, from, message);
   if (wrong !== undefined) {
     core.outbox.ignore(from, wrong);
     return false;
@@ -96,7 +96,7 @@ function mayFollow(core: Core, from: Sender, message: AppendEntries | InstallSna
 /**
  * Returns the reason why no correct leader would send this message, or undefined if it is valid.
  */
-function flaw(
+function reasonToIgnore(
   core: Core,
   from: Sender,
   message: AppendEntries | InstallSnapshot,
@@ -224,7 +224,7 @@ export function useCommitted(core: Core, { index, term }: EntryName): void {
 }
 
 /** Responds to the leader. `rejected` is 0 if the message was accepted. */
-function answer(
+function respond(
   core: Core,
   to: Sender,
   rejected: Index,
@@ -283,7 +283,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
   }
   if (term < currentTerm(core)) {
     outbox.discard(snapshot);
-    answer(core, from, index, log.lastIndex, 0);
+    respond(core, from, index, log.lastIndex, 0);
     return;
   }
   if (!mayFollow(core, from, message)) {
@@ -294,7 +294,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
   if (index <= core.commitIndex || log.termAt(index) === snapshot.meta.term) {
     outbox.discard(snapshot);
     core.commitIndex = Math.max(core.commitIndex, index) as Index;
-    answer(core, from, 0 as Index, Math.min(index, log.durableIndex) as Index, 0);
+    respond(core, from, 0 as Index, Math.min(index, log.durableIndex) as Index, 0);
     return;
   }
   log.resetTo(snapshot.meta);
@@ -303,7 +303,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
   core.appliedIndex = index;
   core.unappliedBytes = 0;
   core.snapshots.gate.restored();
-  answer(core, from, 0 as Index, index, 0);
+  respond(core, from, 0 as Index, index, 0);
 }
 
 /**

@@ -25,7 +25,7 @@ export interface StubEntry {
 
 const zero = 0 as Index;
 /** The maximum length of `Log.termStarts`. */
-const mostTermStarts = 64;
+const maxTermStarts = 64;
 const nothing: ConfigurationAt = { index: zero, configuration: { servers: [] } };
 
 /**
@@ -244,7 +244,7 @@ export class Log {
     this.#entries.push(entry);
     const { index, term } = entry;
     if (term !== this.#termStarts.at(-1)?.term) {
-      this.#termStarts = [...this.#termStarts.slice(1 - mostTermStarts), { index, term }];
+      this.#termStarts = [...this.#termStarts.slice(1 - maxTermStarts), { index, term }];
     }
     this.#memoryBytes += entry.data?.length ?? 0;
     if (entry.index > this.snapshotIndex) this.#bytesSinceSnapshot += this.weightOf(entry);

@@ -57,14 +57,14 @@ function refusal(core: Core, change: Change): ErrorName | undefined {
   if (state.kind !== 'leader') return 'notLeader';
   if (state.transfer !== undefined) return 'serverNotLeader';
   if (state.change !== undefined) return 'changeInProgress';
-  return flaw(core, change);
+  return reasonToReject(core, change);
 }
 
 /**
  * Returns the reason why the change is invalid for the current membership, or undefined if it is
  * valid.
  */
-function flaw(core: Core, change: Change): ErrorName | undefined {
+function reasonToReject(core: Core, change: Change): ErrorName | undefined {
   const member = findServer(core, change.id);
   switch (change.kind) {
     case 'add': {
@@ -127,7 +127,7 @@ function isReadable({ log }: Core, change: Change): boolean {
 function start(core: Core, leader: Leader, pending: PendingChange): void {
   if (!knowsCommitted(core, leader)) return;
   const { change } = pending;
-  const why = flaw(core, change);
+  const why = reasonToReject(core, change);
   if (why !== undefined) {
     refuse(core, leader, pending, why);
     return;

@@ -36,7 +36,7 @@ export interface RaftOptions {
    * so it must not help elect a candidate that lacks them. It therefore votes only for candidates
    * whose last entry is from this term or a later one, since any such log contains those entries.
    */
-  readonly leastLastTerm?: Term | undefined;
+  readonly minLastTerm?: Term | undefined;
   /**
    * The minimum time without a message from the leader before an election starts. The actual delay
    * is randomized between one and two election timeouts. It is shorter only if the connection from

@@ -60,7 +60,7 @@ export class Progress {
    * Whether the follower has lost entries during this leadership, because its data directory was
    * wiped or replaced with an old copy.
    */
-  wentBack = false;
+  lostEntries = false;
   /** The last index that the follower reported in its most recent rejection. */
   reportedLastIndex = 0 as Index;
   /** See `RaftOptions.isWitness`. False until the follower has responded. */
@@ -110,7 +110,7 @@ export class Progress {
    * The average time from sending an entry until the follower acknowledges it as durable. Undefined
    * before the first acknowledgement.
    */
-  answerMs: number | undefined;
+  responseMs: number | undefined;
   /**
    * The average round-trip time to the follower, measured from the start of a round of messages to
    * the response that echoes the round's number. Undefined for C dqlite servers, which do not echo
@@ -129,7 +129,7 @@ export class Progress {
   readonly #inflight: { lastIndex: Index; bytes: number; sentAt: Instant }[] = [];
   #inflightBytes = 0;
   /** The number of messages without a response, including lost ones. */
-  #unanswered = 0;
+  #outstanding = 0;
   /**
    * Used with a follower whose responses do not include the round number (C dqlite), to prove that
    * it has received a message from `round`. `ahead` messages were still unanswered when `round`
@@ -193,7 +193,7 @@ export class Progress {
     this.match = 0 as Index;
     this.#lookedMatch = 0;
     this.refusesAcknowledged = false;
-    this.wentBack = true;
+    this.lostEntries = true;
   }
 
   /**
@@ -264,7 +264,7 @@ export class Progress {
     }
     if (freed > 0) {
       this.#inflight.splice(0, freed);
-      this.answerMs = smoothed(this.answerMs, now - sentAt);
+      this.responseMs = smoothed(this.responseMs, now - sentAt);
     }
     return true;
   }
@@ -277,23 +277,23 @@ export class Progress {
   /** Must be called for every message sent, with the round that it belongs to. */
   sent(now: Instant, round: number): void {
     if (!this.echoesRounds && this.#probe === undefined) {
-      this.#probe = { round, ahead: this.#unanswered, since: now };
+      this.#probe = { round, ahead: this.#outstanding, since: now };
     }
-    this.#unanswered++;
+    this.#outstanding++;
   }
 
   /**
    * Starts counting the follower's responses afresh, because a read needs confirmation that the
    * follower still accepts this leader in `round`. Counting is how the leader gets that
-   * confirmation from a follower that does not echo round numbers (see `answered`).
+   * confirmation from a follower that does not echo round numbers (see `responded`).
    */
   probeFrom(round: number, now: Instant): void {
-    this.#probe = { round, ahead: this.#unanswered, since: now };
+    this.#probe = { round, ahead: this.#outstanding, since: now };
   }
 
   /**
    * Returns how many heartbeats to send at once, which is normally one. A follower that does not
-   * echo round numbers confirms a round only by sending enough responses (see `answered`). If it
+   * echo round numbers confirms a round only by sending enough responses (see `responded`). If it
    * has not done so within one heartbeat interval, some responses may have been lost, so extra
    * heartbeats are sent to elicit the missing number.
    */
@@ -330,10 +330,10 @@ export class Progress {
    *
    * `holds` is the index of the follower's latest entry.
    */
-  answered(now: Instant, round: number, holds: Index, rounds: Rounds): void {
+  responded(now: Instant, round: number, holds: Index, rounds: Rounds): void {
     this.heardAt = now;
     this.reachable = true;
-    this.#unanswered = Math.max(0, this.#unanswered - 1);
+    this.#outstanding = Math.max(0, this.#outstanding - 1);
     this.#hasStoppedEchoing = this.echoesRounds && round === 0;
     if (round > 0) {
       this.echoesRounds = true;

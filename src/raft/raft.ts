@@ -346,7 +346,7 @@ function handle(core: Core, event: Event): void {
 }
 
 function receive(core: Core, from: Sender, message: PeerMessage): void {
-  const wrong = flaw(core, from, message);
+  const wrong = reasonToIgnore(core, from, message);
   if (wrong !== undefined) {
     if (message.kind === 'installSnapshot') core.outbox.discard(message.snapshot);
     core.outbox.ignore(from, wrong);
@@ -377,7 +377,7 @@ function receive(core: Core, from: Sender, message: PeerMessage): void {
 }
 
 /** Returns the reason to ignore this message, or undefined if it may be processed. */
-function flaw(core: Core, from: Sender, message: PeerMessage): string | undefined {
+function reasonToIgnore(core: Core, from: Sender, message: PeerMessage): string | undefined {
   if (core.contradiction !== undefined)
     return 'the history of this server differs from that of its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';

@@ -35,9 +35,9 @@ export function entriesFor(
  */
 export function readFromDisk({ outbox }: Core, to: ServerId, progress: Progress): undefined {
   const { fromDisk, next } = progress;
-  const isUnderWay = fromDisk !== undefined && fromDisk.entries === undefined;
+  const isInFlight = fromDisk !== undefined && fromDisk.entries === undefined;
   const hasFailed = fromDisk?.entries?.length === 0;
-  if (isUnderWay || hasFailed) return;
+  if (isInFlight || hasFailed) return;
   progress.fromDisk = { from: next, entries: undefined };
   outbox.readEntries({ to, from: next, bytes: readBytes });
 }
@@ -50,8 +50,8 @@ export function entryFromDisk(core: Core, index: Index): Entry | undefined {
   const { fromDisk, options, outbox } = core;
   const entry = fromDisk?.entries?.[index - fromDisk.from];
   if (entry !== undefined) return entry;
-  const isUnderWay = fromDisk !== undefined && fromDisk.entries === undefined;
-  if (isUnderWay && fromDisk.from === index) return undefined;
+  const isInFlight = fromDisk !== undefined && fromDisk.entries === undefined;
+  if (isInFlight && fromDisk.from === index) return undefined;
   core.fromDisk = { from: index, entries: undefined };
   outbox.readEntries({ to: options.id, from: index, bytes: readBytes });
   return undefined;

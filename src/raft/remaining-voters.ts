@@ -25,7 +25,7 @@ export function remainingVoters(core: Core, leader: Leader, pending: PendingChan
   const missing = all.filter((server) => !isReady(core, leader, pending, server));
   const ready = all.length - missing.length;
   if (ready >= needed) return { verdict: 'enough' };
-  if (missing.some((server) => mayAnswer(core, leader, pending, server))) {
+  if (missing.some((server) => mayRespond(core, leader, pending, server))) {
     return { verdict: 'unclear' };
   }
   const counted = `only ${ready} of the ${all.length} remaining voters ${ready === 1 ? 'is' : 'are'} ready and ${needed} are needed`;
@@ -44,15 +44,15 @@ function isReady(core: Core, leader: Leader, pending: PendingChange, { id }: Ser
   const progress = leader.progress.get(id);
   if (progress === undefined || progress.refusesAcknowledged || progress.awaitsAdmission)
     return false;
-  return answered(leader, pending, id) && progress.match >= pending.askedIndex;
+  return responded(leader, pending, id) && progress.match >= pending.askedIndex;
 }
 
-function answered(leader: Leader, pending: PendingChange, id: Server['id']): boolean {
+function responded(leader: Leader, pending: PendingChange, id: Server['id']): boolean {
   const progress = leader.progress.get(id);
   return progress !== undefined && progress.heardAt >= pending.askedAt;
 }
 
-function mayAnswer(core: Core, leader: Leader, pending: PendingChange, { id }: Server): boolean {
+function mayRespond(core: Core, leader: Leader, pending: PendingChange, { id }: Server): boolean {
   const { electionTimeoutMs } = core.options;
   const heardAt = leader.progress.get(id)?.heardAt ?? pending.askedAt;
   const silent = core.now >= after(heardAt, electionTimeoutMs);
@@ -64,7 +64,7 @@ function mayAnswer(core: Core, leader: Leader, pending: PendingChange, { id }: S
  * catch up.
  */
 function advice(leader: Leader, pending: PendingChange, missing: readonly Server[]): string {
-  const down = missing.filter(({ id }) => !answered(leader, pending, id));
+  const down = missing.filter(({ id }) => !responded(leader, pending, id));
   if (down.length > 0) return `start ${named(down)} first, or use --force`;
   return `let ${named(missing)} catch up first, or use --force`;
 }

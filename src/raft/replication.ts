@@ -143,7 +143,7 @@ function needsNewerSnapshot({ log }: Core, server: Server, progress: Progress): 
 }
 
 /** The maximum number of entries that `sendHistoryProbes` sends probes for. */
-const mostShownTerms = 4;
+const maxShownTerms = 4;
 
 /**
  * Lets the follower detect a diverged history before a snapshot overwrites its log. A snapshot does
@@ -154,9 +154,9 @@ const mostShownTerms = 4;
  */
 function sendHistoryProbes(core: Core, leader: Leader, server: Server, progress: Progress): void {
   if (!progress.echoesRounds) return;
-  const { match, reportedLastIndex: toldIndex } = progress;
-  const starts = core.log.termStarts.filter(({ index }) => index > match && index <= toldIndex);
-  for (const { index, term } of starts.slice(-mostShownTerms)) {
+  const { match, reportedLastIndex: reportedIndex } = progress;
+  const starts = core.log.termStarts.filter(({ index }) => index > match && index <= reportedIndex);
+  for (const { index, term } of starts.slice(-maxShownTerms)) {
     send(core, leader, server, progress, (index + 1) as Index, [], term);
   }
 }
@@ -286,10 +286,10 @@ export function onAppendEntriesResult(
   const refusesAcknowledged = message.rejected > 0 && message.rejected <= progress.match;
   if (refusesAcknowledged && progress.refusesAcknowledged) progress.forgetMatch();
   else progress.refusesAcknowledged = refusesAcknowledged;
-  if (leader.transfer?.to === from.id) leader.transfer.answered = true;
+  if (leader.transfer?.to === from.id) leader.transfer.responded = true;
   if (message.rejected === 0) accepted(core, leader, progress, message);
   else rejected(core, progress, message);
-  progress.answered(core.now, message.round, progress.match, leader.rounds);
+  progress.responded(core.now, message.round, progress.match, leader.rounds);
   notePromise(core, leader, progress, message);
 }
 

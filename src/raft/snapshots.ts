@@ -11,10 +11,10 @@ const logShareOfSnapshot = 1 / 4;
 
 /**
  * Determines where the first snapshot is taken while a long log is replayed at startup. At least
- * `least * snapshotThresholdBytes` bytes of log must have been applied, and at most `mostLeft *
+ * `least * snapshotThresholdBytes` bytes of log must have been applied, and at most `maxLeft *
  * snapshotThresholdBytes` bytes may remain to be applied.
  */
-export const firstSnapshot = { least: 1 / 2, mostLeft: 2 } as const;
+export const firstSnapshot = { min: 1 / 2, maxLeft: 2 } as const;
 
 /**
  * Returns whether the state machine has reached a good point in the log for a snapshot. That is
@@ -24,11 +24,11 @@ export const firstSnapshot = { least: 1 / 2, mostLeft: 2 } as const;
  */
 function isGoodSnapshotPoint({ log, options, unappliedBytes }: Core): boolean {
   const { snapshotThresholdBytes } = options;
-  const leastBytes = snapshotThresholdBytes * firstSnapshot.least;
-  if (unappliedBytes < leastBytes) return true;
+  const minBytes = snapshotThresholdBytes * firstSnapshot.min;
+  if (unappliedBytes < minBytes) return true;
   const appliedBytes = log.bytesSinceSnapshot - unappliedBytes;
   return (
-    appliedBytes >= leastBytes && unappliedBytes <= snapshotThresholdBytes * firstSnapshot.mostLeft
+    appliedBytes >= minBytes && unappliedBytes <= snapshotThresholdBytes * firstSnapshot.maxLeft
   );
 }
 
@@ -71,7 +71,7 @@ function isDue(core: Core): boolean {
  */
 export function isDueBeforeRest(core: Core): boolean {
   const { options, unappliedBytes } = core;
-  return unappliedBytes >= options.snapshotThresholdBytes * firstSnapshot.least && isDue(core);
+  return unappliedBytes >= options.snapshotThresholdBytes * firstSnapshot.min && isDue(core);
 }
 
 /** Requests a snapshot if one is due. */

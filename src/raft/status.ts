@@ -42,9 +42,9 @@ export interface PeerStatus {
   readonly next: Index;
   readonly heardAt: Instant;
   readonly followedAt: Instant;
-  readonly wentBack: boolean;
+  readonly lostEntries: boolean;
   readonly isWitness: boolean;
-  readonly answerMs: number | undefined;
+  readonly responseMs: number | undefined;
   readonly lacksSpace: boolean;
 }
 
@@ -78,9 +78,9 @@ function peersOf(core: Core, leader: Leader): PeerStatus[] {
   return servers(core).flatMap(({ id, address, role }) => {
     const progress = leader.progress.get(id);
     if (progress === undefined) return [];
-    const { answerMs, followedAt, heardAt, isWitness, lacksSpace, match, next, wentBack } =
+    const { responseMs, followedAt, heardAt, isWitness, lacksSpace, match, next, lostEntries } =
       progress;
-    const health = { heardAt, followedAt, wentBack, answerMs, lacksSpace };
+    const health = { heardAt, followedAt, lostEntries, responseMs, lacksSpace };
     const state = active.has(id) ? progress.state : 'idle';
     return [{ id, address, role, isWitness, state, match, next, ...health }];
   });

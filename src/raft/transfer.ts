@@ -1,4 +1,4 @@
-import { longestGapMs } from './contact.ts';
+import { maxGapMs } from './contact.ts';
 import {
   after,
   type Core,
@@ -59,8 +59,8 @@ export function handOverAsWitness(core: Core, leader: Leader): void {
   const target = bestTransferTarget(core, leader);
   const progress = target === undefined ? undefined : leader.progress.get(target);
   if (target === undefined || progress?.match !== core.log.lastIndex) return;
-  const answers = core.now < after(progress.heardAt, core.options.electionTimeoutMs);
-  if (answers) begin(core, leader, undefined, target);
+  const responses = core.now < after(progress.heardAt, core.options.electionTimeoutMs);
+  if (responses) begin(core, leader, undefined, target);
 }
 
 function begin(core: Core, leader: Leader, ticket: Ticket | undefined, to: ServerId): void {
@@ -71,7 +71,7 @@ function begin(core: Core, leader: Leader, ticket: Ticket | undefined, to: Serve
     sendTimeoutNowUntil: deadline,
     deadline,
     sentIndex: undefined,
-    answered: false,
+    responded: false,
   };
   // Send a heartbeat now, since the response shows that the target's process is running.
   leader.beatAt = core.now;
@@ -123,12 +123,12 @@ export function advanceTransfer(core: Core, leader: Leader, again: boolean): voi
   if (core.commitIndex < log.lastIndex) return;
   const { lastIndex, lastTerm } = log;
   if (transfer.sentIndex === lastIndex && !again) return;
-  if (!transfer.answered || core.now >= transfer.sendTimeoutNowUntil) return;
-  transfer.answered = false;
+  if (!transfer.responded || core.now >= transfer.sendTimeoutNowUntil) return;
+  transfer.responded = false;
   transfer.sentIndex = lastIndex;
   // Extend the transfer's deadline to cover the period in which the target may still act on the
   // message.
-  const obeyedUntil = after(core.now, longestGapMs(core));
+  const obeyedUntil = after(core.now, maxGapMs(core));
   transfer.deadline = Math.max(transfer.deadline, obeyedUntil) as Instant;
   leader.inFlightTimeoutNow = { to: target.id, lastIndex };
   outbox.send(target, { kind: 'timeoutNow', term: currentTerm(core), lastIndex, lastTerm });

@@ -3,7 +3,11 @@ import { nextTurn } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
-import type { HeldCheckpoint, NewPlaces, PinnedState } from '../vfs/checkpoint/checkpoint-port.ts';
+import type {
+  HeldCheckpoint,
+  NewLocations,
+  PinnedState,
+} from '../vfs/checkpoint/checkpoint-port.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
@@ -48,7 +52,7 @@ const readAheadAfterMs = 1000;
  * Writers are blocked when too many changes have accumulated since the last checkpoint. This is the
  * longest that they wait for the next one.
  */
-const longestWaitMs = 30_000;
+const maxWaitMs = 30_000;
 /** The delay before a failed checkpoint is retried, which doubles with each failure. */
 const retryDelayMs = { first: 500, max: 8000 };
 /**
@@ -90,7 +94,7 @@ export class Checkpointing {
     const { clock, store } = this.#deps;
     if (this.#isWaiting || !store.awaitsCheckpoint) return;
     this.#isWaiting = true;
-    clock.after(longestWaitMs, () => {
+    clock.after(maxWaitMs, () => {
       this.#isWaiting = false;
       if (!store.awaitsCheckpoint) return;
       store.repeatedLog.stored(store.repeatedLog.bytes);
@@ -110,13 +114,13 @@ export class Checkpointing {
     this.#onCapacity();
   }
 
-  #places(): PinnedState['wantsPlaces'] {
+  #locations(): PinnedState['wantsLocations'] {
     const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return undefined;
     this.#closeUnneeded();
-    const { checkpoint, livePages, mostFrames } = store.memory;
+    const { checkpoint, livePages, maxFrames } = store.memory;
     if (checkpoint !== undefined || this.#following > 0) return 'changed';
-    const isFull = livePages > mostFrames * fullShare.open;
+    const isFull = livePages > maxFrames * fullShare.open;
     return isFull || this.#freed.isDue ? 'all' : undefined;
   }
 
@@ -141,21 +145,22 @@ export class Checkpointing {
    */
   forSnapshot(
     versions: readonly VersionOf[],
-  ): Pick<PinnedState, 'placed' | 'release' | 'wantsPlaces'> {
+  ): Pick<PinnedState, 'placed' | 'release' | 'wantsLocations'> {
     this.#retry?.cancel();
     let isPlaced = false;
     const restores = this.#restores;
     const { openPageFile, store } = this.#deps;
     const { changedPages } = store;
-    const places = this.#places();
+    const locations = this.#locations();
     // Pages can only be evicted once their locations in the checkpoint are known. If no locations
     // are being requested, this checkpoint will free no memory, so there is no reason for writers
     // to wait for it.
-    if (places === undefined && openPageFile !== undefined) store.checkpointedPages = changedPages;
+    if (locations === undefined && openPageFile !== undefined)
+      store.checkpointedPages = changedPages;
     return {
-      wantsPlaces: places,
+      wantsLocations: locations,
       release: () => {
-        if (places !== undefined && !isPlaced) this.#onFailure();
+        if (locations !== undefined && !isPlaced) this.#onFailure();
       },
       placed: (changes) => {
         isPlaced = true;
@@ -176,13 +181,13 @@ export class Checkpointing {
   #onFailure(): void {
     const { clock, retryCheckpoint, store } = this.#deps;
     this.#unblockWriters(store.changedPages);
-    const { dirtyPages, mostFrames } = store.memory;
-    if (retryCheckpoint === undefined || dirtyPages <= mostFrames * fullShare.open) return;
+    const { dirtyPages, maxFrames } = store.memory;
+    if (retryCheckpoint === undefined || dirtyPages <= maxFrames * fullShare.open) return;
     this.#retry = clock.after(this.#retryDelayMs, retryCheckpoint);
     this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, retryDelayMs.max);
   }
 
-  #followLater(versions: readonly VersionOf[], changes: NewPlaces): Promise<void> {
+  #followLater(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {
     for (const { database, version } of versions) database.pin(version);
     this.#following++;
     return this.#queue.run(async () => {
@@ -261,7 +266,7 @@ export class Checkpointing {
       });
       if (checkpoint.isClosed) return;
     } while (!store.repeatedLog.isOver);
-    const hasCapacity = (): boolean => memory.residentPages < memory.mostFrames * readAheadShare;
+    const hasCapacity = (): boolean => memory.residentPages < memory.maxFrames * readAheadShare;
     await checkpoint.readAhead(hasCapacity, () => nextTurn(clock));
     for (const database of databases) {
       if (database.closed || memory.checkpoint !== checkpoint) return;
@@ -276,13 +281,13 @@ export class Checkpointing {
   /** Closes the checkpoint if all pages are in memory and likely to stay there for a while. */
   #closeUnneeded(): void {
     const { memory } = this.#deps.store;
-    const { checkpoint, livePages, mostFrames } = memory;
+    const { checkpoint, livePages, maxFrames } = memory;
     if (checkpoint === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
-    if (livePages < mostFrames * fullShare.close && !checkpoint.hasNonResident)
+    if (livePages < maxFrames * fullShare.close && !checkpoint.hasNonResident)
       memory.closeCheckpoint();
   }
 
-  async #follow(versions: readonly VersionOf[], changes: NewPlaces): Promise<void> {
+  async #follow(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     const before = memory.checkpoint;

@@ -23,7 +23,7 @@ export class DeletedData {
   readonly freed: FreedPages;
   readonly #deps: DeletedDataDependencies;
   /** The peak number of pages since the last snapshot. */
-  #mostPages = 0;
+  #maxPages = 0;
 
   constructor(deps: DeletedDataDependencies) {
     this.#deps = deps;
@@ -37,7 +37,7 @@ export class DeletedData {
    * smaller.
    */
   snapshotTaken(databases: readonly Database[]): void {
-    this.#mostPages = databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
+    this.#maxPages = databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
   }
 
   /**
@@ -47,10 +47,10 @@ export class DeletedData {
   check(changed: Iterable<{ readonly database: Database }>): void {
     this.freed.check(changed);
     const { dataPages } = this.#deps.store;
-    const deleted = this.#mostPages - dataPages;
-    this.#mostPages = Math.max(this.#mostPages, dataPages);
+    const deleted = this.#maxPages - dataPages;
+    this.#maxPages = Math.max(this.#maxPages, dataPages);
     if (deleted < Math.max(fewPages, dataPages)) return;
-    this.#mostPages = dataPages;
+    this.#maxPages = dataPages;
     this.#deps.onDeleted?.();
   }
 }

@@ -6,15 +6,15 @@ import type { Freeing } from '../vfs/versions/freeing.ts';
  * loop turn, so that other work can run.
  */
 export function freeInLaterTurns(freeing: Freeing, clock: Clock): void {
-  let isUnderWay = false;
-  const goOn = (): void => {
-    if (isUnderWay) return;
-    isUnderWay = true;
+  let isInFlight = false;
+  const resume = (): void => {
+    if (isInFlight) return;
+    isInFlight = true;
     clock.nextTurn(() => {
-      isUnderWay = false;
+      isInFlight = false;
       freeing.step();
-      if (freeing.pending) goOn();
+      if (freeing.pending) resume();
     });
   };
-  freeing.onPending = goOn;
+  freeing.onPending = resume;
 }

@@ -32,7 +32,7 @@ export class FreedPages {
    */
   readonly #known = new WeakMap<Database, number>();
   /** Databases that have recently freed many pages. */
-  readonly #lately = new Set<Database>();
+  readonly #recentlyFreed = new Set<Database>();
 
   /**
    * @param onFreed called when many pages have stayed free, to request the checkpoint that allows
@@ -48,16 +48,17 @@ export class FreedPages {
    * checked again after `waitMs`, and a checkpoint is requested if they are still free.
    */
   check(changed: Iterable<{ readonly database: Database }>): void {
-    const isWaiting = this.#lately.size > 0;
+    const isWaiting = this.#recentlyFreed.size > 0;
     for (const { database } of changed) {
-      if (!database.closed && this.areMany(database)) this.#lately.add(database);
+      if (!database.closed && this.areMany(database)) this.#recentlyFreed.add(database);
     }
-    if (this.#lately.size > 0 && !isWaiting) this.#clock.after(waitMs, () => this.#recheck());
+    if (this.#recentlyFreed.size > 0 && !isWaiting)
+      this.#clock.after(waitMs, () => this.#recheck());
   }
 
   #recheck(): void {
-    const freed = [...this.#lately].filter((one) => !one.closed && this.areMany(one));
-    this.#lately.clear();
+    const freed = [...this.#recentlyFreed].filter((one) => !one.closed && this.areMany(one));
+    this.#recentlyFreed.clear();
     if (freed.length === 0) return;
     this.isDue = true;
     this.#onFreed();

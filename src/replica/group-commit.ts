@@ -39,7 +39,7 @@ export interface GroupCommitDependencies {
  * accumulating entries. Two are enough to keep the disk and the network busy. More and smaller
  * batches would cost more messages, writes and wakeups.
  */
-const mostBatchesUnderWay = 2;
+const maxBatchesInFlight = 2;
 
 /**
  * If the main thread has run at least this many statements since it sent the oldest batch that is
@@ -223,7 +223,7 @@ export class GroupCommit {
     const [oldest] = this.#inFlight;
     if (oldest === undefined) return true;
     const isBusy = this.#statements() - oldest.statements >= manyStatements;
-    return !isBusy && this.#inFlight.length < mostBatchesUnderWay;
+    return !isBusy && this.#inFlight.length < maxBatchesInFlight;
   }
 
   #statements(): number {

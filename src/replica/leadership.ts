@@ -26,9 +26,9 @@ export interface LeadershipDependencies {
   readonly store: Pick<PageStore, 'leading' | 'refusesWrites' | 'repeatedLog'>;
   /**
    * Drops the uncommitted transactions of this server's clients. The implementation must call
-   * `tell`, which notifies the listeners that leadership was lost, before it removes any database.
+   * `notify`, which notifies the listeners that leadership was lost, before it removes any database.
    */
-  readonly dropUncommitted: (tell: () => void) => void;
+  readonly dropUncommitted: (notify: () => void) => void;
 }
 
 /**
@@ -96,13 +96,13 @@ export class Leadership {
     if (transition.ready || hasLeader) store.repeatedLog.end();
     if (electedBefore !== undefined && electedBefore !== this.electedTerm) this.#lose();
     const leading = this.leadingTerm;
-    if (leading !== undefined && leading !== leadingBefore) this.#tell('leadershipReady');
-    this.#tell('transition');
+    if (leading !== undefined && leading !== leadingBefore) this.#notify('leadershipReady');
+    this.#notify('transition');
   }
 
   restoreBegins(): void {
     this.#restoring = true;
-    this.#tell('followingEnded');
+    this.#notify('followingEnded');
   }
 
   /**
@@ -115,7 +115,7 @@ export class Leadership {
     applyHeld();
     if (this.leadingTerm === undefined) return;
     this.#deps.store.leading = true;
-    this.#tell('leadershipReady');
+    this.#notify('leadershipReady');
   }
 
   stop(reason: string): void {
@@ -123,14 +123,14 @@ export class Leadership {
     this.#stopped = reason;
     this.#deps.store.leading = false;
     if (led) this.#lose();
-    else this.#tell('followingEnded');
+    else this.#notify('followingEnded');
   }
 
   #lose(): void {
-    this.#deps.dropUncommitted(() => this.#tell('leadershipLost'));
+    this.#deps.dropUncommitted(() => this.#notify('leadershipLost'));
   }
 
-  #tell(event: keyof LeadershipListener): void {
+  #notify(event: keyof LeadershipListener): void {
     for (const listener of this.#listeners) listener[event]?.();
   }
 }

@@ -25,10 +25,10 @@ const recordBytes = 32;
 const recordsPerLeaf = 125;
 const blobBytes = recordBytes * recordsPerLeaf;
 /** The root is always an interior page, which needs two children and has room for all of them. */
-const leaves = { fewest: 2, most: 300 } as const;
+const leaves = { min: 2, max: 300 } as const;
 
 /** The number of records after which the oldest one is overwritten. */
-export const ledgerCapacity = leaves.most * recordsPerLeaf;
+export const ledgerCapacity = leaves.max * recordsPerLeaf;
 
 /** Returns the 64-bit FNV-1a hash of a database name, which is decoded as Latin-1. */
 export function databaseKey(name: string): bigint {
@@ -41,7 +41,7 @@ export function databaseKey(name: string): bigint {
 
 /** Returns the record at the place of `serial` in the ring, which may have another serial. */
 export function readRecord(read: ReadPage, serial: number): LedgerRecord | undefined {
-  const { leaf, offset } = placeOf(serial);
+  const { leaf, offset } = recordPositionOf(serial);
   const page = read(rootPage + leaf);
   if (page === undefined) return undefined;
   const bytes = Buffer.from(page.buffer, page.byteOffset + offset, recordBytes);
@@ -69,7 +69,7 @@ export function pagesWithRecord(
   read: ReadPage,
   record: LedgerRecord,
 ): { readonly pages: readonly Page[]; readonly pageCount: number } {
-  const { leaf, offset } = placeOf(record.serial);
+  const { leaf, offset } = recordPositionOf(record.serial);
   const before = read(rootPage + leaf);
   const content = before === undefined ? emptyLeaf(leaf) : Buffer.from(before);
   content.writeUIntBE(record.serial, offset, 6);
@@ -78,7 +78,7 @@ export function pagesWithRecord(
   content.writeUIntBE(record.sequence, offset + 22, 6);
   content.writeUInt32BE(record.counter, offset + 28);
 
-  const leafCount = record.serial > ledgerCapacity ? leaves.most : Math.max(leaf, leaves.fewest);
+  const leafCount = record.serial > ledgerCapacity ? leaves.max : Math.max(leaf, leaves.min);
   const pageCount = rootPage + leafCount;
   const pages: Page[] = [{ number: rootPage + leaf, content }];
   if (before !== undefined) return { pages, pageCount };
@@ -92,7 +92,7 @@ export function pagesWithRecord(
 }
 
 /** Returns a record's leaf, counting from 1, and its offset in that page. */
-function placeOf(serial: number): { readonly leaf: number; readonly offset: number } {
+function recordPositionOf(serial: number): { readonly leaf: number; readonly offset: number } {
   const at = (serial - 1) % ledgerCapacity;
   const offset = pageBytes - blobBytes + (at % recordsPerLeaf) * recordBytes;
   return { leaf: 1 + Math.floor(at / recordsPerLeaf), offset };

@@ -3,7 +3,7 @@ import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts'
 import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
-import { largestEntryPages } from '../vfs/page-store.ts';
+import { maxEntryPages } from '../vfs/page-store.ts';
 import { deltaCommand } from './delta-command.ts';
 import type { Replica } from './replica.ts';
 
@@ -60,8 +60,8 @@ export class Outgoing {
     const { changedPages } = transaction;
     this.#changedPages = changedPages;
     this.#encoded = encoded;
-    const mostPages = takesParts ? limits.entryPages : largestEntryPages;
-    const isWhole = encoded !== undefined || changedPages <= mostPages;
+    const maxPages = takesParts ? limits.entryPages : maxEntryPages;
+    const isWhole = encoded !== undefined || changedPages <= maxPages;
     this.parts = isWhole ? 1 : Math.ceil(changedPages / limits.entryPages);
   }
 

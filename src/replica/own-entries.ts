@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { counted } from '../base/trace.ts';
 import { addTime } from '../protocol/commands.ts';
-import { describePlace } from '../raft/describe.ts';
+import { describeEntryId } from '../raft/describe.ts';
 import type { Ticket } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
@@ -103,7 +103,7 @@ export class OwnEntries {
     if (complete === undefined) return;
     for (const by of complete.sessions) {
       complete.replica.commitOldest();
-      this.#deps.trace?.(`${by}: committed as entry ${describePlace(entry)}`);
+      this.#deps.trace?.(`${by}: committed as entry ${describeEntryId(entry)}`);
     }
     this.#deps.onCompleted(complete.replica, entry.index, timeMs);
   }

@@ -75,14 +75,14 @@ export class Proposals {
    * entries (parts) has been proposed, but the last one is not committed yet.
    */
   #unfinished: Outgoing[] = [];
-  #partsUnderWay = 0;
+  #partsInFlight = 0;
   /**
    * The number of parts (log entries of large transactions) sent since the last moment at which no
    * large transaction was in progress. See `partsUntilQuiet`.
    */
   #sentSinceQuiet = 0;
   /** True if `proposeReady` is scheduled to run in the next event loop turn. */
-  #goesOn = false;
+  #isResumeScheduled = false;
   /** The number of parts of large transactions sent since the last small transaction. */
   #sentSinceSmall = aloneAfterParts;
 
@@ -100,7 +100,7 @@ export class Proposals {
   }
 
   /** True if a proposal is being replicated, or is about to be. */
-  get underWay(): boolean {
+  get inFlight(): boolean {
     return this.#proposed.length + this.#waiting.size > 0 || this.#group.isDue;
   }
 
@@ -126,7 +126,7 @@ export class Proposals {
     // completes.
     if (this.#deps.mayPropose()) this.#group.sendIfAllowed();
     else this.#group.sendNow();
-    if (this.#goesOn) return;
+    if (this.#isResumeScheduled) return;
     while (this.#waiting.size > 0 && this.#deps.mayPropose()) {
       const next = this.#next();
       if (next === undefined) return;
@@ -139,16 +139,16 @@ export class Proposals {
       if (outgoing.parts === 1 || outgoing.sent === outgoing.parts) queue.shift();
       if (queue.length > 0) this.#waiting.set(replica, queue);
       if (outgoing.parts > 1) {
-        this.#goOnLater();
+        this.#resumeLater();
         return;
       }
     }
   }
 
-  #goOnLater(): void {
-    this.#goesOn = true;
+  #resumeLater(): void {
+    this.#isResumeScheduled = true;
     this.#deps.clock.nextTurn(() => {
-      this.#goesOn = false;
+      this.#isResumeScheduled = false;
       this.proposeReady();
     });
   }
@@ -164,7 +164,7 @@ export class Proposals {
     const { of } = proposal;
     of.committed++;
     if (of.parts === 1) return of;
-    this.#partsUnderWay--;
+    this.#partsInFlight--;
     if (of.committed < of.parts) return undefined;
     this.#unfinished = this.#unfinished.filter((one) => one !== of);
     if (this.#unfinished.length === 0) this.#sentSinceQuiet = 0;
@@ -182,7 +182,7 @@ export class Proposals {
     this.#proposed = [];
     this.#waiting = new Map();
     this.#unfinished = [];
-    this.#partsUnderWay = 0;
+    this.#partsInFlight = 0;
     this.#sentSinceQuiet = 0;
     return new Map(begun.map(({ committed, replica }) => [replica, committed]));
   }
@@ -192,7 +192,7 @@ export class Proposals {
       const [outgoing] = waiting[1];
       if (outgoing === undefined || outgoing.parts === 1) return waiting;
       const isAwaited = waiting[1].length > 1;
-      const isReady = this.#mayGoOn(outgoing, isAwaited) && outgoing.prepare(this.#onReady);
+      const isReady = this.#maySendNextPart(outgoing, isAwaited) && outgoing.prepare(this.#onReady);
       if (isReady && this.#deps.takePart(outgoing.parts - outgoing.sent)) return waiting;
     }
     return undefined;
@@ -202,9 +202,9 @@ export class Proposals {
    * Returns whether a large transaction may send its next log entry (part) now.
    * @param isAwaited true if later writes to the same database are queued behind this transaction
    */
-  #mayGoOn({ sent }: Outgoing, isAwaited: boolean): boolean {
+  #maySendNextPart({ sent }: Outgoing, isAwaited: boolean): boolean {
     const isQuick = isAwaited || this.#sentSinceSmall >= aloneAfterParts;
-    if (this.#partsUnderWay >= partsAhead[isQuick ? 'quickly' : 'besideOthers']) return false;
+    if (this.#partsInFlight >= partsAhead[isQuick ? 'quickly' : 'besideOthers']) return false;
     const [oldest] = this.#unfinished;
     return sent > 0 || oldest === undefined || this.#sentSinceQuiet - oldest.sent < partsUntilQuiet;
   }
@@ -217,7 +217,7 @@ export class Proposals {
       return;
     }
     if (outgoing.sent === 0) this.#unfinished.push(outgoing);
-    this.#partsUnderWay++;
+    this.#partsInFlight++;
     this.#sentSinceQuiet++;
     this.#sentSinceSmall++;
     this.#group.addPart(outgoing, outgoing.nextPart());

@@ -5,7 +5,7 @@ import { type CommandOf, decodeCommand, expandedBytesOf } from '../protocol/comm
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type DeltaCodec, expandDelta } from '../protocol/page-delta.ts';
-import { describePlace } from '../raft/describe.ts';
+import { describeEntryId } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
 import { decodePartHead, type PagesInLog } from '../vfs/checkpoint/part-in-log.ts';
@@ -76,7 +76,7 @@ export class RemoteEntries {
     else return;
     const { name, pages } = command;
     this.#deps.trace?.(
-      `${textOfName(name)}: applying entry ${describePlace(entry)}, ${counted(pages.length, 'page')}`,
+      `${textOfName(name)}: applying entry ${describeEntryId(entry)}, ${counted(pages.length, 'page')}`,
     );
   }
 

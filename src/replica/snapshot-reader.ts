@@ -74,9 +74,9 @@ async function restoreImage(
  * deleted database.
  */
 function checkPageCount(firstPage: Buffer, pageCount: number): void {
-  const said = firstPage.readUInt32BE(28);
-  if (said === pageCount || (said === 0 && pageCount === 1)) return;
-  throw new WireError(`a database image of ${pageCount} pages that says it has ${said}`);
+  const declaredPages = firstPage.readUInt32BE(28);
+  if (declaredPages === pageCount || (declaredPages === 0 && pageCount === 1)) return;
+  throw new WireError(`a database image of ${pageCount} pages that says it has ${declaredPages}`);
 }
 
 const walHeaderBytes = 32;

@@ -73,7 +73,7 @@ export function snapshotOf(
       }
     },
     ...(hooks ?? {
-      wantsPlaces: undefined,
+      wantsLocations: undefined,
       placed: ({ release }) => release(),
     }),
     release() {

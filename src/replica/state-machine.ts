@@ -163,7 +163,7 @@ export class SqlStateMachine implements CheckpointedMachine {
    * being held back so that they can be batched with later ones (the commit delay) do not count.
    */
   get committing(): boolean {
-    return this.#applier.own.proposals.underWay;
+    return this.#applier.own.proposals.inFlight;
   }
 
   /**

@@ -18,7 +18,7 @@ export const rootPage = 2;
 /**
  * A conservative limit on the number of children per interior page, chosen so that they always fit.
  */
-const mostChildren = 300;
+const maxChildren = 300;
 
 /** The offsets of fields in the database header. */
 const headerOffset = { pageCount: 28, cookie: 40, schemaFormat: 44, encoding: 56, userVersion: 60 };
@@ -59,7 +59,7 @@ export function parentsOf(
   children: readonly Pick<Child, 'lastRowid'>[],
   firstNumber: number,
 ): Child[] {
-  const length = Math.ceil(children.length / mostChildren);
+  const length = Math.ceil(children.length / maxChildren);
   return Array.from({ length }, (_, parent) => {
     const from = Math.floor((parent * children.length) / length);
     const last = Math.floor(((parent + 1) * children.length) / length) - 1;

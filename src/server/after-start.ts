@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
+import type { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
 
 /** How long to wait for a leader before running the warm-up steps anyway. */
 const LEADERLESS_MS = 5000;
@@ -17,13 +17,13 @@ export type AfterStart = () => Promise<void> | void;
  * Running them earlier would compete with the election for CPU time.
  */
 export async function afterStart(
-  place: PlaceInCluster,
+  raftState: RaftStateTracker,
   signal: AbortSignal,
   steps: readonly AfterStart[],
 ): Promise<void> {
   // If this server is the leader, also wait until it is ready, since it accepts no writes before
   // then.
-  const hasLeader = place.until(
+  const hasLeader = raftState.until(
     ({ leader, ready, state }) => leader !== undefined && (ready || state !== 'leader'),
   );
   await Promise.race([hasLeader, pause(LEADERLESS_MS, undefined, { ref: false })]);

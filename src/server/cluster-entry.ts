@@ -4,10 +4,10 @@ import {
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
 import { joinCluster } from '../cluster/members/join.ts';
-import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
+import type { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
-import { asideFolders } from '../storage/directory/set-aside.ts';
+import { asideDirectories } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
@@ -17,7 +17,7 @@ const NAME_TIMEOUT_MS = 2000;
 
 interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raft: RaftThread;
-  readonly place: PlaceInCluster;
+  readonly raftState: RaftStateTracker;
   readonly machine: Replication['machine'];
 }
 
@@ -42,7 +42,7 @@ export class ClusterEntry {
   static async prepare(
     { config, logger, onWaiting, version }: DaemonDependencies,
     { dial, directory, disk: { disk }, identity }: Resources,
-    { machine, place, raft }: Replication,
+    { machine, raftState, raft }: Replication,
   ): Promise<ClusterEntry> {
     const deps = {
       config,
@@ -52,7 +52,7 @@ export class ClusterEntry {
       disk,
       dial,
       raft,
-      place,
+      raftState,
       machine,
       logger,
       onWaiting,
@@ -95,7 +95,9 @@ export class ClusterEntry {
     );
     const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
     const lag = log && log.clusterCommit - log.commitIndex;
-    const hasSetAside = (await asideFolders(directory.path)).some(({ isDamaged }) => !isDamaged);
+    const hasSetAside = (await asideDirectories(directory.path)).some(
+      ({ isDamaged }) => !isDamaged,
+    );
     const member = {
       state,
       lag,
@@ -120,7 +122,7 @@ export class ClusterEntry {
    * operator has to add it. The server must already be responding to its peers when this is called.
    */
   async enter(signal: AbortSignal): Promise<void> {
-    const { config, dial, directory, identity, logger, place, raft } = this.#deps;
+    const { config, dial, directory, identity, logger, raftState, raft } = this.#deps;
     if (this.#search !== undefined) {
       await this.#search.run(signal);
       await this.#begin();
@@ -133,10 +135,10 @@ export class ClusterEntry {
         this.#refusal = because;
       };
       const { consensus } = raft;
-      await joinCluster({ identity, servers, dial, consensus, place, logger, refused }, signal);
+      await joinCluster({ identity, servers, dial, consensus, raftState, logger, refused }, signal);
       this.#refusal = undefined;
       // This server has been added, so remove the `joining` marker from its data directory.
-      // Normally `PlaceInCluster` removes it once the local log lists this server as a member, but
+      // Normally `RaftStateTracker` removes it once the local log lists this server as a member, but
       // that never happens on a spare, because spares don't receive the log.
       if (signal.aborted) return;
       await directory.markJoining(false);
@@ -150,8 +152,8 @@ export class ClusterEntry {
    * it yet.
    */
   async #learnNameFromLeader(signal: AbortSignal): Promise<void> {
-    const { identity, logger, place, raft } = this.#deps;
-    await place.until(({ leader }) => leader !== undefined && leader.id !== identity.id);
+    const { identity, logger, raftState, raft } = this.#deps;
+    await raftState.until(({ leader }) => leader !== undefined && leader.id !== identity.id);
     const { leader } = raft.consensus.latest;
     if (leader === undefined || signal.aborted) return;
     await this.#learnName([leader.address]).catch((error: unknown) => {

@@ -8,7 +8,7 @@ import type {
   MemberStatement,
   StatementQuery,
   StatementReport,
-  Unanswered,
+  UnreachableMember,
 } from '../protocol/statement-statistics.ts';
 import { STEP_WORK, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 
@@ -38,7 +38,7 @@ export class ClusterStatements {
   /** Resets one database, or else all that `owns` selects. */
   async reset(database?: string, owns?: Filter): Promise<Pick<StatementReport, 'unanswered'>> {
     const names = new Set<string | undefined>();
-    const unanswered: Unanswered[] = [];
+    const unanswered: UnreachableMember[] = [];
     if (database !== undefined || owns === undefined) names.add(database && nameOfText(database));
     else {
       // Ask all members for the names, because this one may be a witness or lag behind.
@@ -57,7 +57,7 @@ export class ClusterStatements {
   async #collect(
     database: string | undefined,
     take: (statement: MemberStatement) => void,
-  ): Promise<Unanswered[]> {
+  ): Promise<UnreachableMember[]> {
     const name = database && nameOfText(database);
     const takeAll = async (statements: Iterable<MemberStatement>): Promise<void> => {
       for (const statement of statements) {
@@ -73,14 +73,14 @@ export class ClusterStatements {
   /** Runs `use` for every other member at once, and returns the members for which it failed. */
   async #withOthers(
     use: (ask: (name: string | undefined, resets: boolean) => Promise<string>) => Promise<void>,
-    skipped: readonly Unanswered[] = [],
-  ): Promise<Unanswered[]> {
+    skipped: readonly UnreachableMember[] = [],
+  ): Promise<UnreachableMember[]> {
     const { consensus, server } = this.#shared;
     const others = consensus.latest.configuration.servers.filter(
       ({ address, id }) => id !== server.id && !skipped.some((one) => one.address === address),
     );
     const signal = AbortSignal.timeout(timeoutMs);
-    const failures = others.map(async ({ address }): Promise<Unanswered[]> => {
+    const failures = others.map(async ({ address }): Promise<UnreachableMember[]> => {
       let connection: Connection | undefined;
       try {
         const open = await Connection.open(address, signal, this.#dial);

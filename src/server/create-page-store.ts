@@ -63,7 +63,7 @@ export function createPageStore(
     databasePages: Math.floor(maxDatabaseSize / pageBytes),
     allPages: Math.floor(allBytes / pageBytes),
     cachedPages: Math.floor(cacheBytes / pageBytes),
-    repeatedLogBytes: firstSnapshot.mostLeft * snapshotThresholdBytes(config),
+    repeatedLogBytes: firstSnapshot.maxLeft * snapshotThresholdBytes(config),
   };
   const { addon } = loadNativeAddon();
   const checksum = fastestCrc(addon);

@@ -54,7 +54,7 @@ const BUSY_POLL_MS = 0.1;
 const SHORTEST_HANG_MS = 2000;
 
 /** The inputs to the Raft thread that don't come from the configuration. */
-interface RaftSurroundings {
+interface RaftEnvironment {
   /** Whether the main thread belongs to an application, which may block it indefinitely. */
   readonly isEmbedded?: boolean | undefined;
   /** The port over which the archive thread reads the log. */
@@ -62,9 +62,9 @@ interface RaftSurroundings {
   readonly tls?: PeerTlsOptions | undefined;
   /**
    * Set if this server has discarded a log that conflicted with a leader's. It then votes only for
-   * candidates whose last entry is from this term or later (see `RaftOptions.leastLastTerm`).
+   * candidates whose last entry is from this term or later (see `RaftOptions.minLastTerm`).
    */
-  readonly leastLastTerm?: Term | undefined;
+  readonly minLastTerm?: Term | undefined;
   readonly hasOtherVoters?: boolean;
 }
 
@@ -106,7 +106,7 @@ export function raftThreadOptions(
   config: Config,
   identity: Identity,
   directory: string,
-  { hasOtherVoters, isEmbedded = false, leastLastTerm, log, tls }: RaftSurroundings = {},
+  { hasOtherVoters, isEmbedded = false, minLastTerm, log, tls }: RaftEnvironment = {},
 ): RaftThreadOptions {
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
@@ -115,7 +115,7 @@ export function raftThreadOptions(
   const raft = raftOptions({
     id: identity.id,
     isWitness: config.witness,
-    leastLastTerm,
+    minLastTerm,
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
     maxPromiseMs: MAX_PROMISE_MS,

@@ -107,7 +107,7 @@ export class Daemon {
     this.#sql = sql;
     const { config, logger } = deps;
     const { dial, directory, identity } = resources;
-    const { machine, place, raft, store } = replication;
+    const { machine, raftState, raft, store } = replication;
     const limits = sessionLimits(config);
     const slowStatements = new SlowStatements();
     const invitations = this.#invitations;
@@ -141,7 +141,7 @@ export class Daemon {
       config,
       self: identity.id,
       raft,
-      place,
+      raftState,
       describeSelf: () => ({ failureDomain: config.failureDomain, weight: gateway.shared.weight }),
       dial,
       hasExpired: () => isLockedOut(resources.tls?.ends ?? {}, Date.now()),
@@ -228,7 +228,7 @@ export class Daemon {
   async stop(): Promise<void> {
     const { config, logger } = this.#deps;
     const { dial, directory, identity } = this.#resources;
-    const { place, raft, scrub } = this.#replication;
+    const { raftState, raft, scrub } = this.#replication;
     this.#stopping.abort();
     this.#duties.stop();
     this.#deltas.stop();
@@ -238,7 +238,14 @@ export class Daemon {
     const deadline = performance.now() + config.stopTimeout;
     const { consensus } = raft;
     // Keep accepting connections for now, because the next leader may need this server's vote.
-    const hasOthers = await handOver({ config, self: identity.id, consensus, place, dial, logger });
+    const hasOthers = await handOver({
+      config,
+      self: identity.id,
+      consensus,
+      raftState,
+      dial,
+      logger,
+    });
     await this.#frontEnds.finishRequests(hasOthers, deadline);
     this.#memoryGuard?.stop();
     this.#invitations.close();
@@ -253,14 +260,14 @@ export class Daemon {
   async #serve(): Promise<void> {
     const { config, logger } = this.#deps;
     const { dial, identity } = this.#resources;
-    const { log, machine, place, raft, scrub } = this.#replication;
+    const { log, machine, raftState, raft, scrub } = this.#replication;
     const { signal } = this.#stopping;
     await this.#frontEnds.serve();
     this.#duties.start();
     this.#deltas.start();
     scrub.start();
     await this.#entry.enter(signal);
-    await place.untilSettled();
+    await raftState.untilSettled();
     this.#archive = await startArchive({
       directory: this.#resources.directory.path,
       clusterName: (await this.#resources.directory.founding())?.cluster,
@@ -279,7 +286,7 @@ export class Daemon {
   /** Runs the warm-up steps that speed up later requests. */
   async #prepareForRequests(): Promise<void> {
     const { config, isEmbedded, logger } = this.#deps;
-    const { place, raft } = this.#replication;
+    const { raftState, raft } = this.#replication;
     const loadHttp = () => this.#frontEnds.loadHttp();
     // Skip the warm-up for an embedded server, whose CPUs belong to the application or its tests,
     // and for a witness, which serves no requests and must save memory.
@@ -295,6 +302,6 @@ export class Daemon {
             keepCompiledCode,
             () => setHeapOptions(memoryBudget(config)?.hasSmallHeaps),
           ];
-    await afterStart(place, this.#stopping.signal, steps);
+    await afterStart(raftState, this.#stopping.signal, steps);
   }
 }

@@ -57,7 +57,10 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
     process.exit(0);
   });
   const { address, consoleUrl } = daemon;
-  post({ type: 'ready', entrance: { address, consoleUrl, tls: await certificates(config) } });
+  post({
+    type: 'ready',
+    connectionDetails: { address, consoleUrl, tls: await certificates(config) },
+  });
 }
 
 /** Rejects unknown settings. For a standalone server, the command-line parser does this. */

@@ -2,7 +2,7 @@ import type { ServerId } from '../base/ids.ts';
 import { withRoles } from '../cluster/forming/next-step.ts';
 import type { Config } from '../settings/config.ts';
 import { bootstrap, isFresh } from '../storage/directory/bootstrap.ts';
-import { createFolder } from '../storage/disk/create-folder.ts';
+import { createDirectory } from '../storage/disk/create-folder.ts';
 import { openDiskFor } from '../storage/disk/open-disk.ts';
 
 /**
@@ -17,7 +17,7 @@ export async function foundTestCluster({
   standbys,
   voters,
 }: Config): Promise<void> {
-  await createFolder(dataDir);
+  await createDirectory(dataDir);
   const { disk } = await openDiskFor(dataDir, diskBackend);
   if (!(await isFresh(disk, dataDir))) return;
   const members = cluster.map((address, at) => ({ id: BigInt(at + 1) as ServerId, address }));

@@ -76,7 +76,7 @@ export class PageDeltas {
   }
 
   start(): void {
-    this.#replication.place.changes.add(() => {
+    this.#replication.raftState.changes.add(() => {
       if (!this.#isStopped) this.#agreement.poll();
     });
     void this.#tick();

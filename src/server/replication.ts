@@ -2,8 +2,8 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
 import { hasOtherVoters } from '../cluster/members/lost-state.ts';
-import { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
-import { contradictionText, leastLastTerm, markContradiction } from '../cluster/members/renew.ts';
+import { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
+import { contradictionText, markContradiction, minLastTerm } from '../cluster/members/renew.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { findPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';
@@ -32,7 +32,7 @@ export interface Replication {
   readonly machine: SqlStateMachine;
   readonly feeds: Feeds;
   readonly raft: RaftThread;
-  readonly place: PlaceInCluster;
+  readonly raftState: RaftStateTracker;
   readonly scrub: Scrub;
   readonly trace: Trace;
   /**
@@ -62,7 +62,7 @@ export async function createReplication(
     isEmbedded: deps.isEmbedded,
     log: log?.port1,
     tls: peerTlsOptions(tls, access),
-    leastLastTerm: await leastLastTerm(directory),
+    minLastTerm: await minLastTerm(directory),
     hasOtherVoters: await hasOtherVoters(directory, identity),
   });
   const trace = openTrace(raftOptions.trace);
@@ -98,7 +98,7 @@ export async function createReplication(
     dial,
     logger,
   });
-  const place = new PlaceInCluster(identity, directory, logger);
+  const raftState = new RaftStateTracker(identity, directory, logger);
   const raft: RaftThread = new RaftThread(raftOptions, { machine, onTransition, logger, fatal });
   machine.proposeTo(raft.proposer);
   const members = () => raft.consensus.latest.configuration.servers;
@@ -116,12 +116,12 @@ export async function createReplication(
   access.changes.add(updatePeerTls);
   tls?.changes.add(updatePeerTls);
   let hasWithdrawn = false;
-  return { store, machine, feeds, raft, place, scrub, trace, log: log?.port2 };
+  return { store, machine, feeds, raft, raftState, scrub, trace, log: log?.port2 };
 
   function onTransition(transition: Transition): void {
     const { configuration, contradiction } = transition;
     access.lockout.exemptMembers(configuration.servers.map(({ address }) => address));
-    place.changed(transition);
+    raftState.changed(transition);
     deps.onTransition?.(transition);
     if (contradiction === undefined || hasWithdrawn) return;
     hasWithdrawn = true;
@@ -142,9 +142,14 @@ export async function createReplication(
 }
 
 /** Stops the Raft thread and the feeds, and closes the page files. */
-export async function stopReplication({ feeds, place, raft, store }: Replication): Promise<void> {
+export async function stopReplication({
+  feeds,
+  raftState,
+  raft,
+  store,
+}: Replication): Promise<void> {
   await raft.stop();
   await feeds.stop();
   store.memory.checkpoint?.closeAtEnd();
-  await place.written();
+  await raftState.written();
 }

@@ -15,7 +15,7 @@ import { killProcess } from '../runtime/process/standard-streams.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
 import type { Config } from '../settings/config.ts';
-import { smallestMemoryLimit } from '../settings/memory-budget.ts';
+import { minMemoryLimitFor } from '../settings/memory-budget.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { garbageBytes } from './daemon-options.ts';
 import { RestartingDaemon } from './renewing-daemon.ts';
@@ -51,13 +51,13 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   // Trim the native heap, because the C allocator doesn't return freed memory to the OS on its own.
   const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
   collectWhenIdle({ after: releaseFreeMemory });
-  const mostGarbageBytes = garbageBytes(config);
-  if (mostGarbageBytes !== undefined) {
+  const maxGarbageBytes = garbageBytes(config);
+  if (maxGarbageBytes !== undefined) {
     keepYoungHeapSmall();
     // Keeping the young generation small costs throughput, so do it only if a memory limit was set
     // explicitly.
     if (config.memoryLimit !== undefined) keepYoungHeapSmallWithThreads();
-    collectEarly(mostGarbageBytes, releaseFreeMemory);
+    collectEarly(maxGarbageBytes, releaseFreeMemory);
   }
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
@@ -88,8 +88,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   const { version } = options;
   logger.info({ version, processId: process.pid, dataDir: config.dataDir }, 'starting');
   for (const warning of config.warnings) logger.warn({}, warning);
-  const neededBytes =
-    config.memoryLimit ?? (config.witness ? 0 : smallestMemoryLimit(config.memory));
+  const neededBytes = config.memoryLimit ?? (config.witness ? 0 : minMemoryLimitFor(config.memory));
   if (cgroupMemory !== undefined && cgroupMemory < neededBytes) {
     logger.warn(
       { cgroupBytes: cgroupMemory, neededBytes },
@@ -155,15 +154,15 @@ function stopSignal(): Promise<undefined> {
  */
 function raftIsAlive(daemon: RestartingDaemon, { environment }: RunOptions): () => boolean {
   const periodMs = Number(environment.WATCHDOG_USEC ?? 0) / 1000;
-  let answeredAt = performance.now();
+  let respondedAt = performance.now();
   return () => {
     void daemon.status().then(
       () => {
-        answeredAt = performance.now();
+        respondedAt = performance.now();
       },
       () => {},
     );
-    return performance.now() - answeredAt < WATCHDOG_PERIODS * periodMs;
+    return performance.now() - respondedAt < WATCHDOG_PERIODS * periodMs;
   };
 }
 

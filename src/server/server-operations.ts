@@ -33,7 +33,7 @@ import type {
   InvitationRequest,
   Invitations,
 } from '../security/certificates/invitations.ts';
-import { asideFolders } from '../storage/directory/set-aside.ts';
+import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { requestSnapshot } from './backup-snapshot.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
@@ -111,12 +111,12 @@ export class ServerOperations implements Operations {
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
       space: freeSpaceOf(directory.path),
-      damagedPlaces:
+      damagedRegions:
         (this.#deps.wasDamaged ? 1 : 0) + this.#modules.replication.scrub.status.damaged,
       archive: this.#modules.archive()?.status,
       certificateEnds: this.#certificateEnds(),
       hasSetAside,
-      awaitsAdmission: this.#modules.replication.place.isUnadmittedVoter,
+      awaitsAdmission: this.#modules.replication.raftState.isUnadmittedVoter,
     });
   }
 
@@ -178,16 +178,17 @@ export class ServerOperations implements Operations {
     const found = servers.map(({ id, address }) => {
       return { id, address: peers.find((peer) => peer.id === id)?.address ?? address };
     });
-    const answers = await reportsOfMembers(found, self, dial);
+    const responses = await reportsOfMembers(found, self, dial);
     // The leader doesn't contact spares, so a spare may learn of the leader only from the other
     // servers' reports.
-    const known = leader ?? [...answers.reports.values()].find((report) => report?.leader)?.leader;
+    const known =
+      leader ?? [...responses.reports.values()].find((report) => report?.leader)?.leader;
     const logs = known === undefined ? [] : await logsFromLeader(known.address, dial);
     const { waitsBecause } = entry;
     return overviewOf({
       cluster: self.cluster,
       servers,
-      ...answers,
+      ...responses,
       logs,
       waitsBecause,
       isLockedOut: this.#isLockedOut(),
@@ -375,7 +376,7 @@ export class ServerOperations implements Operations {
     const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
     const { machine, raft, scrub } = this.#modules.replication;
     const { archive, gateway, sql } = this.#modules;
-    const setAside = await asideFolders(directory.path);
+    const setAside = await asideDirectories(directory.path);
     const { latest: transition } = raft.consensus;
     const { id, address } = identity;
     const { servers } = transition.configuration;

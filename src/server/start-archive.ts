@@ -9,7 +9,7 @@ import { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { DatabaseDigests } from '../archive/thread/database-digests.ts';
 import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
-import { NewestEntryQuestions } from '../cluster/members/newest-entry.ts';
+import { NewestEntryQueries } from '../cluster/members/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
 import type { Server } from '../protocol/log.ts';
 import { knownArchiveFormat } from '../protocol/report.ts';
@@ -59,15 +59,15 @@ export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChan
 export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveThread | undefined> {
   const data = threadData(deps);
   if (data === undefined) return undefined;
-  const location = `${data.place.to.replace(/\/+$/, '')}/${data.cluster}`;
+  const location = `${data.location.to.replace(/\/+$/, '')}/${data.cluster}`;
   const knownCreatedMs = await readKnownArchive(deps.directory, location);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
-  const questions = new NewestEntryQuestions(deps);
+  const questions = new NewestEntryQueries(deps);
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
   const heartbeats = new ArchiveHeartbeats(deps.dial);
   deps.signal.addEventListener('abort', () => heartbeats.close());
-  const answers = {
+  const responses = {
     sendHeartbeat: (heartbeat: Heartbeat) =>
       heartbeats.send(otherMembers(deps), encodeHeartbeat(heartbeat)),
     newestEntry: async () => (await questions.ask()).index,
@@ -76,7 +76,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
-  return new ArchiveThread({ ...data, knownCreatedMs }, answers, nodeClock, deps.logger);
+  return new ArchiveThread({ ...data, knownCreatedMs }, responses, nodeClock, deps.logger);
 }
 
 /**
@@ -109,7 +109,7 @@ function threadData({
     config;
   if (backupTo === undefined || log === undefined) return undefined;
   return {
-    place: {
+    location: {
       to: backupTo,
       keyFile: backupKeyFile,
       endpoint: backupEndpoint,

@@ -84,7 +84,7 @@ export function startSql(
       maxThreads: config.sqlThreads || defaultSqlThreads,
       processors: availableParallelism(),
       hasRequests: busySinceLastCall(),
-      waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,
+      waitingThreads: Math.min(availableParallelism(), maxWaitingProcessors) + 1,
       isMemoryShort: () =>
         enforcedBytes !== undefined &&
         system.residentBytes() >= memoryMarks.throttle * enforcedBytes,
@@ -103,7 +103,7 @@ export function startSql(
  * The SQL thread pool keeps one idle thread per CPU, plus one. At most this many CPUs are counted,
  * since each thread uses about 10 MiB.
  */
-const mostWaitingProcessors = 4;
+const maxWaitingProcessors = 4;
 
 /** The event loop utilization below which the main thread is considered to have no requests. */
 const idleShare = 0.03;

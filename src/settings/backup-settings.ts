@@ -1,4 +1,4 @@
-import { anyText, archivePlace, duration, path, size } from './setting-kinds.ts';
+import { anyText, archiveLocation, duration, path, size } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const second = 1000;
@@ -10,7 +10,7 @@ const day = 24 * 3600 * second;
  */
 export const backupSettings = {
   backupTo: optional({
-    kind: archivePlace,
+    kind: archiveLocation,
     unset: 'none; backups are off',
     group: 'backup',
     doc: 'Location of the backup archive, which allows a restore to any point in time',

@@ -14,13 +14,13 @@ export interface FileSetting {
 /**
  * Collects diagnostics while the settings are read. Any problem prevents the server from starting.
  */
-export interface Remarks {
+export interface Diagnostics {
   readonly problems: string[];
   readonly warnings: string[];
 }
 
 /** Reads the configuration file and returns its settings as unparsed strings. */
-export function readConfigFile(path: string, remarks: Remarks): Map<SettingName, FileSetting> {
+export function readConfigFile(path: string, remarks: Diagnostics): Map<SettingName, FileSetting> {
   const found = new Map<SettingName, FileSetting>();
   const file = readYaml(path, remarks.problems);
   if (file === undefined || file.contents === null) return found;

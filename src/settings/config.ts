@@ -3,7 +3,7 @@ import { withoutSecrets } from '../base/secrets.ts';
 import { isToken, type JoinToken, parseToken } from '../security/certificates/token.ts';
 import { type FileSetting, readConfigFile } from './config-file.ts';
 import { readPath } from './home-path.ts';
-import { divideMemory, type MemoryBudget, smallestMemoryLimit } from './memory-budget.ts';
+import { divideMemory, type MemoryBudget, minMemoryLimitFor } from './memory-budget.ts';
 import {
   flagOf,
   type SettingName,
@@ -181,17 +181,17 @@ function fitIntoMemoryLimit(
 ): void {
   const { memory, memoryLimit } = values as unknown as Settings;
   if (memoryLimit === undefined) return;
-  const smallest = smallestMemoryLimit(memory);
+  const smallest = minMemoryLimitFor(memory);
   if (memoryLimit < smallest) {
     const { print } = settingOf('memoryLimit').kind;
-    const isForCache = smallest > smallestMemoryLimit(undefined);
+    const isForCache = smallest > minMemoryLimitFor(undefined);
     const beside = isForCache ? ` for --memory ${print(memory)}` : '';
     problems.push(
       `--memory-limit ${print(memoryLimit)} is too small${beside}: the smallest limit that works is ${print(smallest)}`,
     );
   }
-  for (const [name, most] of Object.entries(divideMemory(memoryLimit, memory).clients)) {
-    if (origins[name] === 'default') values[name] = Math.min(Number(values[name]), most);
+  for (const [name, max] of Object.entries(divideMemory(memoryLimit, memory).clients)) {
+    if (origins[name] === 'default') values[name] = Math.min(Number(values[name]), max);
   }
 }
 
@@ -282,7 +282,7 @@ export function enforcedMemoryLimit(server: {
   if (server.isEmbedded === true) return undefined;
   const { cgroupMemory = 0, memory, memoryLimit } = server.config;
   // In a smaller cgroup, a healthy server would always be near the limit, and reject everything.
-  return memoryLimit ?? (cgroupMemory >= smallestMemoryLimit(memory) ? cgroupMemory : undefined);
+  return memoryLimit ?? (cgroupMemory >= minMemoryLimitFor(memory) ? cgroupMemory : undefined);
 }
 
 /** Returns the memory within which clients take turns, or undefined if there is no memory limit. */

@@ -10,10 +10,10 @@ const fixedBytes = 192 * MIB;
  * The minimum amount of memory in addition to `fixedBytes`. With less, a server cannot run large
  * statements.
  */
-const leastDividedBytes = 128 * MIB;
+const minDividedBytes = 128 * MIB;
 
 /** The smallest valid `--memory-limit` when `--memory` is not set. */
-export const leastMemoryLimit = fixedBytes + leastDividedBytes;
+export const minMemoryLimit = fixedBytes + minDividedBytes;
 
 /**
  * The client limits whose defaults scale down with `--memory-limit`. `--max-value-size` is not among
@@ -65,9 +65,9 @@ export interface MemoryBudget {
 /**
  * Returns the smallest memory limit that leaves room for the page cache requested by `--memory`.
  */
-export function smallestMemoryLimit(memory: number | undefined): number {
-  const beyondShare = Math.max(0, (memory ?? 0) - leastDividedBytes / 4);
-  return leastMemoryLimit + Math.ceil(beyondShare / MIB) * MIB;
+export function minMemoryLimitFor(memory: number | undefined): number {
+  const beyondShare = Math.max(0, (memory ?? 0) - minDividedBytes / 4);
+  return minMemoryLimit + Math.ceil(beyondShare / MIB) * MIB;
 }
 
 /**
@@ -75,7 +75,7 @@ export function smallestMemoryLimit(memory: number | undefined): number {
  * @param memory the value of `--memory`, if the operator set it
  */
 export function divideMemory(limitBytes: number, memory: number | undefined): MemoryBudget {
-  const dividedBytes = Math.max(leastDividedBytes, limitBytes - fixedBytes);
+  const dividedBytes = Math.max(minDividedBytes, limitBytes - fixedBytes);
   // Unless --memory is set, the page cache gets at least a quarter of the available memory. With a
   // large limit it gets closer to half, because the other components are capped at their usual
   // defaults and cannot use the extra memory.
@@ -84,7 +84,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
   // accordingly. They are fractions of a total of which they normally have three quarters, so
   // multiplying the memory left beside the cache by 4/3 gives that total.
   const besideCache = ((dividedBytes - cacheBytes) * 4) / 3;
-  const bytes = Math.max(leastDividedBytes, Math.min(dividedBytes, besideCache));
+  const bytes = Math.max(minDividedBytes, Math.min(dividedBytes, besideCache));
   const share = (divisor: number): number => Math.floor(bytes / divisor / MIB) * MIB;
   const count = (divisor: number, bytesEach: number): number =>
     Math.floor(bytes / divisor / bytesEach);

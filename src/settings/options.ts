@@ -1,6 +1,6 @@
 import { backupSettings } from './backup-settings.ts';
 import { clusterSettings } from './cluster-settings.ts';
-import { leastMemoryLimit } from './memory-budget.ts';
+import { minMemoryLimit } from './memory-budget.ts';
 import { securitySettings } from './security-settings.ts';
 import {
   address,
@@ -284,7 +284,7 @@ export const settings = {
   memoryLimit: optional({
     // Parsing accepts any size, because the smallest valid limit depends on --memory. `loadConfig`
     // checks the lower bound once both settings are known.
-    kind: { ...size(leastMemoryLimit, 2 ** 44), read: size(0, 2 ** 44).read },
+    kind: { ...size(minMemoryLimit, 2 ** 44), read: size(0, 2 ** 44).read },
     unset: 'the limit of its cgroup, if any',
     group: 'limits',
     doc: 'Memory limit for the whole process; near it, new requests wait and eventually fail',

@@ -277,7 +277,7 @@ export function duration(minMs: number, maxMs: number): SettingKind<number> {
 }
 
 /** The location of a backup archive: a directory or an S3 URL. */
-export const archivePlace: SettingKind<string> = {
+export const archiveLocation: SettingKind<string> = {
   placeholder: 'DIR|URL',
   allowed: 'a directory, or s3://BUCKET/PATH',
   brief: '',
@@ -286,8 +286,8 @@ export const archivePlace: SettingKind<string> = {
     // A mistyped URL must not silently become a local directory. A directory with such a name can
     // still be written as `./s3:x`.
     const isLikeUrl = text.includes('://') || /^(s3[an]?|gs|https?|file|arn):|^s3\/\//i.test(text);
-    const isPlace = /^s3:\/\/[^/]+/.test(text) || !(text === '' || isLikeUrl);
-    return isPlace && !text.includes('\0') ? readPath(text) : { expected: this.allowed };
+    const isLocation = /^s3:\/\/[^/]+/.test(text) || !(text === '' || isLikeUrl);
+    return isLocation && !text.includes('\0') ? readPath(text) : { expected: this.allowed };
   },
   print: String,
 };

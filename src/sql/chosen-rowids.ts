@@ -50,9 +50,11 @@ export class ChosenRowids {
     const { alias, columns } = table;
     const isRowid = (column: string): boolean =>
       column === alias || (rowidNames.includes(column) && !columns.includes(column));
-    const place = (insert.columns ?? columns).findIndex((column) => isRowid(column.toLowerCase()));
-    if (place < 0) return 'always';
-    const values = insert.rows.map((row) => row.values[place]?.value);
+    const position = (insert.columns ?? columns).findIndex((column) =>
+      isRowid(column.toLowerCase()),
+    );
+    if (position < 0) return 'always';
+    const values = insert.rows.map((row) => row.values[position]?.value);
     return values.includes('null') ? 'always' : values.filter((value) => typeof value === 'number');
   }
 }

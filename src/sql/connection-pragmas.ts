@@ -1,7 +1,7 @@
 import { isOn } from '../base/sql-pragmas.ts';
 import type { MainFile } from '../vfs/files/main-file.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { PragmaAnswer } from '../vfs/files/vfs.ts';
+import type { PragmaResult } from '../vfs/files/vfs.ts';
 
 type Value = number | string;
 
@@ -52,15 +52,15 @@ export const presentedPragmas: Readonly<Record<string, Presented>> = {
 };
 
 /** The result of `PRAGMA wal_checkpoint`: success, with an empty write-ahead log. */
-const checkpointed: PresentedRow = { busy: 0, log: 0, checkpointed: 0 };
+const checkpointed: EmulatedRow = { busy: 0, log: 0, checkpointed: 0 };
 
 /** A result row, keyed by column name. */
-export type PresentedRow = Readonly<Record<string, Value>>;
+export type EmulatedRow = Readonly<Record<string, Value>>;
 
 /** The result of an emulated pragma. */
-export interface PresentedAnswer {
+export interface EmulatedResult {
   /** Undefined if the pragma returns no row. */
-  readonly row: PresentedRow | undefined;
+  readonly row: EmulatedRow | undefined;
   /**
    * True if the pragma set a value and its row merely echoes that value. See `Statement.confirms`.
    */
@@ -68,10 +68,10 @@ export interface PresentedAnswer {
 }
 
 /** Emulates pragmas for one SQL connection, and remembers the values that its client has set. */
-export class PresentedPragmas {
+export class EmulatedPragmas {
   readonly #values = new Map<string, Value>();
   /** The result of the last pragma, or undefined if it was left to SQLite. */
-  answered: PresentedAnswer | undefined;
+  lastResult: EmulatedResult | undefined;
 
   get busyTimeoutMs(): number {
     return Number(this.#values.get('busy_timeout') ?? 0);
@@ -81,22 +81,22 @@ export class PresentedPragmas {
    * Called by SQLite while it compiles `PRAGMA name` or `PRAGMA name = argument`. Returns undefined
    * to let SQLite handle the pragma.
    */
-  answer(file: MainFile, name: string, argument: string | undefined): PragmaAnswer | undefined {
-    this.answered = undefined;
+  handle(file: MainFile, name: string, argument: string | undefined): PragmaResult | undefined {
+    this.lastResult = undefined;
     if (name === 'delete_database') return this.#deleteDatabase(file);
-    if (name === 'wal_checkpoint') return this.#answerWith(checkpointed, true);
+    if (name === 'wal_checkpoint') return this.#emulate(checkpointed, true);
     const presented = Object.hasOwn(presentedPragmas, name) ? presentedPragmas[name] : undefined;
     if (presented === undefined) return undefined;
     const { set, confirms = false, column = name } = presented;
     const setting = argument !== undefined;
     if (setting && set !== undefined) this.#values.set(name, set(argument));
-    if (setting && !confirms) return this.#answerWith(undefined, true);
+    if (setting && !confirms) return this.#emulate(undefined, true);
     const value = this.#values.get(name) ?? presented.value;
-    return value === undefined ? undefined : this.#answerWith({ [column]: value }, setting);
+    return value === undefined ? undefined : this.#emulate({ [column]: value }, setting);
   }
 
-  #answerWith(row: PresentedRow | undefined, confirms: boolean): PragmaAnswer {
-    this.answered = { row, confirms };
+  #emulate(row: EmulatedRow | undefined, confirms: boolean): PragmaResult {
+    this.lastResult = { row, confirms };
     if (row === undefined) return { code: resultCode.ok };
     return { code: resultCode.ok, text: Object.values(row).join('|') };
   }
@@ -105,7 +105,7 @@ export class PresentedPragmas {
    * Marks the transaction so that committing it deletes the database. As in C dqlite, the mark is
    * ignored if the transaction writes anything afterwards.
    */
-  #deleteDatabase(file: MainFile): PragmaAnswer {
+  #deleteDatabase(file: MainFile): PragmaResult {
     const { transaction } = file;
     if (transaction === undefined) {
       return refusal(
@@ -116,7 +116,7 @@ export class PresentedPragmas {
       return refusal('PRAGMA delete_database must be the only statement run in the transaction.');
     }
     transaction.deletion = true;
-    return this.#answerWith(undefined, true);
+    return this.#emulate(undefined, true);
   }
 }
 
@@ -140,6 +140,6 @@ function temporaryStore(argument: string): number {
   return names[argument.toLowerCase()] ?? integer(argument);
 }
 
-function refusal(text: string): PragmaAnswer {
+function refusal(text: string): PragmaResult {
   return { code: resultCode.error, text };
 }

@@ -117,13 +117,13 @@ function isUnwritten(connection: CoreConnection, name: string): boolean {
 }
 
 /** Identifies one database on a connection. */
-interface Place {
+interface DatabaseRef {
   readonly connection: CoreConnection;
   readonly name: string;
 }
 
 /** Copies a whole database using SQLite's backup API. */
-function* copyDatabase(from: Place, to: Place): InSteps<void> {
+function* copyDatabase(from: DatabaseRef, to: DatabaseRef): InSteps<void> {
   const { core } = to.connection;
   const backup = core.startBackup(from, to);
   if (backup === 0) throw to.connection.failure();

@@ -15,7 +15,7 @@ import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
 import { type SchemaChange, schemaChangeOf, turnsForeignKeysOff } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
-  refreshSchemaAnswers,
+  refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
 import { changeSchema } from './table-rebuild.ts';
@@ -35,7 +35,7 @@ const status = { fullScanStep: 1, sort: 2, autoIndex: 3, reprepare: 5, memoryUse
  * A statement caches its SQL text if it is no longer than this, because an explicit transaction
  * records the text every time the statement runs.
  */
-const mostKeptSqlBytes = 1000;
+const maxKeptSqlBytes = 1000;
 
 /** Wraps a prepared statement, a `sqlite3_stmt *`. */
 export class SqliteStatement implements Statement {
@@ -125,7 +125,7 @@ export class SqliteStatement implements Statement {
 
   get sql(): Uint8Array {
     const sql = this.#sql ?? this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
-    if (sql.length <= mostKeptSqlBytes) this.#sql = sql;
+    if (sql.length <= maxKeptSqlBytes) this.#sql = sql;
     return sql;
   }
 
@@ -230,7 +230,7 @@ export class SqliteStatement implements Statement {
 
   #refreshCaches(): void {
     if (this.#api().sqlite3_stmt_busy(this.#live()) !== 0) return;
-    if (this.#showsSchema) refreshSchemaAnswers(this.#connection);
+    if (this.#showsSchema) refreshSchemaPragmas(this.#connection);
     if (this.#checksIntegrity) refreshFullTextIndexes(this.#connection);
   }
 

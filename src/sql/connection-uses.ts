@@ -167,7 +167,7 @@ export class ConnectionUses {
         if (!isOwnTable(memory, first)) break;
         this.introspects = true;
         this.bound = true;
-        this.#noteCachedAnswer(textAt(memory, first).replace(pragmaTables, ''));
+        this.#noteCachedResult(textAt(memory, first).replace(pragmaTables, ''));
         break;
       case action.function:
         this.#noteFunction(textAt(memory, second));
@@ -230,7 +230,7 @@ export class ConnectionUses {
     this.changed = true;
   }
 
-  #noteCachedAnswer(pragma: string): void {
+  #noteCachedResult(pragma: string): void {
     const { reports } = pragmaTraits(pragma);
     this.showsSchema ||= reports === 'schema';
     this.checksIntegrity ||= reports === 'integrity';
@@ -250,7 +250,7 @@ export class ConnectionUses {
   #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
     const { changes, confirms = false, perDatabase, readNeutral } = pragmaTraits(name);
     this.pragmaCount++;
-    this.#noteCachedAnswer(name);
+    this.#noteCachedResult(name);
     this.analyzes ||= name === 'optimize';
     this.confirms = argument !== undefined && confirms;
     if (argument === undefined) return;

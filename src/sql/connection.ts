@@ -7,7 +7,7 @@ import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { PragmaAnswer } from '../vfs/files/vfs.ts';
+import type { PragmaResult } from '../vfs/files/vfs.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
@@ -20,7 +20,7 @@ import {
   limitError,
   outOfMemory,
 } from './connection-errors.ts';
-import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
+import { EmulatedPragmas, type EmulatedResult } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
 import { SqliteStatement } from './connection-statement.ts';
@@ -69,12 +69,12 @@ export class SqliteConnection implements CoreConnection {
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
-  readonly #pragmas = new PresentedPragmas();
+  readonly #pragmas = new EmulatedPragmas();
   /**
    * The server's emulated result for the first pragma that SQLite compiled for the current
    * statement. Undefined if SQLite handles that pragma itself.
    */
-  #firstAnswer: PresentedAnswer | undefined;
+  #firstResult: EmulatedResult | undefined;
   #schemaEpoch: number;
   /** The schema cookie of the newest database version at the time SQLite last loaded the schema. */
   #schemaCookie: number;
@@ -188,10 +188,10 @@ export class SqliteConnection implements CoreConnection {
    * Called by SQLite while it compiles a pragma. Returns the server's emulated result, or undefined
    * to let SQLite handle the pragma.
    */
-  answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined {
-    const answer = this.#pragmas.answer(this.file, name, argument);
-    if (this.uses.pragmaCount === 1) this.#firstAnswer = this.#pragmas.answered;
-    return answer;
+  handlePragma(name: string, argument: string | undefined): PragmaResult | undefined {
+    const result = this.#pragmas.handle(this.file, name, argument);
+    if (this.uses.pragmaCount === 1) this.#firstResult = this.#pragmas.lastResult;
+    return result;
   }
 
   get stateChanged(): boolean {
@@ -284,11 +284,11 @@ export class SqliteConnection implements CoreConnection {
     const isPragma = pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
     // Only the first pragma that SQLite compiled belongs to the client. Later pragmas, and any
     // compiled for other kinds of statement, were issued by virtual tables.
-    const answer = isPragma ? this.#firstAnswer : undefined;
+    const result = isPragma ? this.#firstResult : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
     const isRefilled = tail < sql.length && dropsTableToRefill(sql, offset);
-    if (answer === undefined && !isVectorIndex && !isRefilled)
+    if (result === undefined && !isVectorIndex && !isRefilled)
       return { statement: new SqliteStatement(this, pointer, isPragma), tail };
     this.core.finalize(pointer);
     const text = Buffer.from(sql.subarray(offset, tail));
@@ -296,7 +296,7 @@ export class SqliteConnection implements CoreConnection {
     if (isRefilled)
       return { ...this.prepare(Buffer.concat([Buffer.from(refillHint), text])), tail };
     const create = (): void => createVectorIndex(this, text.toString());
-    return { statement: new ServerStatement(text, answer ?? create), tail };
+    return { statement: new ServerStatement(text, result ?? create), tail };
   }
 
   /**
@@ -328,7 +328,7 @@ export class SqliteConnection implements CoreConnection {
     const { core } = this;
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
-    this.#firstAnswer = undefined;
+    this.#firstResult = undefined;
     this.file.hasInterrupted = false;
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);

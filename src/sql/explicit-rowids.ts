@@ -39,8 +39,8 @@ export function withExplicitRowids(
   const idOf = (row: number): string => `?${parameterCount + 1 + row}`;
   const isRowid = (column: string): boolean => table.rowidNames.includes(foldCase(column));
   const filled = columns ?? table.columns;
-  const place = filled.findIndex(isRowid);
-  if (place !== filled.findLastIndex(isRowid)) return undefined;
+  const position = filled.findIndex(isRowid);
+  if (position !== filled.findLastIndex(isRowid)) return undefined;
   const edits: Edits = new Map();
   const nullParameters: number[] = [];
   if (isDefault) {
@@ -48,13 +48,13 @@ export function withExplicitRowids(
     const tokens = new Tokens(sql, sourceAt);
     tokens.next();
     edits.set(sourceAt, `(${table.rowid})`).set(tokens.start, `VALUES (${idOf(0)})`);
-  } else if (place < 0) {
+  } else if (position < 0) {
     if (columns !== undefined) edits.set(columnsAt, `(${table.rowid}, `);
     else edits.set(sourceAt, `(${[table.rowid, ...filled.map(quotedName)].join(', ')}) VALUES`);
     for (const [row, { at }] of rows.entries()) edits.set(at, `(${idOf(row)}, `);
   } else {
     for (const [row, { values }] of rows.entries()) {
-      const id = values[place];
+      const id = values[position];
       if (id === undefined || id.value === 'other') return undefined;
       if (id.value !== 'null') nullParameters.push(id.value);
       edits.set(id.at, idOf(row));

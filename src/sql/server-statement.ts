@@ -1,6 +1,6 @@
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import { outOfRange } from './connection-errors.ts';
-import type { PresentedAnswer } from './connection-pragmas.ts';
+import type { EmulatedResult } from './connection-pragmas.ts';
 import { valueByValue } from './connection-statement.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
@@ -27,7 +27,7 @@ export class ServerStatement implements Statement {
   #stepped = false;
 
   /** @param action the result of a pragma, or a function that performs the write */
-  constructor(sql: Uint8Array, action: PresentedAnswer | (() => void)) {
+  constructor(sql: Uint8Array, action: EmulatedResult | (() => void)) {
     const isWrite = typeof action === 'function';
     const { row = {}, confirms } = isWrite ? { confirms: false } : action;
     this.sql = sql;

@@ -27,7 +27,7 @@ export function releaseLeftoverSnapshot(connection: CoreConnection): void {
  * Makes SQLite recompile a statement against the schema of the version that it will read. Call this
  * before running EXPLAIN or one of `schemaPragmas`.
  */
-export function refreshSchemaAnswers(connection: CoreConnection): void {
+export function refreshSchemaPragmas(connection: CoreConnection): void {
   const hasNoSnapshot =
     !connection.autocommit &&
     connection.concurrent === undefined &&

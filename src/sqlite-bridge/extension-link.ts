@@ -117,7 +117,7 @@ export class ExtensionLink {
       // A keep-alive gets no reply, so the application does not wait for it. During an outage, they
       // would pile up and each delay its next request by a timeout.
       if (message.operation === operations.keepAlive && this.#pendingJobs > 0) continue;
-      void this.#run(() => this.#answer(message));
+      void this.#run(() => this.#result(message));
     }
   }
 
@@ -127,7 +127,7 @@ export class ExtensionLink {
     this.#pendingJobs--;
   }
 
-  async #answer(message: Message): Promise<void> {
+  async #result(message: Message): Promise<void> {
     try {
       await this.#perform(message);
     } catch (error) {

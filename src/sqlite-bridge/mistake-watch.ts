@@ -25,7 +25,7 @@ interface Suspicion {
  * Warns when a program bypasses the cluster, and restores placeholders that it deletes. `warn` must drop
  * repeated messages.
  */
-export class MistakeWatch {
+export class MistakeMonitor {
   readonly #files: readonly MappedFile[];
   readonly #suspicions: readonly Suspicion[];
   readonly #warn: (message: string) => void;

@@ -99,7 +99,7 @@ class Candidacy {
 
   async #wait(): Promise<boolean> {
     const lease = this.#lease;
-    let told: string | undefined;
+    let lastReported: string | undefined;
     let former: string | undefined;
     let settledAt = performance.now();
     const isHeld = await lease.acquire(this.#stopping, (response) => {
@@ -109,8 +109,9 @@ class Candidacy {
         ? `${response.holder || 'another instance'} holds the lease`
         : (lease.problem ?? 'a transaction that began before the lease is still writing');
       this.#launcher.notify('WATCHDOG=1');
-      if (reason === told || (!isStandby && performance.now() - settledAt < PATIENCE_MS)) return;
-      told = reason;
+      if (reason === lastReported || (!isStandby && performance.now() - settledAt < PATIENCE_MS))
+        return;
+      lastReported = reason;
       this.#options.warn(`waiting as a standby: ${reason}`);
       this.#launcher.notify(`READY=1\nSTATUS=standby: ${reason.replaceAll('\n', ' ')}`);
     });

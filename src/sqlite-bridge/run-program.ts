@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { findSupervisor } from '../runtime/native/sqlite-extension.ts';
 import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
 import type { LeaseBoard } from './lease-board.ts';
-import { MistakeWatch } from './mistake-watch.ts';
+import { MistakeMonitor } from './mistake-watch.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
 import { RunDirectory } from './run-directory.ts';
 import { ServiceNotifier } from './service-notifier.ts';
@@ -62,7 +62,7 @@ export class Launcher {
   start(killAtMs?: number): Supervisor {
     const { args, environment, files, program } = this.#options;
     const warn = (message: string): void => this.#warnOnce(message);
-    const watch = new MistakeWatch(files, warn);
+    const watch = new MistakeMonitor(files, warn);
     const supervisor = this.#relay.relayTo(
       () =>
         new Supervisor({

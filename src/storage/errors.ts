@@ -47,7 +47,7 @@ export class DiskFullError extends Error {
 export const stalledDisk = 'DQL_DISK_STALLED';
 
 /**
- * A durable write did not complete within the `StallWatch` limit, so the disk is considered failed.
+ * A durable write did not complete within the `StallMonitor` limit, so the disk is considered failed.
  */
 export class DiskStalledError extends Error {
   override readonly name = 'DiskStalledError';

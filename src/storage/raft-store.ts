@@ -10,7 +10,7 @@ import { AppendNote } from './directory/append-note.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
 import { clearUnadmitted } from './directory/unadmitted.ts';
 import { Space } from './disk/space.ts';
-import { StallWatch } from './disk/stall-watch.ts';
+import { StallMonitor } from './disk/stall-watch.ts';
 import { DiskFullError } from './errors.ts';
 import { DeltaMarker, type DeltaRemoval } from './log/delta-marker.ts';
 import { EntryReader } from './log/entry-reader.ts';
@@ -37,7 +37,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly space: Space;
   readonly #pace: CheckpointPace;
   readonly #options: DiskRaftStoreOptions;
-  readonly #watch: StallWatch;
+  readonly #watch: StallMonitor;
   readonly #checkpoint: CheckpointKeeper;
   readonly #snapshots: SnapshotKeeper;
   readonly #queue = new WriteQueue((write, entries) => this.#write(write, entries));
@@ -74,7 +74,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       if (this.space.lacking) this.#snapshots.freeSpace();
     });
     const nudge = (): void => options.disk.nudge?.();
-    this.#watch = new StallWatch(options.clock, nudge, (error) => this.#queue.fail(error));
+    this.#watch = new StallMonitor(options.clock, nudge, (error) => this.#queue.fail(error));
   }
 
   /**

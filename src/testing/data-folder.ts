@@ -14,7 +14,7 @@ const NEEDED_BYTES = 512 * 1024 ** 2;
  * A directory for a test cluster's data, in memory if there is enough space. It is removed on
  * process exit at the latest.
  */
-export class DataFolder {
+export class ClusterDirectory {
   readonly path = mkdtempSync(
     join(hasEnoughSpace(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'dqlited-test-'),
   );
@@ -30,9 +30,9 @@ export class DataFolder {
   }
 }
 
-function hasEnoughSpace(folder: string): boolean {
+function hasEnoughSpace(directory: string): boolean {
   try {
-    const { bavail, bsize } = statfsSync(folder);
+    const { bavail, bsize } = statfsSync(directory);
     return bavail * bsize >= NEEDED_BYTES;
   } catch {
     return false;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type ConnectOptions, connect, type Database } from '../../packages/client/src/index.ts';
 import type { ServerSettings } from '../embedded/index.ts';
-import { DataFolder } from './data-folder.ts';
+import { ClusterDirectory } from './data-folder.ts';
 import { freePorts } from './free-ports.ts';
 import { TestServer } from './test-server.ts';
 
@@ -42,7 +42,7 @@ export async function startTestCluster(
  */
 export class TestCluster {
   readonly servers: readonly TestServer[];
-  readonly #folder = new DataFolder();
+  readonly #directory = new ClusterDirectory();
   readonly #clockMovedMs = new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT);
   /** The partition matrix: `#cuts[i][j]` is 1 while servers i and j cannot reach each other. */
   readonly #cuts: readonly Uint8Array[];
@@ -53,7 +53,7 @@ export class TestCluster {
     const cuts = ports.map(() => new SharedArrayBuffer(ports.length));
     this.#cuts = cuts.map((cut) => new Uint8Array(cut));
     this.servers = addresses.map((address, i) => {
-      const dataDir = join(this.#folder.path, String(i + 1));
+      const dataDir = join(this.#directory.path, String(i + 1));
       const controls = {
         network: { ports, cut: cuts[i] as SharedArrayBuffer },
         clockMovedMs: this.#clockMovedMs,
@@ -130,7 +130,7 @@ export class TestCluster {
   /** Stops all servers and deletes their data. */
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.kill()));
-    this.#folder.remove();
+    this.#directory.remove();
   }
 
   /**

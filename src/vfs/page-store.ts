@@ -44,7 +44,7 @@ export interface PageStoreLimits {
  * per page, this is 480 MiB. An entry is sent as one message, and C dqlite servers accept messages
  * of up to 500 MiB.
  */
-export const largestEntryPages = 122_880;
+export const maxEntryPages = 122_880;
 
 /**
  * How many pages a transaction that starts now may add and change before it hits the server's
@@ -98,9 +98,9 @@ export function refusalOfChange(
   changed: number,
 ): 'transactionTooLarge' | 'tooLargeForMembers' | 'memoryFull' | undefined {
   if (changed >= limits.transactionPages) return 'transactionTooLarge';
-  const beyond = Math.max(0, changed - largestEntryPages);
-  if (changed >= largestEntryPages && !takesParts) return 'tooLargeForMembers';
-  // Pages beyond `largestEntryPages` are counted twice, because the Raft log also keeps all entries
+  const beyond = Math.max(0, changed - maxEntryPages);
+  if (changed >= maxEntryPages && !takesParts) return 'tooLargeForMembers';
+  // Pages beyond `maxEntryPages` are counted twice, because the Raft log also keeps all entries
   // of a large transaction in memory until the transaction ends.
   return changed + beyond >= changes ? 'memoryFull' : undefined;
 }
@@ -140,7 +140,7 @@ export class PageStore {
     this.limits = { ...defaultLimits, ...limits };
     this.repeatedLog = new ReplayedLog(this.limits.repeatedLogBytes);
     this.memory = new BufferPool(deps);
-    this.memory.mostFrames = this.limits.cachedPages ?? this.limits.allPages;
+    this.memory.maxFrames = this.limits.cachedPages ?? this.limits.allPages;
   }
 
   /** How many pages the databases may still grow by, and how many may still be changed. */

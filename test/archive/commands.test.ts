@@ -106,8 +106,8 @@ t.test('an old state is put beside the living database', async (t) => {
 });
 
 t.test('an encrypted archive needs its key', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const [key, other] = [join(folder, 'key'), join(folder, 'other')];
+  const directory = await temporaryDirectory(t);
+  const [key, other] = [join(directory, 'key'), join(directory, 'other')];
   writeFileSync(key, `${'1f'.repeat(32)}\n`);
   writeFileSync(other, `${'2f'.repeat(32)}\n`);
   const { to } = await writtenArchive(t, ['--backup-key-file', key]);
@@ -115,7 +115,7 @@ t.test('an encrypted archive needs its key', async (t) => {
   t.match(await dqlited(verify), { code: 1, err: /encrypted: specify the key/ });
   t.match(await dqlited([...verify, '--backup-key-file', other]), { code: 1, err: /another key/ });
   t.match(await dqlited([...verify, '--backup-key-file', key]), { code: 0 });
-  t.match(await dqlited([...verify, '--backup-key-file', folder]), { code: 2 });
+  t.match(await dqlited([...verify, '--backup-key-file', directory]), { code: 2 });
 });
 
 t.test('a program that knows only the documents restores a database', async (t) => {

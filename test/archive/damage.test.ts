@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { openPlace } from '../../src/archive/place.ts';
+import { openLocation } from '../../src/archive/place.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -56,20 +56,20 @@ async function startWriting(t, servers, pauseMs) {
   return writes;
 }
 
-async function damageRepeatedly(t, place) {
+async function damageRepeatedly(t, location) {
   t.comment(`DAMAGE_SEED=${seed}`);
   const random = seededRandom(seed);
-  const access = place.endpoint ? ['--backup-endpoint', place.endpoint] : [];
+  const access = location.endpoint ? ['--backup-endpoint', location.endpoint] : [];
   const cluster = await steadyCluster(t, 3, [
     '--backup-to',
-    place.to,
+    location.to,
     ...access,
     '--backup-verify-interval',
     '5s',
     '--backup-verify-rate',
     '1GiB',
   ]);
-  const store = await openPlace(place);
+  const store = await openLocation(location);
   // Each round reads every object several times. At a constant write rate, a slow round would add
   // objects in proportion to its length, and the rounds would grow exponentially.
   let damagedMs = Date.now();
@@ -77,14 +77,17 @@ async function damageRepeatedly(t, place) {
   const writes = await startWriting(t, cluster.addresses, pauseMs);
   const countBefore = (field, timeMs) => writes.filter((write) => write[field] < timeMs).length;
   const check = async (beforeMs, fromMs = beforeMs) => {
-    const path = (await restoredFiles(t, place, beforeMs)).get('app');
+    const path = (await restoredFiles(t, location, beforeMs)).get('app');
     const [count, max] = sqlite3(path, 'SELECT count(*), max(n) FROM t').split('|').map(Number);
     // The processes' clocks are rounded separately, and may differ by a millisecond.
-    const [least, most] = [
+    const [min, maximum] = [
       countBefore('acknowledgedMs', fromMs - 1),
       countBefore('beganMs', (beforeMs ?? Date.now()) + 1),
     ];
-    t.ok(count === max && least <= count && count <= most, `${count} rows, of ${least} to ${most}`);
+    t.ok(
+      count === max && min <= count && count <= maximum,
+      `${count} rows, of ${min} to ${maximum}`,
+    );
   };
   const verified = async (node) => {
     const sinceMs = Date.now();
@@ -120,8 +123,8 @@ async function damageRepeatedly(t, place) {
     writer = await verified(cluster.nodes.find((node) => node !== victim));
     await check(undefined, damagedMs);
     const list = await dqlited(
-      ['backup', 'list', '--json', '--from', place.to, ...access],
-      place.environment,
+      ['backup', 'list', '--json', '--from', location.to, ...access],
+      location.environment,
     );
     for (const range of JSON.parse(list.out)) {
       const [fromMs, untilMs] = [range.from, range.until].map(Date.parse);
@@ -140,11 +143,11 @@ t.test(
   'a bucket heals while writes and takeovers continue',
   { skip: versitygw.missing ?? false },
   async (t) => {
-    const { place } = await S3Server.start(t);
-    const store = await openPlace({ ...place, to: 's3://bucket/sizes' });
+    const { location } = await S3Server.start(t);
+    const store = await openLocation({ ...location, to: 's3://bucket/sizes' });
     await store.put('a/b', Buffer.alloc(3));
     await store.put('a/c/d', Buffer.alloc(40));
     t.equal(await store.sizeOf('a'), 43);
-    await damageRepeatedly(t, place);
+    await damageRepeatedly(t, location);
   },
 );

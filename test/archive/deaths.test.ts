@@ -29,8 +29,8 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
       try {
         await new SimulatedWorld(first, { deathAt }).run();
       } catch (error) {
-        const place = `death ${when} request ${chosen} of "${kind}"`;
-        t.fail(`ARCHIVE_SEED=${first}, ${place}: ${(error as Error).message}`);
+        const location = `death ${when} request ${chosen} of "${kind}"`;
+        t.fail(`ARCHIVE_SEED=${first}, ${location}: ${(error as Error).message}`);
         return;
       }
     }

@@ -42,7 +42,7 @@ t.test('writes continue when the bucket fails', { skip: versitygw.missing ?? fal
     await load.more(50);
     server.mood = 'works';
     await untilFresh();
-    t.strictSame(await missingAt(t, cluster, node, server.place, load), [], mood);
+    t.strictSame(await missingAt(t, cluster, node, server.location, load), [], mood);
   }
   await load.stop();
 });

@@ -62,7 +62,7 @@ t.test('`backup verify` and the server report a snapshot that a restore skips', 
       mkdirSync(dirname(join(directory, name)), { recursive: true });
       writeFileSync(join(directory, name), bytes);
     }
-    const request = { place: directoryPlace(directory), cluster: 'cluster' };
+    const request = { location: directoryPlace(directory), cluster: 'cluster' };
     await t.rejects(verifyArchive(request).next(), /parts.* is damaged/);
     await site.verified();
     t.ok(writer.progress.health.damagedMs);

@@ -18,17 +18,17 @@ t.setTimeout(240_000);
 const fixture = join(import.meta.dirname, '../fixtures/archive/format-2.tar.gz');
 
 t.test('an archive with three timelines and a jump of the clock opens whole', async (t) => {
-  const folder = await temporaryDirectory(t);
-  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', folder]);
-  const from = ['--from', join(folder, 'archive')];
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', directory]);
+  const from = ['--from', join(directory, 'archive')];
   const rowsWith = async (...flags) => {
-    const file = join(folder, 'app.db');
+    const file = join(directory, 'app.db');
     const { code, err } = await dqlited(['restore', ...from, '--database', 'app', file, ...flags]);
     return code === 0 ? sqlite3(file, 'SELECT count(*) FROM t') : err;
   };
   t.equal(await rowsWith(), '18');
   t.equal(await rowsWith('--timeline', '1'), '13');
-  for (const line of readFileSync(join(folder, 'moments'), 'utf8').trim().split('\n')) {
+  for (const line of readFileSync(join(directory, 'moments'), 'utf8').trim().split('\n')) {
     const [moment, rows] = line.split(' ');
     t.equal(await rowsWith('--at', moment), rows, moment);
   }

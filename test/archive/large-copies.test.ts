@@ -12,15 +12,15 @@ const megabytes = numberSetting('LARGE_MEGABYTES', 24);
 t.setTimeout(120_000 + 1000 * megabytes);
 
 t.test('copies and restored databases have no largest size', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const to = join(folder, 'archive');
+  const directory = await temporaryDirectory(t);
+  const to = join(directory, 'archive');
   const daemon = await daemonFor(t, ['--backup-to', to, '--backup-interval', '100']);
   const run = async (...args: string[]): Promise<string> => {
     const { code, err, out } = await dqlited([...args, '-s', daemon.address]);
     if (code !== 0) throw new Error(err);
     return out;
   };
-  const file = join(folder, 'app.db');
+  const file = join(directory, 'app.db');
   const rows = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${megabytes * 250})`;
   const fill = `CREATE TABLE t AS ${rows} SELECT i, randomblob(3900) AS v FROM n`;
   execFileSync('sqlite3', [file, 'PRAGMA synchronous=OFF', fill]);

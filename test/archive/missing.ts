@@ -1,5 +1,5 @@
 import type { Test } from 'tap';
-import type { ArchivePlace } from '../../src/archive/place.ts';
+import type { ArchiveLocation } from '../../src/archive/place.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import type { Load } from '../multi-server/load.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';
@@ -14,7 +14,7 @@ export async function missingAt(
   t: Test,
   cluster: TestCluster,
   node: Node,
-  place: ArchivePlace,
+  location: ArchiveLocation,
   load: Load,
 ): Promise<string[]> {
   let moment = 0;
@@ -31,7 +31,7 @@ export async function missingAt(
     () => 'the server claims that the archive has an acknowledged row',
   );
   // Use the real clock, because the restore may have to wait for the writer to publish its progress.
-  const path = (await restoredFiles(t, place, moment, nodeClock)).get('app') ?? '';
+  const path = (await restoredFiles(t, location, moment, nodeClock)).get('app') ?? '';
   const rows = new Set(sqlite3(path, 'SELECT value FROM load').split('\n').map(Number));
   return expected
     .filter(([value]) => !rows.has(value))

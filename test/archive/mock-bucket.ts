@@ -43,15 +43,15 @@ export class MockBucket {
 
   static async start(t, tls) {
     const bucket = new MockBucket();
-    bucket.endpoint = (await serve(t, (...exchange) => bucket.answer(...exchange), tls)).url;
+    bucket.endpoint = (await serve(t, (...exchange) => bucket.respond(...exchange), tls)).url;
     return bucket;
   }
 
-  get place() {
+  get location() {
     return { to: 's3://bucket/path', endpoint: this.endpoint, environment: mockEnvironment };
   }
 
-  async answer(request, response) {
+  async respond(request, response) {
     const { headers, method } = request;
     const url = new URL(request.url, 'http://127.0.0.1');
     const key = decodeURIComponent(url.pathname.split('/').slice(2).join('/'));

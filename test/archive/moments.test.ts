@@ -29,11 +29,11 @@ interface State {
 t.test('every moment of a run comes back, page by page', async (t) => {
   t.comment(`SEED=${seed}`);
   const random = seededRandom(seed);
-  const place = directoryPlace(await temporaryDirectory(t));
+  const location = directoryPlace(await temporaryDirectory(t));
   // Take a snapshot every 40 entries, so that the archive ends up with several snapshots and log
   // objects. Keep all entries, so that none is compacted away before it is archived, however far
   // the archive falls behind.
-  const flags = ['--backup-to', place.to, '--backup-interval', '100'];
+  const flags = ['--backup-to', location.to, '--backup-interval', '100'];
   const daemon = await steadyDaemon(t, [
     ...flags,
     '--snapshot-threshold',
@@ -81,7 +81,7 @@ t.test('every moment of a run comes back, page by page', async (t) => {
   const end = states.at(-1);
   await until(
     async () => {
-      const restored = await restoredFiles(t, place);
+      const restored = await restoredFiles(t, location);
       return hashOfFile(restored.get('app')) === end?.hash;
     },
     () => 'the archive has the last write',
@@ -92,7 +92,7 @@ t.test('every moment of a run comes back, page by page', async (t) => {
     const state = states[random.int(0, states.length - 2)];
     if (state === undefined) continue;
     const moment = random.int(state.fromMs, Math.max(state.fromMs, state.untilMs));
-    const path = (await restoredFiles(t, place, moment)).get('app') ?? '';
+    const path = (await restoredFiles(t, location, moment)).get('app') ?? '';
     if (hashOfFile(path) !== state.hash) wrong++;
     const checked = join(await temporaryDirectory(t), 'app.db');
     copyFileSync(path, checked);

@@ -14,15 +14,15 @@ import { directoryPlace, hashOfFile, restoredFiles } from './restored.ts';
 t.setTimeout(240_000);
 
 t.test('a cluster comes back from the archive alone', async (t) => {
-  const place = directoryPlace(await temporaryDirectory(t));
-  const old = await daemonFor(t, ['--backup-to', place.to, '--backup-interval', '100']);
+  const location = directoryPlace(await temporaryDirectory(t));
+  const old = await daemonFor(t, ['--backup-to', location.to, '--backup-interval', '100']);
   const database = await connect({ servers: [old.address], database: 'app' });
   await database.exec('CREATE TABLE t (v)');
   await database.exec("INSERT INTO t VALUES ('kept'), (randomblob(100000))");
   database.close();
   const hash = await dumpHash(old.address);
   await until(
-    async () => hashOfFile((await restoredFiles(t, place)).get('app')) === hash,
+    async () => hashOfFile((await restoredFiles(t, location)).get('app')) === hash,
     () => 'the archive has the last write',
   );
   await old.kill();
@@ -31,7 +31,7 @@ t.test('a cluster comes back from the archive alone', async (t) => {
   const ports = [await lastingPort(), await lastingPort(), await lastingPort()];
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   const [address = ''] = addresses;
-  const restoring = ['restore', '--from', place.to, '--address', address, directory];
+  const restoring = ['restore', '--from', location.to, '--address', address, directory];
   t.match(await dqlited(restoring), { code: 0 });
   t.match(await dqlited(restoring), { code: 2, err: /holds the data of a server/ });
 
@@ -57,16 +57,16 @@ t.test('a cluster comes back from the archive alone', async (t) => {
 });
 
 t.test('a restored server serves other machines only with TLS or --insecure', ciOnly, async (t) => {
-  const place = directoryPlace(await temporaryDirectory(t));
-  const old = await daemonFor(t, ['--backup-to', place.to, '--backup-interval', '100']);
+  const location = directoryPlace(await temporaryDirectory(t));
+  const old = await daemonFor(t, ['--backup-to', location.to, '--backup-interval', '100']);
   await dqlited(['sql', '--servers', old.address, 'app', 'CREATE TABLE private (v)']);
   await until(
-    async () => (await restoredFiles(t, place)).has('app'),
+    async () => (await restoredFiles(t, location)).has('app'),
     () => 'the archive has the write',
   );
   const directory = join(await temporaryDirectory(t), 'new');
   const address = ['--address', '10.0.0.1:9001'];
-  t.match(await dqlited(['restore', '--from', place.to, ...address, directory]), {
+  t.match(await dqlited(['restore', '--from', location.to, ...address, directory]), {
     code: 0,
     err: /--tls-dir/,
   });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { openPlace } from '../../src/archive/place.ts';
+import { openLocation } from '../../src/archive/place.ts';
 import { S3Requests } from '../../src/archive/s3-requests.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { ciOnly, textSetting } from '../support/settings.ts';
@@ -17,9 +17,9 @@ t.jobs = 4;
 
 const some = Buffer.from('some bytes');
 
-async function namesOf(store, folder, after) {
+async function namesOf(store, directory, after) {
   const names = [];
-  for await (const name of store.list(folder, after)) names.push(name);
+  for await (const name of store.list(directory, after)) names.push(name);
   return names;
 }
 
@@ -73,7 +73,7 @@ t.test('conditions work with ETags without quotes, and where they are refused', 
       bucket.intercept = ({ fail, headers }) =>
         (headers['if-match'] ?? headers['if-none-match']) && fail(501, 'NotImplemented');
     }
-    const store = await openPlace(bucket.place);
+    const store = await openLocation(bucket.location);
     const first = await store.replace('writer', Buffer.from('1'), undefined);
     t.ok(await store.replace('writer', Buffer.from('2'), first), kind);
     t.equal(await store.replace('writer', Buffer.from('3'), first), undefined);
@@ -88,11 +88,15 @@ t.test('a list that is truncated without a token is whole, or fails', async (t) 
   for (const name of names) bucket.objects.set(`path/log/${name.replace('/', '/x')}`, some);
   for (const lists of ['tokens', 'markers']) {
     bucket.lists = lists;
-    t.strictSame(await namesOf(await openPlace(bucket.place), 'log'), names, lists);
-    t.strictSame(await namesOf(await openPlace(bucket.place), 'log', 'd'), names.slice(4), lists);
+    t.strictSame(await namesOf(await openLocation(bucket.location), 'log'), names, lists);
+    t.strictSame(
+      await namesOf(await openLocation(bucket.location), 'log', 'd'),
+      names.slice(4),
+      lists,
+    );
   }
   bucket.lists = 'stuck';
-  await t.rejects(namesOf(await openPlace(bucket.place), 'log'), /truncated the listing/);
+  await t.rejects(namesOf(await openLocation(bucket.location), 'log'), /truncated the listing/);
 });
 
 t.test('each upload has the checksum that Object Lock needs', async (t) => {
@@ -101,7 +105,7 @@ t.test('each upload has the checksum that Object Lock needs', async (t) => {
     method === 'PUT' &&
     headers['content-md5'] !== createHash('md5').update(body).digest('base64') &&
     fail(400, 'InvalidRequest');
-  const store = await openPlace(bucket.place);
+  const store = await openLocation(bucket.location);
   await store.put('a', some);
   t.ok(await store.replace('b', some, undefined));
   t.equal(bucket.objects.size, 2);
@@ -128,16 +132,23 @@ t.test('a command waits for a busy store, and says so', async (t) => {
   bucket.objects.set('path/a', some);
   const said = [];
   bucket.intercept = ({ fail }) => said.length < 2 && fail(503, 'SlowDown');
-  await t.rejects((await openPlace(bucket.place)).get('a'), /503 SlowDown/, 'without patience');
-  const patience = { forMs: 600_000, onWait: (problem) => said.push(problem) };
-  t.strictSame((await (await openPlace({ ...bucket.place, patience })).get('a')).bytes, some);
+  await t.rejects(
+    (await openLocation(bucket.location)).get('a'),
+    /503 SlowDown/,
+    'without patience',
+  );
+  const busyRetry = { forMs: 600_000, onWait: (problem) => said.push(problem) };
+  t.strictSame(
+    (await (await openLocation({ ...bucket.location, busyRetry })).get('a')).bytes,
+    some,
+  );
   t.match(said, [/503 SlowDown/, /503 SlowDown/]);
 });
 
 t.test('a web server is no bucket', async (t) => {
   for (const page of ['<html>Welcome</html>', '<!DOCTYPE html><p>a<br>b', '{"ok":true}', '']) {
     const { url } = await serve(t, (request, response) => request.resume() && response.end(page));
-    const store = await openPlace({ ...new MockBucket().place, endpoint: url });
+    const store = await openLocation({ ...new MockBucket().location, endpoint: url });
     await t.rejects(namesOf(store, ''), /not like an S3 service/, page);
     await t.rejects(store.put('a', some), /not like an S3 service/, page);
   }
@@ -153,7 +164,7 @@ t.test('a download that breaks off is begun again', async (t) => {
     response.write(some.subarray(0, 3), () => response.destroy());
     return true;
   };
-  const store = await openPlace(bucket.place);
+  const store = await openLocation(bucket.location);
   t.strictSame((await store.get('a')).bytes, some);
   breaks = 100;
   await t.rejects(store.get('a'), /was interrupted|cannot be reached/);
@@ -176,7 +187,7 @@ t.test('a download may be slow as long as it moves, and may not stall', ciOnly, 
     }
     return response.end();
   };
-  const store = await openPlace(bucket.place);
+  const store = await openLocation(bucket.location);
   for (const { bytes } of await Promise.all([store.get('slow'), store.get('stalls')])) {
     t.equal(bytes.length, 40);
   }
@@ -188,7 +199,7 @@ t.test('the region that a 301 names is used from then on', async (t) => {
   bucket.intercept = ({ fail, headers }) =>
     !headers.authorization.includes('/eu-west-3/') &&
     fail(301, 'PermanentRedirect', { 'x-amz-bucket-region': 'eu-west-3' });
-  const store = await openPlace(bucket.place);
+  const store = await openLocation(bucket.location);
   await store.put('a', some);
   await store.put('b', some);
   t.strictSame([bucket.objects.size, bucket.seen.length], [2, 3]);
@@ -209,8 +220,8 @@ t.test('a bucket in China has a host of China', async (t) => {
 });
 
 t.test('AWS_CA_BUNDLE and proxies are used', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const [key, cert] = [join(folder, 'key'), join(folder, 'cert')];
+  const directory = await temporaryDirectory(t);
+  const [key, cert] = [join(directory, 'key'), join(directory, 'cert')];
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=store';
   const files = ['-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert];
   execFileSync('openssl', [...request.split(' '), ...files], { stdio: 'ignore' });
@@ -218,7 +229,7 @@ t.test('AWS_CA_BUNDLE and proxies are used', async (t) => {
   t.match(await check(t, flagsOf(bucket)), { code: 1, err: /AWS_CA_BUNDLE/ });
 
   const behind = new MockBucket();
-  const proxy = await serve(t, (...exchange) => behind.answer(...exchange));
+  const proxy = await serve(t, (...exchange) => behind.respond(...exchange));
   let tunnels = 0;
   proxy.server.on('connect', (_, socket) => {
     tunnels++;

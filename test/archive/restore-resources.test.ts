@@ -97,10 +97,10 @@ t.test(
     t.match(await limited([...app, join(small, 'app.db')], small), { code: 0 });
     t.equal(sqlite(join(small, 'app.db'), '.sha3sum'), expected);
 
-    const place = { directory: join(directory, 'data'), port: await freePort() };
-    const all = [...restore, '--address', `127.0.0.1:${place.port}`, place.directory];
+    const location = { directory: join(directory, 'data'), port: await freePort() };
+    const all = [...restore, '--address', `127.0.0.1:${location.port}`, location.directory];
     t.match(await limited(all, small), { code: 0 });
-    const restored = await startDaemon({ ...place, id: 'generated' });
+    const restored = await startDaemon({ ...location, id: 'generated' });
     t.teardown(() => restored.kill());
     t.match(await sql(`tenant${tenants - 3}`, 'SELECT length(v) FROM t', restored.address), '4000');
     t.equal(await hashOf('app', restored.address), expected);

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { DatabaseFiles } from '../../src/archive/database-files.ts';
 import { findArchive } from '../../src/archive/find-archive.ts';
-import type { ArchivePlace } from '../../src/archive/place.ts';
+import type { ArchiveLocation } from '../../src/archive/place.ts';
 import { restore } from '../../src/archive/restore.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 
 /** Returns the location of an unencrypted archive in a directory. */
-export function directoryPlace(to: string): ArchivePlace {
+export function directoryPlace(to: string): ArchiveLocation {
   return { to, keyFile: undefined, endpoint: undefined, region: undefined, environment: {} };
 }
 
@@ -21,13 +21,13 @@ export function directoryPlace(to: string): ArchivePlace {
  */
 export async function restoredFiles(
   t: Test,
-  place: ArchivePlace,
+  location: ArchiveLocation,
   beforeMs?: number,
   clock = hurriedClock,
 ): Promise<Map<string, string>> {
   const files = new DatabaseFiles(join(await temporaryDirectory(t), 'restored'));
   try {
-    await restore(await findArchive(place, undefined), { beforeMs }, files, clock);
+    await restore(await findArchive(location, undefined), { beforeMs }, files, clock);
     return new Map([...files.existing].map(([name, { path }]) => [name, path]));
   } catch (error) {
     // If no time was requested, treat an empty archive as having no databases, because tests poll

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { ArchivePlace } from '../../src/archive/place.ts';
+import type { ArchiveLocation } from '../../src/archive/place.ts';
 import { publishedGoProgram } from '../interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
@@ -81,10 +81,10 @@ export class S3Server {
 
   /** The flags that make a daemon archive to this server. */
   get flags(): string[] {
-    return ['--backup-to', this.place.to, '--backup-endpoint', this.endpoint];
+    return ['--backup-to', this.location.to, '--backup-endpoint', this.endpoint];
   }
 
-  get place(): ArchivePlace {
+  get location(): ArchiveLocation {
     return {
       to: 's3://bucket/some/path',
       keyFile: undefined,
@@ -112,9 +112,9 @@ export class S3Server {
       return;
     }
     const passed = request({ port: this.#port, host: '127.0.0.1', method, path: url, headers });
-    passed.on('response', (answer) => {
-      outgoing.writeHead(answer.statusCode ?? 500, answer.headers);
-      answer.pipe(outgoing);
+    passed.on('response', (response) => {
+      outgoing.writeHead(response.statusCode ?? 500, response.headers);
+      response.pipe(outgoing);
     });
     passed.on('error', () => outgoing.destroy());
     incoming.pipe(passed);

@@ -78,7 +78,7 @@ export class SimulatedBucket {
     };
     return {
       lacksConditions: !this.#isAtomic,
-      list: (folder, after = '') => this.#list(ask, folder, after),
+      list: (directory, after = '') => this.#list(ask, directory, after),
       get: (name) =>
         ask(stepOf('get', name), (): StoredObject | undefined => {
           const bytes = objects.get(name);
@@ -97,11 +97,11 @@ export class SimulatedBucket {
 
   async *#list(
     ask: (step: Step, work: () => string[]) => Promise<string[]>,
-    folder: string,
+    directory: string,
     after: string,
   ): AsyncGenerator<string> {
-    this.requests.push(stepOf('list', `${folder}/`));
-    const prefix = folder === '' ? '' : `${folder}/`;
+    this.requests.push(stepOf('list', `${directory}/`));
+    const prefix = directory === '' ? '' : `${directory}/`;
     const page = (from: string): string[] => {
       const names = [...this.objects.keys()]
         .filter((name) => name.startsWith(prefix))
@@ -112,7 +112,7 @@ export class SimulatedBucket {
         .slice(0, 10);
     };
     for (let from = after; ; ) {
-      const names = await ask(stepOf('list', `${folder}/`), () => page(from));
+      const names = await ask(stepOf('list', `${directory}/`), () => page(from));
       const last = names.at(-1);
       if (last === undefined) return;
       yield* names;
@@ -143,8 +143,8 @@ export class SimulatedBucket {
 }
 
 function stepOf(request: 'list' | 'get' | 'put' | 'replace' | 'remove', name: string): Step {
-  const [, folder = ''] = name.replace(/timelines\/[^/]+\//, '').split('/');
-  return `${request} ${folder}`;
+  const [, directory = ''] = name.replace(/timelines\/[^/]+\//, '').split('/');
+  return `${request} ${directory}`;
 }
 
 function tagOf(bytes: Buffer | undefined): string | undefined {

@@ -212,8 +212,8 @@ export class SimulatedWorld {
       await this.#log.pause(1, latencyMs);
       const life = this.#lives[to];
       const isCut = this.#cutOff === from || this.#cutOff === to;
-      const answers = life?.isAlive === true && life.frozenUntil <= this.#clock.now() && !isCut;
-      if (answers && life.writer.hear(heartbeat)) accepted.push(String(to));
+      const responses = life?.isAlive === true && life.frozenUntil <= this.#clock.now() && !isCut;
+      if (responses && life.writer.hear(heartbeat)) accepted.push(String(to));
     }
     return accepted;
   }

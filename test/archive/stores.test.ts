@@ -1,15 +1,15 @@
 import t, { type Test } from 'tap';
 import type { ObjectStore } from '../../src/archive/object-store.ts';
-import { openPlace } from '../../src/archive/place.ts';
+import { openLocation } from '../../src/archive/place.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { directoryPlace } from './restored.ts';
 import { S3Server, versitygw } from './s3-server.ts';
 
 t.setTimeout(900_000);
 
-async function namesOf(store: ObjectStore, folder: string, after?: string): Promise<string[]> {
+async function namesOf(store: ObjectStore, directory: string, after?: string): Promise<string[]> {
   const names: string[] = [];
-  for await (const name of store.list(folder, after)) names.push(name);
+  for await (const name of store.list(directory, after)) names.push(name);
   return names;
 }
 
@@ -42,13 +42,13 @@ async function checkStore(t: Test, store: ObjectStore): Promise<void> {
 }
 
 t.test('a directory keeps objects', async (t) => {
-  await checkStore(t, await openPlace(directoryPlace(await temporaryDirectory(t))));
+  await checkStore(t, await openLocation(directoryPlace(await temporaryDirectory(t))));
 });
 
 t.test('a bucket keeps objects', { skip: versitygw.missing ?? false }, async (t) => {
   const server = await S3Server.start(t);
-  await checkStore(t, await openPlace(server.place));
-  const store = await openPlace({ ...server.place, to: 's3://bucket' });
+  await checkStore(t, await openLocation(server.location));
+  const store = await openLocation({ ...server.location, to: 's3://bucket' });
   const many = Array.from({ length: 1100 }, (_, at) => String(at + 10_000));
   for (let at = 0; at < many.length; at += 20) {
     await Promise.all(
@@ -64,11 +64,11 @@ t.test('a bucket keeps objects', { skip: versitygw.missing ?? false }, async (t)
   server.mood = 'full';
   await t.rejects(store.put('a', Buffer.alloc(1)), /507 StorageFull/);
   server.mood = 'works';
-  const elsewhere = await openPlace({ ...server.place, to: 's3://none' });
+  const elsewhere = await openLocation({ ...server.location, to: 's3://none' });
   await t.rejects(elsewhere.get('a'), /there is no bucket none/);
-  const stranger = await openPlace({
-    ...server.place,
-    environment: { ...server.place.environment, AWS_SECRET_ACCESS_KEY: 'wrong' },
+  const stranger = await openLocation({
+    ...server.location,
+    environment: { ...server.location.environment, AWS_SECRET_ACCESS_KEY: 'wrong' },
   });
   await t.rejects(stranger.put('a', Buffer.alloc(1)), /403/);
 });

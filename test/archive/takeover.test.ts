@@ -49,8 +49,8 @@ async function killWriting(writer: Node, server: S3Server | undefined, request: 
 
 t.test('another server takes over the archive when its writer dies', async (t) => {
   const server = versitygw.missing === undefined ? await S3Server.start(t) : undefined;
-  const place = server?.place ?? directoryPlace(await temporaryDirectory(t));
-  const flags = server?.flags ?? ['--backup-to', place.to];
+  const location = server?.location ?? directoryPlace(await temporaryDirectory(t));
+  const flags = server?.flags ?? ['--backup-to', location.to];
   const cluster = await steadyCluster(t, 3, [...flags, '--backup-interval', '200']);
   const load = await Load.start(cluster.addresses, 2);
   t.teardown(() => load.close());
@@ -61,7 +61,7 @@ t.test('another server takes over the archive when its writer dies', async (t) =
     await killWriting(writer, server, i);
     const next = await writerAfter(cluster, writer);
     await load.more(50);
-    t.strictSame(await missingAt(t, cluster, next, place, load), [], 'nothing is missing');
+    t.strictSame(await missingAt(t, cluster, next, location, load), [], 'nothing is missing');
     await cluster.start(writer);
     writer = next;
   }
@@ -70,7 +70,7 @@ t.test('another server takes over the archive when its writer dies', async (t) =
   await cluster.untilApplied();
   const hash = await dumpHash(writer.address);
   await until(
-    async () => hashOfFile((await restoredFiles(t, place)).get('app')) === hash,
+    async () => hashOfFile((await restoredFiles(t, location)).get('app')) === hash,
     () => 'the archive has the last write',
   );
 });

@@ -24,8 +24,8 @@ t.jobs = 2;
 
 /** Sets up one server with an archive, which the test can stop and start. */
 async function site(t) {
-  const folder = await temporaryDirectory(t);
-  const [directory, to, out] = ['data', 'archive', 'out.db'].map((name) => join(folder, name));
+  const root = await temporaryDirectory(t);
+  const [directory, to, out] = ['data', 'archive', 'out.db'].map((name) => join(root, name));
   const port = await lastingPort();
   const status = async () => {
     // Tests call this in a loop, so sleep first to leave the CPUs to the server.
@@ -33,7 +33,7 @@ async function site(t) {
     return JSON.parse((await dqlited(['status', '--data-dir', directory, '--json'])).out).archive;
   };
   const self = {
-    folder,
+    root,
     directory,
     to,
     out,
@@ -108,7 +108,7 @@ const built = (...args) => builtDqlited(args);
 for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopqr'] })) {
   t.test(`a directory from a copy, with a ${kind} log, begins a timeline`, async (t) => {
     const one = await site(t);
-    const copy = join(one.folder, 'copy');
+    const copy = join(one.root, 'copy');
     let server = await one.start();
     await one.sql('CREATE TABLE t (v)', ...inserts('a'));
     await one.archived();
@@ -125,7 +125,7 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
     cpSync(copy, one.directory, { recursive: true });
     // Point the server at a different archive while it inserts the `kept` rows. When it returns to
     // the original archive, its log has therefore already diverged from the one stored there.
-    server = await one.start(['--backup-to', join(one.folder, 'elsewhere')]);
+    server = await one.start(['--backup-to', join(one.root, 'elsewhere')]);
     await one.sql(...inserts(...kept));
     await server.stop();
     server = await one.start();
@@ -152,7 +152,7 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
 
 t.test('moments stay in order when the clock is wrong for one write', async (t) => {
   const one = await site(t);
-  const file = join(one.folder, 'clock');
+  const file = join(one.root, 'clock');
   replaceFile(file, '0');
   await one.start([], { STEADY_CLOCK_OFFSET_FILE: file });
   const setClock = async (seconds) => {
@@ -249,7 +249,7 @@ t.test('a restore from a damaged archive is right, or leaves the old file', asyn
   const one = await site(t);
   const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
   const values = Array.from({ length: 30 }, (_, at) => at);
-  let server = await one.start([...flags, '--backup-to', join(one.folder, 'elsewhere')]);
+  let server = await one.start([...flags, '--backup-to', join(one.root, 'elsewhere')]);
   await one.sql('CREATE TABLE t (v)', ...inserts(...values.slice(0, 26)));
   await server.stop();
   server = await one.start();

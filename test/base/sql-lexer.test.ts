@@ -18,8 +18,8 @@ const SEEDS = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
 function native(question, texts) {
   const input = texts.map((text) => `${JSON.stringify([question, text])}\n`).join('');
   const script = join(import.meta.dirname, 'native-statements.py');
-  const answers = execFileSync('python3', [script], { input, encoding: 'utf8', maxBuffer: 1e9 });
-  return answers
+  const responses = execFileSync('python3', [script], { input, encoding: 'utf8', maxBuffer: 1e9 });
+  return responses
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line));
@@ -28,7 +28,7 @@ function native(question, texts) {
 function chooser(seed) {
   const random = seededRandom(seed);
   const one = (choices) => choices[random.int(0, choices.length - 1)];
-  const some = (most, make) => Array.from({ length: random.int(1, most) }, make);
+  const some = (max, make) => Array.from({ length: random.int(1, max) }, make);
   return { random, one, some };
 }
 

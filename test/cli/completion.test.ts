@@ -5,8 +5,8 @@ import t from 'tap';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
-const folder = await temporaryDirectory(t);
-mkdirSync(join(folder, 'zsh'));
+const directory = await temporaryDirectory(t);
+mkdirSync(join(directory, 'zsh'));
 const files = { bash: 'bash', zsh: 'zsh/_dqlited', fish: 'fish' };
 
 /** Returns the completions that each real shell offers for the last word of a line. */
@@ -36,7 +36,7 @@ const offers = {
 for (const shell of ['bash', 'zsh', 'fish'] as const) {
   t.test(`${shell} completes commands, options and their values`, { skip: missing(shell) }, (t) => {
     const [command, args] = outside(program, ['completion', shell]);
-    writeFileSync(join(folder, files[shell]), execFileSync(command, args));
+    writeFileSync(join(directory, files[shell]), execFileSync(command, args));
 
     t.match(
       offers[shell]('dqlited cluster ""'),
@@ -59,6 +59,6 @@ function missing(shell: string): string | false {
 }
 
 function run(shell: string, script: string): string {
-  const options = { cwd: folder, encoding: 'utf8', timeout: 30_000 } as const;
+  const options = { cwd: directory, encoding: 'utf8', timeout: 30_000 } as const;
   return execFileSync(shell, ['-c', script], { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
 }

@@ -9,8 +9,8 @@ import { ask } from '../support/web-client.ts';
 
 t.setTimeout(600_000);
 
-const folder = await temporaryDirectory(t);
-const archive = join(folder, 'archive');
+const dir = await temporaryDirectory(t);
+const archive = join(dir, 'archive');
 const flags = [
   '--backup-to',
   archive,
@@ -57,7 +57,7 @@ t.test('mistakes are named', async (t) => {
 });
 
 t.test('nothing shows the database that holds the settings', async (t) => {
-  const dumps = join(folder, 'dumps');
+  const dumps = join(dir, 'dumps');
   t.match(await run('dump', '--all', dumps), { code: 0 });
   const texts = [
     readdirSync(dumps).join(),
@@ -105,7 +105,7 @@ t.test('the restore of a whole cluster keeps the settings', async (t) => {
     3,
   );
   for (const node of cluster.nodes) await node.process.stop();
-  const directory = join(folder, 'restored');
+  const directory = join(dir, 'restored');
   const { address, port } = cluster.nodes[0].process;
   t.match(await dqlited(['restore', '--from', archive, '--address', address, directory]), {
     code: 0,

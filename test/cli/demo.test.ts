@@ -69,14 +69,14 @@ async function until<T>(look: () => T | undefined, wanted: () => string): Promis
 }
 
 /** Returns the data directory of the demo that a server process belongs to. */
-function folderOf(processId: number): string {
+function directoryOf(processId: number): string {
   return readFileSync(`/proc/${processId}/cmdline`, 'utf8').split('\0')[2] ?? '';
 }
 
 /** Resolves once the processes have exited and the directory has been removed. */
-async function nothingRemains(processIds: readonly number[], folder: string): Promise<boolean> {
+async function nothingRemains(processIds: readonly number[], directory: string): Promise<boolean> {
   const left = (): string[] =>
-    [...processIds.map((id) => `/proc/${id}`), folder].filter(existsSync);
+    [...processIds.map((id) => `/proc/${id}`), directory].filter(existsSync);
   return until(
     () => left().length === 0 || undefined,
     () => `the end of ${left()}`,
@@ -88,12 +88,12 @@ const allIsThere = /\d writes were acknowledged, and every one of them is there\
 t.test('the demo ends after the given time, and leaves nothing behind', async (t) => {
   const demo = new Demo(t, ['--seconds', '2']);
   const servers = await demo.processIds();
-  const folder = folderOf(servers[0] ?? 0);
+  const directory = directoryOf(servers[0] ?? 0);
 
-  t.match(folder, /dqlited-demo-/);
+  t.match(directory, /dqlited-demo-/);
   t.equal(await demo.end(), 0, 'exit code', { output: demo.output });
   t.match(demo.output, allIsThere);
-  t.ok(await nothingRemains(servers, folder), 'nothing remains');
+  t.ok(await nothingRemains(servers, directory), 'nothing remains');
 });
 
 t.test('another server leads after kill -9 of the leader, and no write is lost', async (t) => {
@@ -151,10 +151,10 @@ t.test('an acknowledged write that is missing counts as lost', async (t) => {
 t.test('no server remains when the demo is killed', async (t) => {
   const demo = new Demo(t);
   const servers = await demo.processIds();
-  const folder = folderOf(servers[0] ?? 0);
+  const directory = directoryOf(servers[0] ?? 0);
   await demo.end('SIGKILL');
 
-  t.ok(await nothingRemains(servers, folder), 'nothing remains');
+  t.ok(await nothingRemains(servers, directory), 'nothing remains');
 });
 
 t.test('a demo does not take the ports of one whose servers are still starting', async (t) => {

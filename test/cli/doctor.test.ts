@@ -100,11 +100,11 @@ async function copied(t: Test, disk: MemoryDisk): Promise<string> {
   return copy;
 }
 
-async function contents(folder: string): Promise<string[]> {
-  const names = (await readdir(folder)).sort();
+async function contents(directory: string): Promise<string[]> {
+  const names = (await readdir(directory)).sort();
   const digest = async (name: string) =>
     createHash('sha1')
-      .update(await readFile(join(folder, name)))
+      .update(await readFile(join(directory, name)))
       .digest('hex');
   return Promise.all(names.map(async (name) => `${name} ${await digest(name)}`));
 }

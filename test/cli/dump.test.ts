@@ -31,26 +31,26 @@ t.test('a dump and a restore leave no log or journal of the file that they repla
   ];
   for (const command of [['dump', 'app'], restore]) {
     for (const statements of crashes) {
-      const folder = await temporaryDirectory(t);
-      crashAfter(join(folder, 'real'), statements);
-      symlinkSync('real', join(folder, 'link'));
-      t.ok(readdirSync(folder).length > 2);
-      t.match(await run([...command, join(folder, 'link')]), { code: 0 });
-      t.strictSame(readdirSync(folder).sort(), ['link', 'real']);
-      t.equal(sqlite(join(folder, 'real'), 'SELECT x FROM t'), 'new\n');
+      const directory = await temporaryDirectory(t);
+      crashAfter(join(directory, 'real'), statements);
+      symlinkSync('real', join(directory, 'link'));
+      t.ok(readdirSync(directory).length > 2);
+      t.match(await run([...command, join(directory, 'link')]), { code: 0 });
+      t.strictSame(readdirSync(directory).sort(), ['link', 'real']);
+      t.equal(sqlite(join(directory, 'real'), 'SELECT x FROM t'), 'new\n');
     }
   }
 });
 
 t.test('pages that change on their way leave the old file, with its log', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const file = join(folder, 'old');
+  const directory = await temporaryDirectory(t);
+  const file = join(directory, 'old');
   crashAfter(file, "PRAGMA journal_mode=WAL; CREATE TABLE t AS SELECT 'old' AS x");
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
-  const answer = await builtDqlited(['dump', 'app', file, '-s', proxy.addresses.join()]);
-  t.match(answer, { code: 1, err: /differ from those that .* sent/ });
-  t.strictSame(readdirSync(folder).sort(), ['old', 'old-shm', 'old-wal']);
+  const response = await builtDqlited(['dump', 'app', file, '-s', proxy.addresses.join()]);
+  t.match(response, { code: 1, err: /differ from those that .* sent/ });
+  t.strictSame(readdirSync(directory).sort(), ['old', 'old-shm', 'old-wal']);
   t.equal(sqlite(file, 'SELECT x FROM t'), 'old\n');
 });
 
@@ -73,10 +73,10 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
     );
     connection.close();
   }
-  const valuesIn = (folder: string) =>
-    readdirSync(folder, { withFileTypes: true })
+  const valuesIn = (directory: string) =>
+    readdirSync(directory, { withFileTypes: true })
       .filter((entry) => entry.isFile())
-      .map(({ name }) => sqlite(join(folder, name), 'SELECT x FROM t').trim())
+      .map(({ name }) => sqlite(join(directory, name), 'SELECT x FROM t').trim())
       .sort()
       .join('');
 
@@ -109,11 +109,11 @@ t.test('a name that cannot work is refused at once, with the cause', async (t) =
     [tooLong, /longer than 504 bytes/],
     ['app%00x', /NUL character/],
   ] as const) {
-    const answer = await fetch(`http://${daemon.address}/${name}`, {
+    const response = await fetch(`http://${daemon.address}/${name}`, {
       method: 'POST',
       body: 'DROP TABLE t',
     });
-    t.match([answer.status, await answer.text()], [400, cause]);
+    t.match([response.status, await response.text()], [400, cause]);
   }
   t.match(await run(['sql', 'app', 'SELECT x FROM t']), { out: /new/ });
 });

@@ -9,9 +9,9 @@ import { sqlCommand } from './sql-command.ts';
 t.setTimeout(300_000);
 
 const { address } = await daemonFor(t);
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const sql = (args, input) => sqlCommand(address, args, input);
-const answerTo = async (database, query) => {
+const responseTo = async (database, query) => {
   const { err, out } = await sql([database, '.mode list', query]);
   return (out + err).trim();
 };
@@ -42,9 +42,9 @@ t.test('a dump keeps rowids, by every route', async (t) => {
       i < 2 ? 'INSERT INTO "dense" VALUES(7)' : 'INSERT INTO "dense"(rowid,"a") VALUES(1,7)',
     );
     await sql([`copy${i}`], script);
-    t.equal(await answerTo(`copy${i}`, query), 'banana|-4|9');
-    writeFileSync(join(folder, 'script'), script);
-    t.equal(sqlite(':memory:', `.read ${join(folder, 'script')}`, query).trim(), 'banana|-4|9');
+    t.equal(await responseTo(`copy${i}`, query), 'banana|-4|9');
+    writeFileSync(join(directory, 'script'), script);
+    t.equal(sqlite(':memory:', `.read ${join(directory, 'script')}`, query).trim(), 'banana|-4|9');
   }
 });
 
@@ -83,16 +83,16 @@ t.test(
     ];
     for (const [i, script] of scripts.entries()) {
       t.match(await sql([`zero${i}`], script), { code: 0 });
-      t.equal(await answerTo(`zero${i}`, query), expected);
-      writeFileSync(join(folder, 'script'), script);
-      t.equal(sqlite(':memory:', `.read ${join(folder, 'script')}`, query).trim(), expected);
+      t.equal(await responseTo(`zero${i}`, query), expected);
+      writeFileSync(join(directory, 'script'), script);
+      t.equal(sqlite(':memory:', `.read ${join(directory, 'script')}`, query).trim(), expected);
     }
   },
 );
 
 t.test('a file of libSQL imports with its vector index', async (t) => {
   for (const setting of ['journal_mode=WAL', 'page_size=1024']) {
-    const path = join(folder, setting);
+    const path = join(directory, setting);
     // Mimic libSQL's layout: the index itself is empty, because its graph is stored in shadow
     // tables.
     sqlite(
@@ -117,17 +117,17 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
     });
     t.ok(readFileSync(path).equals(before), 'the file is unchanged');
     t.match(
-      await answerTo('movies', "INSERT INTO movies VALUES (3, vector('[1,2,3]'))"),
+      await responseTo('movies', "INSERT INTO movies VALUES (3, vector('[1,2,3]'))"),
       /dimensions/,
     );
     const query = `DELETE FROM movies WHERE id = 1; SELECT id FROM vector_top_k('near', '[0,1]', 1);
       REINDEX; SELECT length(e) FROM wide; SELECT rowid FROM r; PRAGMA integrity_check`;
-    t.equal(await answerTo('movies', query), '2\n17\n77\nok');
+    t.equal(await responseTo('movies', query), '2\n17\n77\nok');
   }
 });
 
 t.test('an FTS4 table imports with a warning, unless something depends on it', async (t) => {
-  const path = join(folder, 'fts4');
+  const path = join(directory, 'fts4');
   const put = () =>
     fetch(`http://${address}/v1/namespaces/old/file`, { method: 'PUT', body: readFileSync(path) });
   sqlite(
@@ -136,7 +136,7 @@ t.test('an FTS4 table imports with a warning, unless something depends on it', a
   );
   const named = /fts4 \(for f\) and the module fts4 \(for g\)/;
   t.match(await builtDqlited(['import', '-s', address, 'old', path]), { code: 0, err: named });
-  t.equal(await answerTo('old', 'SELECT x FROM keep'), '42');
+  t.equal(await responseTo('old', 'SELECT x FROM keep'), '42');
   t.match(await (await put()).json(), { warnings: [named] });
   sqlite(path, 'CREATE TRIGGER r AFTER INSERT ON keep BEGIN INSERT INTO g VALUES (new.x); END');
   t.match(await (await put()).json(), { message: /fts4 \(for keep\).*--force/ });

@@ -138,12 +138,12 @@ t.test('the tables in this file name every command', (t) => {
   t.end();
 });
 
-for (const [behaviour, answer] of Object.entries(behaviours)) {
+for (const [behaviour, respond] of Object.entries(behaviours)) {
   t.test(`every command fails in time with one line when a server ${behaviour}`, async (t) => {
     const server = createServer();
     const address = await listening(t, server, { port: 0, host: '127.0.0.1' });
     server.on('connection', (socket) =>
-      answer(
+      respond(
         socket.on('error', () => {}),
         address,
       ),
@@ -168,7 +168,7 @@ for (const [behaviour, answer] of Object.entries(behaviours)) {
     const path = join(directory, 'control.sock');
     await listening(t, server, { path });
     server.on('connection', (socket) =>
-      answer(
+      respond(
         socket.on('error', () => {}),
         path,
       ),

@@ -18,20 +18,20 @@ import { numberSetting } from '../support/settings.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const daemon = await daemonFor(t);
 const servers = ['-s', daemon.address];
 let files = 0;
 
 function fileWith(content: string | Buffer): string {
-  const path = join(folder, `file-${++files}`);
+  const path = join(directory, `file-${++files}`);
   writeFileSync(path, content);
   return path;
 }
 
 /** Dumps a database, runs statements on the dump with native SQLite, and returns the output. */
 async function judged(database: string, ...statements: string[]): Promise<string> {
-  const path = join(folder, 'dump');
+  const path = join(directory, 'dump');
   const { code } = await dqlited(['dump', database, path, ...servers]);
   return code === 0 ? sqlite(path, ...statements).trim() : 'no database';
 }
@@ -44,9 +44,9 @@ async function load(content: string | Buffer, flags: string[] = [], schema = '')
   const path = fileWith(content);
   const database = `database-${files}`;
   if (schema !== '') await dqlited(['sql', database, schema, ...servers]);
-  const answer = await dqlited(['import', database, path, '--table', 't', ...flags, ...servers]);
+  const response = await dqlited(['import', database, path, '--table', 't', ...flags, ...servers]);
   const rows = await judged(database, '.mode quote', '.headers on', 'SELECT * FROM t');
-  return { ...answer, database, rows };
+  return { ...response, database, rows };
 }
 
 const clean =
@@ -63,10 +63,10 @@ t.test(
   'the built program loads a gzipped file from stdin, and says what it has found',
   async (t) => {
     const input = gzipSync(inWindows(`Prices\r\n\r\n${german}`));
-    const answer = await builtDqlited(['import', 'piped', '-', '--table', 'my "t"', ...servers], {
+    const response = await builtDqlited(['import', 'piped', '-', '--table', 'my "t"', ...servers], {
       input,
     });
-    t.strictSame(answer, {
+    t.strictSame(response, {
       code: 0,
       out: '',
       err: `stdin: gzip, windows-1252, cells separated by semicolons, decimal commas, header in line 3
@@ -171,7 +171,7 @@ t.test('native SQLite reads the same texts from a file that it has written', asy
   const script = fileWith(
     `CREATE TABLE t(a, b, c); BEGIN; ${numbered(8000, (i) => `INSERT INTO t VALUES (${i}, ${hex()}, ${hex()});`)} COMMIT;`,
   );
-  const native = join(folder, 'native');
+  const native = join(directory, 'native');
   const csv = sqlite(native, `.read ${script}`, '.mode csv', '.headers on', 'SELECT * FROM t');
   const json = sqlite(native, '.mode json', 'SELECT * FROM t');
   const expected = sqlite(native, '.mode quote', '.headers on', 'SELECT * FROM t').trim();

@@ -17,8 +17,8 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const file = (name: string): string => join(folder, name);
+const directory = await temporaryDirectory(t);
+const file = (name: string): string => join(directory, name);
 
 const rows = (count: number, bytes: number): string =>
   `INSERT INTO t(v) WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count}) SELECT hex(randomblob(${bytes})) FROM n`;
@@ -161,8 +161,8 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
-  const answer = await dqlited(['import', '-s', proxy.addresses.join(), 'good', make('sent')]);
-  t.match(answer, { code: 1, err: /differ from those that were sent/ });
+  const response = await dqlited(['import', '-s', proxy.addresses.join(), 'good', make('sent')]);
+  t.match(response, { code: 1, err: /differ from those that were sent/ });
   t.equal(await contentOf('good'), contentOfFile(file('good')));
 });
 

@@ -53,8 +53,10 @@ t.test('the list takes a few requests, however many databases there are', async 
 
 t.test('all dumps share one connection', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
-  const folder = await temporaryDirectory(t);
-  t.match(await builtDqlited(['dump', '--all', folder, '-s', proxy.addresses.join()]), { code: 0 });
-  t.equal(readdirSync(folder).length, count + 1);
+  const directory = await temporaryDirectory(t);
+  t.match(await builtDqlited(['dump', '--all', directory, '-s', proxy.addresses.join()]), {
+    code: 0,
+  });
+  t.equal(readdirSync(directory).length, count + 1);
   t.ok(proxy.counts.connections < 10, `${proxy.counts.connections} connections`);
 });

@@ -1,9 +1,9 @@
 import t from 'tap';
-import { parseMoment } from '../../src/cli/moment.ts';
+import { parsePointInTime } from '../../src/cli/moment.ts';
 
 // biome-ignore lint/style/noProcessEnv: the zone of the machine
 process.env.TZ = 'America/New_York';
-const read = (text) => new Date(parseMoment(text, Date.UTC(2026, 11, 17, 12))).toISOString();
+const read = (text) => new Date(parsePointInTime(text, Date.UTC(2026, 11, 17, 12))).toISOString();
 
 t.test('a moment is read in its zone, or in that of the machine', async (t) => {
   for (const [text, moment] of Object.entries({

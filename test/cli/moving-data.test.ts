@@ -25,13 +25,13 @@ const rounds = numberSetting('ROUNDS', { short: 6, full: 12, nightly: 24 });
 const random = seededRandom(seed);
 const pick = <T>(choices: readonly T[]): T => choices[random.int(0, choices.length - 1)] as T;
 
-const folder = await temporaryDirectory(t);
-const archive = join(folder, 'archive');
+const directory = await temporaryDirectory(t);
+const archive = join(directory, 'archive');
 const cluster = await TestCluster.of(t, 3, ['--backup-to', archive]);
 const proxy = await FaultyProxy.before(t, cluster.addresses);
 const direct = (...args: string[]) => dqlited([...args, '-s', cluster.addresses.join()]);
 let files = 0;
-const newPath = (): string => join(folder, `file-${++files}`);
+const newPath = (): string => join(directory, `file-${++files}`);
 
 /**
  * Returns a short digest of a file's content according to native SQLite. Opening a file runs
@@ -159,8 +159,8 @@ function oldFile() {
 const moves: Record<string, (round: number) => Promise<Move>> = {
   async import() {
     const path = newFile();
-    const victims = readdirSync(folder)
-      .map((name) => join(folder, name))
+    const victims = readdirSync(directory)
+      .map((name) => join(directory, name))
       .filter((one) => one === path || one === `${path}-wal`);
     const note = random.int(0, 2) === 0 ? damage(pick(victims.sort())) : undefined;
     const observe = () => contentOf('target');

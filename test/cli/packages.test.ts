@@ -17,23 +17,31 @@ async function run(cwd: string, program: string, ...args: string[]): Promise<str
 /**
  * Packs one of this repository's packages into the given directory, and returns the tarball's path.
  */
-async function pack(folder: string, ...options: string[]): Promise<string> {
-  const report = await run(root, 'npm', 'pack', '--json', '--pack-destination', folder, ...options);
+async function pack(directory: string, ...options: string[]): Promise<string> {
+  const report = await run(
+    root,
+    'npm',
+    'pack',
+    '--json',
+    '--pack-destination',
+    directory,
+    ...options,
+  );
   const [{ filename }] = JSON.parse(report.slice(report.indexOf('[')));
-  return join(folder, filename);
+  return join(directory, filename);
 }
 
 /**
  * Installs `dqlited` as npm would, but takes the dependencies from this repository instead of the
  * network.
  */
-async function installProgram(folder: string): Promise<string> {
-  const program = join(folder, 'node_modules/dqlited');
+async function installProgram(directory: string): Promise<string> {
+  const program = join(directory, 'node_modules/dqlited');
   await mkdir(program, { recursive: true });
-  await run(program, 'tar', '-xzf', await pack(folder), '--strip-components=1');
+  await run(program, 'tar', '-xzf', await pack(directory), '--strip-components=1');
   const { dependencies } = JSON.parse(await readFile(join(program, 'package.json'), 'utf8'));
   for (const name of Object.keys(dependencies)) {
-    const link = join(folder, 'node_modules', name);
+    const link = join(directory, 'node_modules', name);
     await mkdir(dirname(link), { recursive: true });
     await symlink(join(root, 'node_modules', name), link);
   }

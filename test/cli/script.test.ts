@@ -11,7 +11,7 @@ import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 t.setTimeout(300_000);
 
 const daemon = await daemonFor(t);
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 
 async function feed(
   database: string,
@@ -28,7 +28,7 @@ const ask = async (database: string, sql: string): Promise<string> =>
   (await dqlited(['sql', '-s', daemon.address, '--format', 'csv', database, sql])).out;
 
 t.test('the dump of native SQLite becomes the same database', async (t) => {
-  const file = join(folder, 'source');
+  const file = join(directory, 'source');
   const sqlite = (path: string, sql: string): string =>
     execFileSync('sqlite3', [path, sql], { encoding: 'utf8', maxBuffer: 1e9 });
   sqlite(
@@ -41,7 +41,7 @@ t.test('the dump of native SQLite becomes the same database', async (t) => {
   );
   const script = sqlite(file, '.dump');
   t.strictSame(await feed('app', script), { code: 0, err: '' });
-  const copy = join(folder, 'copy');
+  const copy = join(directory, 'copy');
   await dqlited(['dump', '--from', daemon.address, 'app', copy]);
   t.equal(sqlite(copy, 'PRAGMA integrity_check'), 'ok\n');
   t.ok(sqlite(copy, '.dump') === script);

@@ -9,12 +9,13 @@ import { sqlCommand } from './sql-command.ts';
 t.setTimeout(300_000);
 
 const daemon = await daemonFor(t);
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const sql = (args, input) => sqlCommand(daemon.address, args, input);
 const printed = (out) => ({ code: 0, out, err: '' });
 const sqlite = (file, input) =>
-  execFileSync('sqlite3', ['-bail', join(folder, file)], { input, encoding: 'utf8' });
-const answerTo = async (database, query) => (await sql([database, '.mode list', query])).out.trim();
+  execFileSync('sqlite3', ['-bail', join(directory, file)], { input, encoding: 'utf8' });
+const responseTo = async (database, query) =>
+  (await sql([database, '.mode list', query])).out.trim();
 const byteByByte = (bytes) => Array.from(bytes, (byte) => Buffer.from([byte]));
 
 const notes = `CREATE TABLE notes (id INTEGER PRIMARY KEY, text, x);
@@ -73,7 +74,7 @@ t.test('modes and headers print what sqlite3 prints', async (t) => {
 });
 
 t.test('.output writes to a file, and .read runs one', async (t) => {
-  const [output, script] = [join(folder, 'my rows.csv'), join(folder, 'script.sql')];
+  const [output, script] = [join(directory, 'my rows.csv'), join(directory, 'script.sql')];
   writeFileSync(
     script,
     `.output "${output}"\n.format csv\nSELECT id FROM notes ORDER BY id;\n.output\nSELECT 3 AS a;`,
@@ -86,15 +87,15 @@ t.test('.output writes to a file, and .read runs one', async (t) => {
     code: 1,
     err: /script\.sql, line 3: no such column/,
   });
-  t.equal(await answerTo('app', 'SELECT count(*) FROM notes'), '2');
+  t.equal(await responseTo('app', 'SELECT count(*) FROM notes'), '2');
   writeFileSync(script, `.read ${script}`);
   t.match(await sql(['app', '.read', script]), { code: 2, err: /reads itself/ });
-  t.match(await sql(['app', '.read', folder]), { code: 1, err: /cannot be read: EISDIR/ });
-  t.match(await sql(['app', '.output', folder]), { code: 1, err: /cannot be written: EISDIR/ });
+  t.match(await sql(['app', '.read', directory]), { code: 1, err: /cannot be read: EISDIR/ });
+  t.match(await sql(['app', '.output', directory]), { code: 1, err: /cannot be written: EISDIR/ });
 });
 
 t.test('.import loads a file in the session of the script', async (t) => {
-  const file = join(folder, 'prices.csv');
+  const file = join(directory, 'prices.csv');
   writeFileSync(file, 'name,price\ntea,2.5\nmilk,1.5\n');
   const total = '.mode list\nSELECT count(*), sum(price) FROM prices;';
   t.match(await sql(['shop'], `.mode csv\n.import ${file} prices\n${total}`), {
@@ -128,7 +129,7 @@ t.test('sqlite3 and dqlited make the same database of a .dump', async (t) => {
     SELECT * FROM search('tea'); SELECT * FROM v; SELECT name FROM sqlite_schema WHERE name <> 'sqlite_stat4' ORDER BY 1;
     SELECT * FROM sqlite_stat1 WHERE tbl = 'child'; PRAGMA integrity_check;\n`;
   t.strictSame(await sql(['source'], source), printed(''));
-  const file = join(folder, 'dump.sql');
+  const file = join(directory, 'dump.sql');
   t.strictSame(await sql(['source', `.output ${file}`, '.dump']), printed(''));
   const wanted = sqlite('source', source + content);
   sqlite('copy', readFileSync(file));
@@ -159,7 +160,7 @@ t.test('a script means the same as editors and PowerShell save it', async (t) =>
   t.strictSame(await sql(['app'], script.replaceAll('\n', '\r')), wanted, 'CR');
   t.match(await sql(['app'], utf16('\ufeffSELECT 1').subarray(0, -1)), { code: 2, err: /UTF-16/ });
   t.match(await sql(['app'], gzipSync(script)), { code: 2, err: /gzip/ });
-  t.match(await sql(['app'], readFileSync(join(folder, 'app'))), {
+  t.match(await sql(['app'], readFileSync(join(directory, 'app'))), {
     code: 2,
     err: /dqlited import/,
   });
@@ -174,7 +175,7 @@ t.test('bytes that are not UTF-8 are stored as sqlite3 stores them, with a warni
   t.match(await sql(['latin'], script), { code: 0, err: /^warning: line 2 .*not UTF-8[^\n]*\n$/ });
   sqlite('latin', script);
   t.equal(
-    await answerTo('latin', 'SELECT hex(a) FROM t'),
+    await responseTo('latin', 'SELECT hex(a) FROM t'),
     sqlite('latin', 'SELECT hex(a) FROM t').trim(),
   );
 });
@@ -206,10 +207,10 @@ t.test('a script succeeds only when its writes are committed', async (t) => {
       open,
     );
   }
-  t.equal(await answerTo('ends', 'SELECT count(*) FROM t'), '0');
+  t.equal(await responseTo('ends', 'SELECT count(*) FROM t'), '0');
   t.strictSame(
     await sql(['ends', 'SAVEPOINT a; SAVEPOINT b; INSERT INTO t VALUES (2); RELEASE "A"']),
     printed(''),
   );
-  t.equal(await answerTo('ends', 'SELECT count(*) FROM t'), '1');
+  t.equal(await responseTo('ends', 'SELECT count(*) FROM t'), '1');
 });

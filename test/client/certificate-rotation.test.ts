@@ -7,11 +7,11 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
 t.test('a running client follows a change of the CA in its directory', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const old = await TestAuthority.create(folder);
+  const directory = await temporaryDirectory(t);
+  const old = await TestAuthority.create(directory);
   const { flags } = await old.issue('server', true);
   const { files } = await old.issue('client', false);
-  const daemon = await startDaemon({ directory: join(folder, 'data'), flags });
+  const daemon = await startDaemon({ directory: join(directory, 'data'), flags });
   t.teardown(() => daemon.kill());
   const url = `dqlite://${daemon.address}/app?tls=${dirname(files.ca)}`;
   const database = await connect(url);
@@ -24,7 +24,7 @@ t.test('a running client follows a change of the CA in its directory', async (t)
   await database.transaction(async () => t.resolves(database.query('SELECT 1').all()));
   rmSync(files.ca);
 
-  const next = await TestAuthority.create(folder);
+  const next = await TestAuthority.create(directory);
   await next.issue('client', false);
   await next.issue('server', true);
   process.kill(daemon.processId, 'SIGHUP');

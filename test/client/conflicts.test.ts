@@ -23,11 +23,11 @@ const counter = () => database.query(read).value();
 
 t.test('every transaction of the client ends, and none loses a write', async (t) => {
   const before = await counter();
-  let mostRuns = 0;
+  let maxRuns = 0;
   const increment = (forcedConflicts = 0) => {
     let runs = 0;
     return database.transaction(async (tx) => {
-      mostRuns = Math.max(mostRuns, ++runs);
+      maxRuns = Math.max(maxRuns, ++runs);
       const n = await tx.query(read).value();
       if (runs <= forcedConflicts) await ask(url, { body: add });
       await tx.exec('UPDATE counter SET n = ?', [n + 1]);
@@ -38,7 +38,7 @@ t.test('every transaction of the client ends, and none loses a write', async (t)
   // Whether any of those conflicted twice depends on scheduling, so make one that does.
   await increment(2);
   t.equal(await counter(), before + 67);
-  t.equal(mostRuns, 3);
+  t.equal(maxRuns, 3);
 });
 
 t.test('a conflict inside a savepoint runs the whole transaction again', async (t) => {
@@ -74,11 +74,11 @@ t.test('with one connection, no statement behind a conflict commits alone', asyn
  * write lock, another transaction commits an increment.
  */
 async function overtaken<T>(request: () => Promise<T>): Promise<T> {
-  let answer: Promise<T>;
+  let response: Promise<T>;
   await database.transaction(
     async (tx) => {
       await tx.exec(add);
-      answer = request();
+      response = request();
       await until(
         async () => /write lock/.test((await ask(`http://${address}/api/sessions`)).body),
         () => 'the request waits for the lock',
@@ -86,7 +86,7 @@ async function overtaken<T>(request: () => Promise<T>): Promise<T> {
     },
     { mode: 'exclusive' },
   );
-  return answer;
+  return response;
 }
 
 for (const write of [add, 'INSERT INTO seen VALUES (0)']) {

@@ -45,15 +45,15 @@ async function writing(
 /** Creates a workload that reads, and collects any wrong results. */
 function reading(read: () => Promise<string | undefined>): Work {
   const mistakes: string[] = [];
-  let answers = 0;
+  let responses = 0;
   return {
     step: async () => {
       const mistake = await read().catch((error) => String(error));
-      if (mistake === undefined) answers++;
+      if (mistake === undefined) responses++;
       else mistakes.push(mistake);
     },
     mistakes: async () => mistakes,
-    done: () => `${answers} answers`,
+    done: () => `${responses} answers`,
   };
 }
 
@@ -139,8 +139,8 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
       const wanted = ++asked;
       const query =
         asked % 2 === 0 ? prepared.query([wanted]) : database.query('SELECT ?', [wanted]);
-      const answer = await query.value();
-      return answer === wanted ? undefined : `${answer} instead of ${wanted}`;
+      const response = await query.value();
+      return response === wanted ? undefined : `${response} instead of ${wanted}`;
     });
   },
 

@@ -63,12 +63,12 @@ export class ScriptedServer {
       for (let frame = greeted ? framer.next() : undefined; frame; frame = framer.next()) {
         const request = decodeRequest(frame);
         if (request.kind === 'unrecognized') throw new Error('not a request');
-        this.#answer(socket, request, statements);
+        this.#respond(socket, request, statements);
       }
     });
   }
 
-  #answer(socket: Socket, request: Request, statements: string[]): void {
+  #respond(socket: Socket, request: Request, statements: string[]): void {
     const sql = sqlOf(request, statements);
     const mishap = sql === undefined ? undefined : this.#mishaps.get(sql);
     if (sql !== undefined) {
@@ -78,14 +78,14 @@ export class ScriptedServer {
     if (mishap === 'closed') socket.destroy();
     else if (typeof mishap === 'number') {
       send(socket, { kind: 'failure', code: mishap, message: `failure ${mishap}` });
-    } else if (mishap === undefined) send(socket, this.#answerTo(request, statements));
+    } else if (mishap === undefined) send(socket, this.#responseTo(request, statements));
     else {
       send(socket, oneRow(false));
       socket.end();
     }
   }
 
-  #answerTo(request: Request, statements: string[]): Response {
+  #responseTo(request: Request, statements: string[]): Response {
     const { address } = this;
     switch (request.kind) {
       case 'leader':

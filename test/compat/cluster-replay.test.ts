@@ -172,11 +172,11 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
         wires.push(wire);
         for (const one of dialled) if (one.connection === label) wire.send(fromHere(one.bytes));
       }
-      const answers = await Promise.all(wires.map((wire) => wire.receive(300)));
+      const responses = await Promise.all(wires.map((wire) => wire.receive(300)));
       for (const wire of wires) wire.destroy();
       t.ok(
-        answers.every(({ kind }) => kind === 'silent'),
-        `${answers.length} connections`,
+        responses.every(({ kind }) => kind === 'silent'),
+        `${responses.length} connections`,
       );
       t.ok((await ask(port, request.leader())).includes(address), 'the cluster still works');
       t.same(cluster.losses(), []);

@@ -55,11 +55,15 @@ t.test(
   'a server gives the recorded answers of C dqlite 1.18.6, except for the intended differences',
   async (t) => {
     const met = new Set<unknown>();
-    const answeredCases = intendedDifferences.map((row) => row.case);
+    const casesWithResponse = intendedDifferences.map((row) => row.case);
     for (const files of groups) {
       const daemon = await daemonFor(t, flags);
       for (const file of files) {
-        const comparisons = await replay(recording('master-1.18.6', file), daemon, answeredCases);
+        const comparisons = await replay(
+          recording('master-1.18.6', file),
+          daemon,
+          casesWithResponse,
+        );
         for (const one of comparisons) met.add(intended(file, one));
         t.same(unexplained(file, comparisons), [], `${file}: ${comparisons.length} answers`);
       }
@@ -68,7 +72,7 @@ t.test(
 
     const daemon = await daemonFor(t, flags);
     for (const events of splitByConnection(recording('master-1.18.6', '11-crashes'))) {
-      const comparisons = await replay(events, daemon, answeredCases);
+      const comparisons = await replay(events, daemon, casesWithResponse);
       for (const one of comparisons) met.add(intended('11-crashes', one));
       t.same(unexplained('11-crashes', comparisons), [], `11-crashes ${events[0]?.connection}`);
     }

@@ -43,14 +43,14 @@ export interface Cast {
   /** How long to wait for a response. */
   readonly patienceMs: number;
   /** The cases in which the server is known to respond even if the recorded one stayed silent. */
-  readonly answeredCases?: readonly string[];
+  readonly casesWithResponse?: readonly string[];
 }
 
-/** Replays a recording of a single server against `target`. See `Cast` for `answeredCases`. */
+/** Replays a recording of a single server against `target`. See `Cast` for `casesWithResponse`. */
 export function replay(
   events: readonly Recorded[],
   target: ReplayTarget,
-  answeredCases: readonly string[] = [],
+  casesWithResponse: readonly string[] = [],
 ): Promise<Comparison[]> {
   const from = recordedAddress(events);
   return replayOn(events, {
@@ -58,7 +58,7 @@ export function replay(
     addresses: new Map(from === undefined ? [] : [[from, target.address]]),
     before: async () => {},
     patienceMs: PATIENCE_MS,
-    answeredCases,
+    casesWithResponse,
   });
 }
 
@@ -79,10 +79,10 @@ export async function replayOn(events: readonly Recorded[], cast: Cast): Promise
   try {
     for (const [i, event] of ours.entries()) {
       if (event.direction === 'c2s' && event.bytes.length > HANDSHAKE_BYTES) {
-        const answer = ours
+        const response = ours
           .slice(i)
           .find((one) => one.direction === 's2c' && one.connection === event.connection);
-        await cast.before(event, answer && expectation(answer));
+        await cast.before(event, response && expectation(response));
       }
       await player.play(event);
     }
@@ -180,7 +180,7 @@ class Player {
   }
 
   #next(connection: Played, { name }: Recorded, expected: Received): Promise<Received> {
-    const staysSilent = expected.kind === 'silent' && !this.#cast.answeredCases?.includes(name);
+    const staysSilent = expected.kind === 'silent' && !this.#cast.casesWithResponse?.includes(name);
     return connection.wire.receive(staysSilent ? SILENCE_MS : this.#cast.patienceMs);
   }
 }

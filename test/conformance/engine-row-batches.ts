@@ -145,13 +145,13 @@ function randomValue(random: Random): TestValue {
 }
 
 /**
- * Returns random bytes in the range `least` to 255. The result is usually short, but occasionally
+ * Returns random bytes in the range `min` to 255. The result is usually short, but occasionally
  * long.
  */
-function randomBytes(random: Random, least: number): Buffer {
+function randomBytes(random: Random, min: number): Buffer {
   const kind = random.int(0, 99);
   const length = kind === 0 ? random.int(0, 50_000) : random.int(0, kind < 10 ? 1000 : 30);
-  return Buffer.from(Array.from({ length }, () => random.int(least, 255)));
+  return Buffer.from(Array.from({ length }, () => random.int(min, 255)));
 }
 
 /**

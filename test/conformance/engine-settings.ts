@@ -21,10 +21,10 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
       application_id: 0n,
       query_only: 0n,
     };
-    const answers = Object.fromEntries(
+    const responses = Object.fromEntries(
       Object.keys(settings).map((name) => [name, connection.value(`PRAGMA ${name}`)]),
     );
-    t.same(answers, settings);
+    t.same(responses, settings);
     const statement = connection.prepare('PRAGMA journal_mode');
     t.equal(Buffer.from(statement.columnName(0)).toString(), 'journal_mode');
     t.equal(connection.value('SELECT * FROM pragma_journal_mode'), 'wal');
@@ -67,9 +67,9 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
         ['read_uncommitted = 0', [], 0n],
         ['page_size = 8192', [], 4096n],
       ] as const;
-      for (const [setting, answer, value] of settings) {
+      for (const [setting, response, value] of settings) {
         const [name = ''] = setting.split(/[ (]/);
-        t.same(connection.run(`PRAGMA ${setting}`).flat(), answer, setting);
+        t.same(connection.run(`PRAGMA ${setting}`).flat(), response, setting);
         t.equal(connection.value(`PRAGMA ${name}`), value, `${name} after ${setting}`);
       }
       for (const sql of ['PRAGMA wal_checkpoint', 'PRAGMA wal_checkpoint(TRUNCATE)']) {

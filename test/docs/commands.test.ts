@@ -18,7 +18,7 @@ const threeVoters = /( voter [\s\S]*){3}/;
  * The manual shows the commands for 10.0.0.2, so adapt them to make each machine copy its own
  * certificates.
  */
-const withOwnFolder = (block: string, { ip }: Host) =>
+const withOwnDirectory = (block: string, { ip }: Host) =>
   block.replace('dqlited-certs/10.0.0.2', `dqlited-certs/${ip}`);
 
 t.test('the first screen of the README gives a server that responds', options, async (t) => {
@@ -50,7 +50,7 @@ t.test(
       // Commands use /var/lib/dqlited by default. Name that path explicitly, because `Host` can
       // redirect a path to this host's temporary directory only if it appears in the command text.
       await host.type('export DQLITED_CONFIG=dqlited.yaml DQLITED_DATA_DIR=/var/lib/dqlited');
-      await host.type(withOwnFolder(onEach, host));
+      await host.type(withOwnDirectory(onEach, host));
     }
     await allReady(hosts);
     await first.type(firstNote);

@@ -77,11 +77,13 @@ t.test('Redmine fails over as the guide says', options, async (t) => {
     await type(machine, blocksOf(page, proxy)[0]);
   }
 
-  let entrance = 0;
-  const writer = new Writer((name) => redmine.writer(witness, `http://${ips[entrance]}`)(name));
+  let connectionDetails = 0;
+  const writer = new Writer((name) =>
+    redmine.writer(witness, `http://${ips[connectionDetails]}`)(name),
+  );
   /** Writes through each proxy, and returns the index of the machine that runs Redmine. */
   const useSite = async (): Promise<number> => {
-    for (entrance of [0, 1]) await writer.write(3);
+    for (connectionDetails of [0, 1]) await writer.write(3);
     const active = await Promise.all([first, second].map(isActive));
     t.not(active[0], active[1], 'exactly one instance is running');
     return active.indexOf(true);
@@ -100,7 +102,7 @@ t.test('Redmine fails over as the guide says', options, async (t) => {
   t.equal(await useSite(), active, 'a release moves the application');
 
   await machines[active].stop();
-  entrance = former;
+  connectionDetails = former;
   await writer.write(3);
   const output = await machines[former].must(`dqlited sql --format csv redmine '${redmine.names}'`);
   t.strictSame(writer.namesIn(output), writer.acknowledged.sort(), 'a power cut loses no write');

@@ -45,13 +45,13 @@ export class Host {
     this.home = join(base, ip, 'home');
     this.#base = base;
     this.#network = network;
-    for (const folder of [
+    for (const directory of [
       this.home,
       this.#here('/var/lib/'),
       this.#here('/mnt/'),
       this.#here('/etc/dqlited/'),
     ]) {
-      mkdirSync(folder, { recursive: true });
+      mkdirSync(directory, { recursive: true });
     }
     this.#profile = [
       `cd ${this.home}`,
@@ -161,8 +161,8 @@ export class Host {
    * temporary directory.
    */
   #here(text: string): string {
-    return text.replace(/(?<![\w./-])\/(var\/lib|mnt|etc\/dqlited)\//g, (path, folder) =>
-      join(this.#base, folder === 'mnt' ? '' : this.ip, path),
+    return text.replace(/(?<![\w./-])\/(var\/lib|mnt|etc\/dqlited)\//g, (path, directory) =>
+      join(this.#base, directory === 'mnt' ? '' : this.ip, path),
     );
   }
 }

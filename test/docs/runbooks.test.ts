@@ -57,9 +57,9 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   });
 
   await t.test('the certificates have expired', async (t) => {
-    const inFolder = (name: string) =>
+    const inDirectory = (name: string) =>
       readFileSync(join(first.home, 'dqlited-certs', name), 'utf8');
-    const authority = { certificate: inFolder('ca.crt'), key: inFolder('ca.key') };
+    const authority = { certificate: inDirectory('ca.crt'), key: inDirectory('ca.key') };
     for (const host of hosts) {
       await host.type('sudo systemctl stop dqlited');
       const key = publicKeyOf(await host.type('cat /var/lib/dqlited-tls/tls.key'));
@@ -118,7 +118,8 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     );
     await first.type(beside);
     t.match(await first.type(notes('app_before')), /kept/);
-    const inTerminal = (answer: string) => `echo ${answer} | script -qec '${inPlace}' /dev/null`;
+    const inTerminal = (response: string) =>
+      `echo ${response} | script -qec '${inPlace}' /dev/null`;
     t.match(await first.type(`${inTerminal('no')} || true`), /nothing was restored/);
     t.match(await first.type(notes()), /later/);
     await first.type(inTerminal('app'));

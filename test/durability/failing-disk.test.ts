@@ -18,12 +18,12 @@ const DISK_MIB = 48;
 
 const insert = 'INSERT INTO t (body) VALUES (randomblob(65536))';
 
-/** Inserts up to `most` rows, stopping at the first failure. */
+/** Inserts up to `max` rows, stopping at the first failure. */
 async function insertUntilRefused(
   connection: SqlConnection,
-  most: number,
+  max: number,
 ): Promise<{ acknowledged: number; refusal: WireFailure | undefined }> {
-  for (let acknowledged = 0; acknowledged < most; acknowledged++) {
+  for (let acknowledged = 0; acknowledged < max; acknowledged++) {
     try {
       await connection.exec(insert);
     } catch (error) {
@@ -31,7 +31,7 @@ async function insertUntilRefused(
       throw error;
     }
   }
-  return { acknowledged: most, refusal: undefined };
+  return { acknowledged: max, refusal: undefined };
 }
 
 /** Kills the server at the end of the test. */

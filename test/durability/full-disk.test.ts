@@ -23,8 +23,8 @@ async function serverFor(t: Test, flags: readonly string[] = []) {
   t.teardown(() => daemon.kill());
   const url = `http://${daemon.address}/app`;
   const post = async (body: string) => {
-    const answer = await fetch(`${url}?format=csv`, { method: 'POST', body });
-    return { status: answer.status, text: await answer.text() };
+    const response = await fetch(`${url}?format=csv`, { method: 'POST', body });
+    return { status: response.status, text: await response.text() };
   };
   await post('CREATE TABLE t (a)');
   const segments = () => readdirSync(directory).filter((name) => name.startsWith('open-'));
@@ -47,10 +47,10 @@ t.test(
     const { daemon, directory, dump, filler, post } = server;
     fill(filler);
     let written = 0;
-    let answer = await post(rows(1, 900_000));
-    for (; answer.status === 200; answer = await post(rows(1, 900_000))) written++;
+    let response = await post(rows(1, 900_000));
+    for (; response.status === 200; response = await post(rows(1, 900_000))) written++;
     t.ok(written >= 2, 'the second write does not fit into the first segment');
-    t.match(answer, { status: 503, text: /no space left/ });
+    t.match(response, { status: 503, text: /no space left/ });
     t.match(await dump(), /COMMIT;\n$/);
     await daemon.kill();
     rmSync(filler);

@@ -11,8 +11,8 @@ import { until } from '../support/until.ts';
 t.setTimeout(240_000);
 
 async function post({ address }, body) {
-  const answer = await fetch(`http://${address}/app?format=csv`, { method: 'POST', body });
-  return { status: answer.status, text: await answer.text() };
+  const response = await fetch(`http://${address}/app?format=csv`, { method: 'POST', body });
+  return { status: response.status, text: await response.text() };
 }
 
 t.test('a full follower gives up the archive, and no request waits for it', async (t) => {

@@ -33,16 +33,15 @@ t.test('an idle server gives the memory and the disk space of deleted rows back'
   await client.exec('DELETE FROM t');
   await client.exec('VACUUM');
   client.close();
-  const mostMemory = emptyBytes + 80 * megabyte;
-  const mostDisk = 80 * megabyte;
-  const isLarge = (): boolean =>
-    server.residentBytes() > mostMemory || bytesIn(directory) > mostDisk;
+  const maxMemory = emptyBytes + 80 * megabyte;
+  const maxDisk = 80 * megabyte;
+  const isLarge = (): boolean => server.residentBytes() > maxMemory || bytesIn(directory) > maxDisk;
   // Wait until all threads have noticed that they are idle.
   for (let second = 0; isLarge() && second < 150; second++) await pause(1000);
   const leftBytes = server.residentBytes() - emptyBytes;
   t.ok(leftBytes <= 80 * megabyte, `${Math.round(leftBytes / megabyte)} MB more than before`);
   const diskBytes = bytesIn(directory);
-  t.ok(diskBytes <= mostDisk, `${Math.round(diskBytes / megabyte)} MB on the disk`);
+  t.ok(diskBytes <= maxDisk, `${Math.round(diskBytes / megabyte)} MB on the disk`);
 
   await server.kill();
   const again = await startDaemon({ directory, flags, port: server.port });
@@ -58,16 +57,16 @@ t.test('an idle server gives the memory of a dropped table back', async (t) => {
   t.teardown(() => server.kill());
   const client = await SqlConnection.open(server.port, 'data');
   await client.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, filler BLOB)');
-  const mostBytes = server.residentBytes() + 80 * megabyte;
+  const maxBytes = server.residentBytes() + 80 * megabyte;
   await fill(client, rows / 2);
-  t.ok(server.residentBytes() > mostBytes + 50 * megabyte, 'the rows are in memory');
+  t.ok(server.residentBytes() > maxBytes + 50 * megabyte, 'the rows are in memory');
   await client.exec('DROP TABLE t');
-  t.ok(await becomesSmaller(server, mostBytes), 'the dropped table is not');
+  t.ok(await becomesSmaller(server, maxBytes), 'the dropped table is not');
 
   await server.kill();
   const again = await startDaemon({ directory, flags, port: server.port });
   t.teardown(() => again.kill());
-  t.ok(await becomesSmaller(again, mostBytes), 'nor after a start');
+  t.ok(await becomesSmaller(again, maxBytes), 'nor after a start');
   const second = await SqlConnection.open(again.port, 'data');
   await second.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, filler BLOB)');
   await fill(second, 50_000);
@@ -95,11 +94,11 @@ async function fill(client: SqlConnection, count = rows): Promise<void> {
   }
 }
 
-async function becomesSmaller(server: ServerProcess, mostBytes: number): Promise<boolean> {
-  for (let second = 0; second < 150 && server.residentBytes() > mostBytes; second++)
+async function becomesSmaller(server: ServerProcess, maxBytes: number): Promise<boolean> {
+  for (let second = 0; second < 150 && server.residentBytes() > maxBytes; second++)
     await pause(1000);
   t.comment(`${Math.round(server.residentBytes() / megabyte)} MB`);
-  return server.residentBytes() <= mostBytes;
+  return server.residentBytes() <= maxBytes;
 }
 
 function bytesIn(directory: string): number {

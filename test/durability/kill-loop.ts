@@ -5,7 +5,7 @@ import {
   startAndKill,
   startServer,
 } from '../support/server-process.ts';
-import { NoAnswer, SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { NoResponse, SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
 const DATABASE = 'durable';
 const CONNECTIONS = 6;
@@ -168,13 +168,13 @@ async function findLeader(
     }
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  throw new NoAnswer('the round has ended');
+  throw new NoResponse('the round has ended');
 }
 
 /** Returns whether an error is expected while servers are being killed. */
 function isPassing(error: unknown): boolean {
   if (error instanceof WireFailure) return PASSING_CODES.includes(error.code);
-  return error instanceof NoAnswer || isNetworkError(error);
+  return error instanceof NoResponse || isNetworkError(error);
 }
 
 /** SQLITE_BUSY, "not leader" (not executed) and "leadership lost" (outcome unknown). */

@@ -25,15 +25,15 @@ const summary = 'SELECT count(*), sum(length(v)), sum(unicode(substr(v, -1))) FR
 t.test('a file larger than the memory becomes a database, or nothing changes', async (t) => {
   t.comment(`seed ${seed}`);
   const random = seededRandom(seed);
-  const folder = await temporaryDirectory(t);
-  const file = join(folder, 'large.db');
+  const dir = await temporaryDirectory(t);
+  const file = join(dir, 'large.db');
   const content = `CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT); INSERT INTO t(v) WITH RECURSIVE n(i) AS
     (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) SELECT hex(randomblob(1950)) FROM n`;
   execFileSync('sqlite3', [file, content]);
   const [expected] = JSON.parse(execFileSync('sqlite3', ['-json', file, summary]).toString());
   const newContent = Object.values(expected).join();
 
-  const directory = join(folder, 'data');
+  const directory = join(dir, 'data');
   const port = await lastingPort();
   let server = await startDaemon({ directory, port, flags });
   t.teardown(() => server.kill());

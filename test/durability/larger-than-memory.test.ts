@@ -44,9 +44,9 @@ t.test('databases larger than the memory are whole under load and after kill -9'
     let summaries = 0;
     const reading = (async () => {
       while (isWriting) {
-        const [[count, least, most, right] = []] = await reader.query(summary);
-        const isWhole = Number(count) === rows && least === most && Number(right) === rows;
-        if (!isWhole) t.fail(`${count} rows of the rounds ${least} to ${most}, ${right} are right`);
+        const [[count, min, max, right] = []] = await reader.query(summary);
+        const isWhole = Number(count) === rows && min === max && Number(right) === rows;
+        if (!isWhole) t.fail(`${count} rows of the rounds ${min} to ${max}, ${right} are right`);
         summaries++;
       }
     })();

@@ -7,7 +7,7 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { lastingPort } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
-import { NoAnswer, SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { NoResponse, SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
 t.setTimeout(240_000);
 
@@ -114,7 +114,7 @@ async function load(servers: readonly Server[], rows: Rows, goOn: () => boolean)
         }
         connection.close();
       } catch (error) {
-        if (!(error instanceof WireFailure || error instanceof NoAnswer)) throw error;
+        if (!(error instanceof WireFailure || error instanceof NoResponse)) throw error;
         // Error 10250 ("not leader") guarantees that the insert was not executed. After any other
         // error, its outcome is unknown.
         if (sent && !(error instanceof WireFailure && error.code === 10250)) rows.unknown++;

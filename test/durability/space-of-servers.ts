@@ -30,9 +30,9 @@ export function watchSpace(
 function spaceOf(processId: number, directory: string): number {
   const { dev } = statSync(directory);
   const sizes = new Map<number, number>();
-  for (const folder of [directory, `/proc/${processId}/fd`]) {
-    for (const name of namesIn(folder)) {
-      const found = factsOf(join(folder, name));
+  for (const dir of [directory, `/proc/${processId}/fd`]) {
+    for (const name of namesIn(dir)) {
+      const found = factsOf(join(dir, name));
       if (found?.isFile() && found.dev === dev) sizes.set(found.ino, found.blocks * blockBytes);
     }
   }
@@ -44,9 +44,9 @@ function factsOf(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }
 
-function namesIn(folder: string): string[] {
+function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return [];
   }

@@ -24,11 +24,11 @@ t.test('a server inside of an application', async (t) => {
   t.ok(lines.some(({ message }) => message === 'this server leads'));
   const database = await server.connect('app');
   await database.exec('CREATE TABLE n (v); INSERT INTO n VALUES (7)');
-  const answer = await fetch(`${server.consoleUrl}app`, {
+  const response = await fetch(`${server.consoleUrl}app`, {
     method: 'POST',
     body: 'SELECT v FROM n',
   });
-  t.strictSame(await answer.json(), [{ v: 7 }]);
+  t.strictSame(await response.json(), [{ v: 7 }]);
 
   await t.test('refuses a second server on its data directory', async (t) => {
     const other = { ...settings, address: `127.0.0.1:${await freePort()}` };

@@ -10,7 +10,7 @@ const text = (id: number): string => `row ${id} ${'x'.repeat(1000)}`;
 
 /**
  * A fake disk that completes reads immediately or, if `isSlow` is set, only when the test calls
- * `answer`. While it is slow, a blocking read from the main thread fails the test.
+ * `respond`. While it is slow, a blocking read from the main thread fails the test.
  */
 class SlowDisk {
   readonly pages: Buffer[] = [];
@@ -22,7 +22,7 @@ class SlowDisk {
     return this.#waiting.length;
   }
 
-  answer(): void {
+  respond(): void {
     for (const go of this.#waiting.splice(0)) go();
   }
 
@@ -72,9 +72,9 @@ async function serverWithColdPages(t: Test): Promise<{ harness: Harness; disk: S
     const content = Buffer.from(memory.page(slot));
     filed.add(slot, disk.pages.push(content) - 1, crc(content));
   }
-  memory.mostFrames = 1;
+  memory.maxFrames = 1;
   while (memory.residentPages > 10) memory.evictSurplus();
-  memory.mostFrames = 10_000;
+  memory.maxFrames = 10_000;
   // Opening the database makes SQLite read its schema.
   const reader = await harness.open('cold');
   await reader.query('SELECT 1 FROM t WHERE id = 1');
@@ -99,11 +99,11 @@ t.test('others are served while a statement waits for pages from the disk', asyn
     t.match(await other.exec('INSERT INTO t VALUES (1)'), /^result/);
     t.match(await other.query('SELECT count(*) FROM t'), /^\d/);
     while (client.messages.length === 0 && disk.busy > 0) {
-      disk.answer();
+      disk.respond();
       await harness.settle();
     }
-    const answer = expected === 'result' ? (await client.next())?.kind : await client.rows();
-    t.ok(answer?.startsWith(expected), answer?.slice(0, 50) ?? 'no response');
+    const response = expected === 'result' ? (await client.next())?.kind : await client.rows();
+    t.ok(response?.startsWith(expected), response?.slice(0, 50) ?? 'no response');
   }
   const changed = "SELECT group_concat(id) FROM t WHERE id IN (1500, 2000, 2500) AND v LIKE 'new%'";
   t.equal(await client.query(changed), '2000,2500');
@@ -121,7 +121,7 @@ t.test(
     const next = await harness.open('cold');
     next.send(request.execSql('DELETE FROM t WHERE id = 1'));
     t.equal((await next.next())?.kind, 'result');
-    disk.answer();
+    disk.respond();
     await harness.settle();
     disk.isSlow = false;
     t.equal(await next.query('SELECT count(*) FROM t WHERE id IN (1, 1500)'), '1');

@@ -26,7 +26,7 @@ async function shop(): Promise<Harness> {
  * Sends the request of one table row as a client with this role, and returns the response. The
  * result is `nothing` if the request turned the connection into a peer (Raft) connection.
  */
-async function answerTo(harness: Harness, role: Role, { send, first }: Row): Promise<string> {
+async function responseTo(harness: Harness, role: Role, { send, first }: Row): Promise<string> {
   const client = harness.connect(new GivenIdentity(role, roles[role]));
   if (first !== true && readers.includes(role)) {
     client.send(request.open('shop'), request.prepare('SELECT * FROM t'));
@@ -35,9 +35,9 @@ async function answerTo(harness: Harness, role: Role, { send, first }: Row): Pro
   }
   client.send(send);
   await harness.settle();
-  const answer = client.messages[0]?.[4] === 11 ? 'files' : show(await client.next());
+  const response = client.messages[0]?.[4] === 11 ? 'files' : show(await client.next());
   client.session.close();
-  return answer;
+  return response;
 }
 
 t.test('each kind of request is refused to those who may not send it', async (t) => {
@@ -47,8 +47,8 @@ t.test('each kind of request is refused to those who may not send it', async (t)
   t.strictSame(missing, []);
   for (const [name, row] of Object.entries(rows)) {
     for (const role of Object.keys(roles) as Role[]) {
-      const answer = await answerTo(await shop(), role, row);
-      t.equal(!isRefusal(answer), row.allowed.includes(role), `${role}: ${name}: ${answer}`);
+      const response = await responseTo(await shop(), role, row);
+      t.equal(!isRefusal(response), row.allowed.includes(role), `${role}: ${name}: ${response}`);
     }
   }
 });

@@ -59,7 +59,7 @@ t.test(
 for (const moving of ['none', 'all']) {
   t.test(`functions have their values on every thread: ${moving}`, async (t) => {
     const client = await new Harness({ moving }).open();
-    const answers = {
+    const responses = {
       'SELECT value FROM generate_series(5, 1, -2)': '5 3 1',
       'SELECT * FROM generate_series': 'failure 1 generate_series() needs its argument "start"',
       "SELECT sha256('é'), sha256(NULL)": `${createHash('sha256').update('é').digest('hex')}|null`,
@@ -84,8 +84,8 @@ for (const moving of ['none', 'all']) {
       "SELECT vector32(x'0000')":
         'failure 1 vector: the length of a blob must be divisible by 4, and is 2',
     };
-    for (const [sql, answer] of Object.entries(answers))
-      t.equal(await client.query(sql), answer, sql);
+    for (const [sql, response] of Object.entries(responses))
+      t.equal(await client.query(sql), response, sql);
     t.match(await client.query("SELECT 'a' REGEXP '('"), /^failure 1 REGEXP: .*missing closing/);
     const uuid = (version) =>
       new RegExp(`^[\\da-f]{8}-[\\da-f]{4}-${version}[\\da-f]{3}-[89ab][\\da-f]{3}-[\\da-f]{12}$`);

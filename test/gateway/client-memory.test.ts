@@ -51,20 +51,20 @@ t.test(
     const harness = small();
     const [client, other] = [await harness.open(), await harness.open()];
     const long = request.prepare(`SELECT 1 /* ${'x'.repeat(100 * kibibyte)} */`);
-    const answers: string[] = [];
+    const responses: string[] = [];
     for (let i = 0; i < 10; i++) {
       client.send(long);
-      answers.push(show(await client.next()));
+      responses.push(show(await client.next()));
     }
-    t.equal(answers[3], 'statement 3 0');
-    t.equal(answers.at(-1), full);
+    t.equal(responses[3], 'statement 3 0');
+    t.equal(responses.at(-1), full);
     t.notOk(client.closed);
     other.send(long);
     t.equal(show(await other.next()), 'statement 0 0');
 
     client.send(request.finalize(0), request.finalize(1), long);
-    for (const answer of ['empty', 'empty', 'statement 0 0']) {
-      t.equal(show(await client.next()), answer, 'finalized statements free their memory');
+    for (const response of ['empty', 'empty', 'statement 0 0']) {
+      t.equal(show(await client.next()), response, 'finalized statements free their memory');
     }
   },
 );
@@ -149,10 +149,10 @@ t.test('only databases that were written count for --max-databases', async (t) =
   const names = ['a', 'b', 'c', 'd'];
   const clients: Client[] = [];
   for (const name of names) clients.push(await harness.open(name));
-  const answers: string[] = [];
-  for (const client of clients) answers.push(await client.exec('CREATE TABLE t(a)'));
+  const responses: string[] = [];
+  for (const client of clients) responses.push(await client.exec('CREATE TABLE t(a)'));
   const refusal = 'failure 14 too many databases: see --max-databases';
-  t.same(answers, ['result 0 0', 'result 0 0', refusal, refusal]);
+  t.same(responses, ['result 0 0', 'result 0 0', refusal, refusal]);
   t.match(await clients[0]?.exec('INSERT INTO t VALUES (1)'), 'result 1 1');
   await clients[1]?.exec('BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT');
   t.equal(await clients[2]?.exec('CREATE TABLE t(a)'), 'result 0 0', 'a database was deleted');

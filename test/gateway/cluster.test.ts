@@ -6,7 +6,7 @@ import { frame, request, text, uint64 } from '../support/wire.ts';
 import { Harness, show } from './harness.ts';
 
 t.test('members of every role answer LEADER and CLUSTER', async (t) => {
-  const answers: { [role in Role]?: string } = {};
+  const responses: { [role in Role]?: string } = {};
   for (const role of ['voter', 'standby', 'spare'] as const) {
     const servers = [
       { id: selfId, address: selfAddress, role },
@@ -16,14 +16,14 @@ t.test('members of every role answer LEADER and CLUSTER', async (t) => {
     harness.consensus.become({ leader: { id: 2n as ServerId, address: 'b:2' } });
     const client = harness.connect();
     client.send(request.leader(), request.cluster(0), request.cluster(1), request.cluster(2));
-    answers[role] = show(await client.next());
+    responses[role] = show(await client.next());
     t.equal(client.messages[0]?.readUInt32LE(0), 1 + (1 + 2) + (1 + 1));
     client.messages.shift();
     t.strictSame(await client.next(), { kind: 'servers', servers });
     t.equal(show(await client.next()), 'failure 1005 unrecognized cluster format');
   }
   const named = 'server 2 b:2';
-  t.strictSame(answers, { voter: named, standby: named, spare: named });
+  t.strictSame(responses, { voter: named, standby: named, spare: named });
 });
 
 t.test('a leader that makes itself a spare names its successor', async (t) => {
@@ -147,10 +147,10 @@ t.test('DESCRIBE returns the weight that WEIGHT has set, also on a follower', as
 t.test('membership requests become changes of Raft, and return its outcome', async (t) => {
   const harness = new Harness();
   const client = harness.connect();
-  const answers: string[] = [];
+  const responses: string[] = [];
   const ask = async (bytes: Buffer) => {
     client.send(bytes);
-    answers.push(show(await client.next()));
+    responses.push(show(await client.next()));
   };
   await ask(request.add(4, 'd:4'));
   await ask(request.assign(4, 1));
@@ -169,9 +169,9 @@ t.test('membership requests become changes of Raft, and return its outcome', asy
     { kind: 'remove', id: 4n, force: true },
   ]);
   t.strictSame(harness.consensus.transfers, [undefined, 2n]);
-  t.strictSame(new Set(answers), new Set(['empty']));
+  t.strictSame(new Set(responses), new Set(['empty']));
 
-  answers.length = 0;
+  responses.length = 0;
   await ask(request.add(0, 'd:4'));
   await ask(request.assign(4, 3));
   harness.consensus.refusal = 'changeInProgress';
@@ -187,7 +187,7 @@ t.test('membership requests become changes of Raft, and return its outcome', asy
   ]) {
     await ask(bytes);
   }
-  t.strictSame(answers, [
+  t.strictSame(responses, [
     'failure 1 server ID is not valid',
     'failure 1 server role is not valid',
     'failure 5 a configuration change is already in progress',

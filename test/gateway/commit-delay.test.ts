@@ -33,15 +33,15 @@ async function queueOf(waiting: number, machineLimits: HarnessOptions['machineLi
   return { harness, next, commitNext };
 }
 
-const isAnswered = ({ messages }: Client): boolean => messages.length > 0;
+const hasResponse = ({ messages }: Client): boolean => messages.length > 0;
 
 t.test('commits wait while the queue is long, and end together when it is short', async (t) => {
   const { commitNext, harness } = await queueOf(3);
   const early = [await commitNext(), await commitNext()];
-  t.same(early.map(isAnswered), [false, false]);
+  t.same(early.map(hasResponse), [false, false]);
   t.notOk(harness.machine.committing, 'the server may stay awake for the next request');
   const third = await commitNext();
-  t.same([...early, third].map(isAnswered), [true, true, true]);
+  t.same([...early, third].map(hasResponse), [true, true, true]);
 });
 
 t.test('no commit waits for longer than the delay', async (t) => {
@@ -49,14 +49,14 @@ t.test('no commit waits for longer than the delay', async (t) => {
   const first = await commitNext();
   await harness.advance(delayMs - 1);
   const second = await commitNext();
-  t.same([first, second].map(isAnswered), [false, false]);
+  t.same([first, second].map(hasResponse), [false, false]);
   await harness.advance(1);
-  t.same([first, second].map(isAnswered), [true, true]);
+  t.same([first, second].map(hasResponse), [true, true]);
 });
 
 t.test('with a delay of 0 no commit waits', async (t) => {
   const { commitNext } = await queueOf(5, { commitDelay: { ms: 0, writers: 2 } });
-  t.ok(isAnswered(await commitNext()));
+  t.ok(hasResponse(await commitNext()));
 });
 
 t.test('a write to another database does not wait', async (t) => {
@@ -64,7 +64,7 @@ t.test('a write to another database does not wait', async (t) => {
   const first = await commitNext();
   const other = await harness.open('other.db');
   t.equal(await other.exec('CREATE TABLE t (n)'), 'result 0 0');
-  t.ok(isAnswered(first), 'the log has the transactions in their order');
+  t.ok(hasResponse(first), 'the log has the transactions in their order');
 });
 
 t.test('a transaction that reads ends the delay, and the next commits have none', async (t) => {
@@ -72,14 +72,14 @@ t.test('a transaction that reads ends the delay, and the next commits have none'
   const first = await commitNext();
   const reader = await next();
   t.equal(await reader.query('SELECT count(*) FROM t'), '1');
-  t.ok(isAnswered(first));
+  t.ok(hasResponse(first));
   await reader.exec('ROLLBACK');
-  t.ok(isAnswered(await commitNext()));
+  t.ok(hasResponse(await commitNext()));
 });
 
 t.test('a commit does not wait when the next writer needs its room', async (t) => {
   const { commitNext } = await queueOf(5, { maxSpeculativeTransactions: 1 });
-  t.ok(isAnswered(await commitNext()));
+  t.ok(hasResponse(await commitNext()));
 });
 
 t.test('commits that wait are proposed before a handover', async (t) => {

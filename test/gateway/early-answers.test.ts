@@ -6,7 +6,7 @@ t.test('writes of a transaction do not wait for the commits on which they build'
   const harness = new Harness();
   const [first, second] = [await harness.open(), await harness.open()];
   await first.exec('CREATE TABLE t(a)');
-  const isAnswered = async (...requests: Buffer[]) => {
+  const hasResponse = async (...requests: Buffer[]) => {
     second.send(...requests);
     await harness.settle();
     const { length } = second.messages;
@@ -31,7 +31,7 @@ t.test('writes of a transaction do not wait for the commits on which they build'
     request.execSql('INSERT INTO unknown VALUES (3)'),
   ]) {
     await begin();
-    t.notOk(await isAnswered(end), 'what ends the transaction or tells of data waits');
+    t.notOk(await hasResponse(end), 'what ends the transaction or tells of data waits');
     first.messages.length = 0;
     second.messages.length = 0;
     harness.consensus.committing = true;

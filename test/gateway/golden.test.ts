@@ -52,11 +52,11 @@ async function replay(events: readonly Recorded[]) {
       continue;
     }
     if (client.messages.length === 0) await harness.advance(400);
-    const answer = client.messages.shift();
+    const response = client.messages.shift();
     const expected = recorded === '' ? bytes : readdressed(bytes, recorded);
     compared++;
-    if (answer !== undefined && same(expected, answer)) continue;
-    const shown = answer === undefined ? 'nothing' : described(answer);
+    if (response !== undefined && same(expected, response)) continue;
+    const shown = response === undefined ? 'nothing' : described(response);
     differences.push(difference(name, connection, described(expected), shown));
   }
   return { compared, differences };

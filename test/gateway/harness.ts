@@ -35,10 +35,10 @@ const movingByDefault = process.env.SQL_MOVES === 'all' ? 'all' : 'none';
 
 /**
  * With `moving: 'some'`, a statement moves from the main thread to an SQL thread after `usualSteps`
- * steps on average. It never moves before `leastSteps` steps, so that it has begun its transaction.
+ * steps on average. It never moves before `minSteps` steps, so that it has begun its transaction.
  */
 const usualSteps = 100;
-const leastSteps = 3;
+const minSteps = 3;
 
 /**
  * Makes statements move to an SQL thread at random points. The seed is fixed, so tests are
@@ -46,7 +46,7 @@ const leastSteps = 3;
  */
 function moveAtRandom(limits: SessionLimits): void {
   const random = seededRandom(1);
-  const next = () => (random.int(1, usualSteps) === 1 ? leastSteps : Number.POSITIVE_INFINITY);
+  const next = () => (random.int(1, usualSteps) === 1 ? minSteps : Number.POSITIVE_INFINITY);
   Object.defineProperty(limits, 'minBudgetChecks', { get: next, configurable: true });
 }
 

@@ -162,8 +162,8 @@ function tests(t: Test, otherEngine: boolean): void {
     // The other client's INSERT has made this transaction's snapshot stale. A statement with a 600
     // kB parameter always runs on an SQL thread, so the transaction moves there, and its write must
     // still fail with SQLITE_BUSY_SNAPSHOT (517).
-    const answer = await client.exec('INSERT INTO t VALUES (length(?))', Buffer.alloc(600_000));
-    t.equal(answer, 'failure 517 database is locked');
+    const response = await client.exec('INSERT INTO t VALUES (length(?))', Buffer.alloc(600_000));
+    t.equal(response, 'failure 517 database is locked');
     t.match(await client.exec('COMMIT'), /^result/);
     t.equal(await other.query('SELECT v FROM t'), '1');
   });

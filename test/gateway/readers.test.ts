@@ -131,9 +131,9 @@ t.test('virtual tables can be read on a read connection', async (t) => {
     'SELECT count(*) > 1 FROM sqlite_dbpage',
   ];
   for (const client of [one, two]) {
-    const answers: string[] = [];
-    for (const text of texts) answers.push(await client.query(text));
-    t.same(answers, ['some words', '<some> words', '4', '7', '1', '1']);
+    const responses: string[] = [];
+    for (const text of texts) responses.push(await client.query(text));
+    t.same(responses, ['some words', '<some> words', '4', '7', '1', '1']);
   }
   await one.exec("INSERT INTO f VALUES ('some more')");
   t.equal(await two.query("SELECT x FROM f WHERE f MATCH 'some'"), 'some words some more');

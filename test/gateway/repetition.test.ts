@@ -96,9 +96,9 @@ t.test('a transaction fails when the client has seen something else the first ti
       for (const sql of statements) await client.query(sql);
       return client.query(long);
     };
-    const answer = await transaction();
-    t.match(answer, notRepeated);
-    t.match(answer, what);
+    const response = await transaction();
+    t.match(response, notRepeated);
+    t.match(response, what);
     await client.exec('ROLLBACK');
     t.equal(await client.query('SELECT count(*) FROM t'), '1', 'nothing of it is there');
     t.equal(await transaction(), '100000', 'the second attempt succeeds');

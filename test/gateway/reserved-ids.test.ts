@@ -523,9 +523,9 @@ for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }
     const run = async (...values: (number | null)[]): Promise<string> => {
       await a.exec(begin);
       a.send(request.exec(statement, values));
-      const answer = show(await a.next());
+      const response = show(await a.next());
       await a.exec('COMMIT');
-      return answer;
+      return response;
     };
     t.equal(await run(null, 1), 'result 1 1');
     t.equal(await run(7, 2), 'result 7 1');
@@ -581,12 +581,12 @@ for (const seed of [1, 2, 3]) {
       const deletes = [`${indirect}; ${dequeue(a)}`, dequeue(own?.at(-1) ?? `v${step - 1}`)];
       const controls = own === undefined ? [] : ['COMMIT', 'COMMIT', 'ROLLBACK TO s'];
       const sql = pick([direct, direct, direct, indirect, ...deletes, ...controls]);
-      const answer = await client.exec(sql);
-      if (answer === conflict) await client.exec('ROLLBACK');
-      else if (!ok.test(answer)) unexpected.push(`${sql}: ${answer}`);
-      else if (sql === direct) seen.set(a, answer.split(' ')[1]);
+      const response = await client.exec(sql);
+      if (response === conflict) await client.exec('ROLLBACK');
+      else if (!ok.test(response)) unexpected.push(`${sql}: ${response}`);
+      else if (sql === direct) seen.set(a, response.split(' ')[1]);
       if (sql === direct || sql === indirect) own?.push(a);
-      if (answer === conflict || sql === 'COMMIT') open.delete(client);
+      if (response === conflict || sql === 'COMMIT') open.delete(client);
     }
     for (const client of open.keys()) await client.exec('ROLLBACK');
     t.same(unexpected, []);

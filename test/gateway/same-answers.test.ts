@@ -12,10 +12,10 @@ t.setTimeout(60_000 + sessions * 10_000);
 t.test('random sessions have the same responses with SQL threads and without', async (t) => {
   for (let next = seed; next < seed + sessions; next++) {
     const steps = sessionOf(seededRandom(next));
-    const here = await answersTo(steps, 'none');
+    const here = await responsesTo(steps, 'none');
     for (const moving of ['all', 'some'] as const) {
-      const moved = await answersTo(steps, moving);
-      const at = here.findIndex((answer, i) => !isSame(answer, moved[i] ?? ''));
+      const moved = await responsesTo(steps, moving);
+      const at = here.findIndex((response, i) => !isSame(response, moved[i] ?? ''));
       const lines = steps.slice(0, at + 1).map(({ connection, text }) => `${connection} ${text}`);
       t.equal(moved[at], here[at], `SAME_ANSWERS_SEED=${next}, ${moving}\n${lines.join('\n')}`);
     }
@@ -24,21 +24,21 @@ t.test('random sessions have the same responses with SQL threads and without', a
 });
 
 /** Returns the raw bytes of each response. */
-async function answersTo(
+async function responsesTo(
   steps: readonly Step[],
   moving: NonNullable<HarnessOptions['moving']>,
 ): Promise<string[]> {
   const harness = new Harness({ moving, limits: { busyTimeoutMs: 0 } });
   const clients: Client[] = [];
   for (let i = 0; i < connectionCount; i++) clients.push(await harness.open());
-  const answers: string[] = [];
+  const responses: string[] = [];
   for (const { connection, message } of steps) {
     const client = clients[connection];
     client?.send(message);
     await harness.settle();
-    answers.push(Buffer.concat(client?.messages.splice(0) ?? []).toString('latin1'));
+    responses.push(Buffer.concat(client?.messages.splice(0) ?? []).toString('latin1'));
   }
-  return answers;
+  return responses;
 }
 
 /**

@@ -97,9 +97,9 @@ t.test('after an unknown request or schema the connection stays open', async (t)
     [frame(4, Buffer.concat([uint64(0), text('')]), 2), 'failure 1 unrecognized schema version'],
     [frame(8, Buffer.concat([uint64(0), text('')]), 9), 'failure 1 unrecognized schema version'],
   ];
-  for (const [bytes, answer] of cases) {
+  for (const [bytes, response] of cases) {
     client.send(bytes);
-    t.equal(show(await client.next()), answer);
+    t.equal(show(await client.next()), response);
   }
 });
 

@@ -97,20 +97,20 @@ const readers = {
 
 for (const [name, [earlier, ...statements]] of Object.entries(readers)) {
   t.test(`a concurrent transaction reads its snapshot like a plain one: ${name}`, async (t) => {
-    const answersWith = async (begin, meanwhile) => {
+    const responsesWith = async (begin, meanwhile) => {
       const { a, b } = await open({ moving: 'long' });
       await a.exec(`${earlier}; ${begin}`);
-      const answers = [await a.query('SELECT v FROM u')];
+      const responses = [await a.query('SELECT v FROM u')];
       await b.exec(meanwhile);
       for (const sql of [...statements, 'SELECT v FROM u', 'exec COMMIT']) {
-        answers.push(await (sql.startsWith('exec ') ? a.exec(sql.slice(5)) : a.query(sql)));
+        responses.push(await (sql.startsWith('exec ') ? a.exec(sql.slice(5)) : a.query(sql)));
       }
-      return answers;
+      return responses;
     };
-    const plain = await answersWith('BEGIN', 'UPDATE t SET v = 1');
+    const plain = await responsesWith('BEGIN', 'UPDATE t SET v = 1');
     t.notMatch(plain.join(), /failure/);
     for (const meanwhile of ['DROP TABLE u', 'UPDATE u SET v = 1', 'BEGIN EXCLUSIVE', '']) {
-      t.same(await answersWith('BEGIN CONCURRENT', meanwhile), plain, meanwhile);
+      t.same(await responsesWith('BEGIN CONCURRENT', meanwhile), plain, meanwhile);
     }
   });
 }

@@ -39,13 +39,13 @@ for (const moving of ['none', 'all']) {
         [],
         'each module has a query',
       );
-      for (const [sql, answer] of Object.values(queries)) {
-        t.equal(await (await harness.open()).query(sql), answer, sql);
+      for (const [sql, response] of Object.values(queries)) {
+        t.equal(await (await harness.open()).query(sql), response, sql);
         t.match(
           await (await harness.open()).exec(`DELETE FROM copy; INSERT INTO copy ${sql}`),
           /^result/,
         );
-        t.equal(await first.query('SELECT v FROM copy'), answer, `INSERT ${sql}`);
+        t.equal(await first.query('SELECT v FROM copy'), response, `INSERT ${sql}`);
       }
       t.equal(await (await harness.open()).query('PRAGMA integrity_check'), 'ok');
       t.match(await (await harness.open()).query('PRAGMA table_info(v)'), /^0\|term.* 2\|cnt/);

@@ -8,7 +8,7 @@ const ANSWER_MS = 60_000;
  * Sends `first` and then `messages`, waiting for the response to each message. Returns the last
  * response as a string.
  */
-export async function lastAnswer(
+export async function lastResponse(
   port: number,
   first: Buffer,
   ...messages: readonly Buffer[]
@@ -16,20 +16,20 @@ export async function lastAnswer(
   const wire = await WireConnection.connect(port);
   try {
     wire.send(first);
-    let answer = messages.length === 0 ? await answerOf(wire) : '';
+    let response = messages.length === 0 ? await responseOf(wire) : '';
     for (const message of messages) {
       wire.send(message);
-      answer = await answerOf(wire);
-      if (answer === 'connection closed') break;
+      response = await responseOf(wire);
+      if (response === 'connection closed') break;
     }
-    return answer;
+    return response;
   } finally {
     wire.destroy();
   }
 }
 
 /** Waits for the final response to a request, since rows may span several messages. */
-async function answerOf(wire: WireConnection): Promise<string> {
+async function responseOf(wire: WireConnection): Promise<string> {
   for (;;) {
     const response = describeResponse(await wire.receive(ANSWER_MS));
     if (!response.startsWith('ROWS') || !response.endsWith('part')) return response;
@@ -37,12 +37,12 @@ async function answerOf(wire: WireConnection): Promise<string> {
 }
 
 /** Connects, opens `database` and sends `messages`. Returns the last response as a string. */
-export function lastAnswerIn(
+export function lastResponseIn(
   port: number,
   database: string,
   ...messages: readonly Buffer[]
 ): Promise<string> {
-  return lastAnswer(port, handshake, request.open(database), ...messages);
+  return lastResponse(port, handshake, request.open(database), ...messages);
 }
 
 /**
@@ -52,9 +52,9 @@ export function lastAnswerIn(
 export async function stillServes(port: number): Promise<void> {
   const insert = request.execSql('INSERT INTO alive VALUES (1)');
   const create = request.execSql('CREATE TABLE IF NOT EXISTS alive (n)');
-  const written = await lastAnswerIn(port, 'alive', create, insert);
+  const written = await lastResponseIn(port, 'alive', create, insert);
   if (!written.startsWith('RESULT')) throw new Error(`the next write failed: ${written}`);
-  const read = await lastAnswerIn(port, 'alive', request.querySql('SELECT max(n) FROM alive'));
+  const read = await lastResponseIn(port, 'alive', request.querySql('SELECT max(n) FROM alive'));
   if (read !== 'ROWS ["max(n)"] (1:1) done') {
     throw new Error(`the next query failed: ${read}`);
   }

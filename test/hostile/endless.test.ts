@@ -26,10 +26,11 @@ async function open(port: number, database: string): Promise<SqlConnection> {
 
 /** Returns what follows a statement's rows: `empty`, an error message, or `silent`. */
 async function endOf({ wire }: SqlConnection, timeoutMs = 60_000): Promise<string> {
-  let answer = await wire.receive(timeoutMs);
-  while (answer.kind === 'message' && answer.bytes[4] === 7) answer = await wire.receive(timeoutMs);
-  if (answer.kind !== 'message') return answer.kind;
-  return answer.bytes[4] === 8 ? 'empty' : failureOf(answer.bytes.subarray(8)).message;
+  let response = await wire.receive(timeoutMs);
+  while (response.kind === 'message' && response.bytes[4] === 7)
+    response = await wire.receive(timeoutMs);
+  if (response.kind !== 'message') return response.kind;
+  return response.bytes[4] === 8 ? 'empty' : failureOf(response.bytes.subarray(8)).message;
 }
 
 t.test('beside every endless statement others are served, and INTERRUPT ends it', async (t) => {
@@ -144,9 +145,11 @@ t.test('more long statements than processors take turns, and all end', async (t)
   // Use a long timeout, because SQL threads run at a lower priority than everything else on the
   // machine.
   for (const client of clients) client.timeoutMs = 180_000;
-  const answers = await Promise.all(clients.map((client, i) => client.query(counted(500_000 + i))));
+  const responses = await Promise.all(
+    clients.map((client, i) => client.query(counted(500_000 + i))),
+  );
   t.same(
-    answers,
+    responses,
     clients.map((_, i) => [[BigInt(500_000 + i)]]),
   );
   t.equal(await endOf(endless, 0), 'silent', 'the endless one still runs');

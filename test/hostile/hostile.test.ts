@@ -20,10 +20,10 @@ t.test('after each hostile input the server works, and other sessions continue',
   // session does, so reading it after each hostile input proves that the session survived.
   const other = await SqlConnection.open(daemon.port, 'other-client');
   await other.exec('CREATE TEMP TABLE mine AS SELECT 5');
-  for (const { name, send, answer } of [...hostileInputs, ...sqlInputs]) {
-    const answered = await send(daemon.port).catch(String);
-    if (typeof answer === 'string') t.equal(answered, answer, name);
-    else t.match(answered, answer, name);
+  for (const { name, send, response } of [...hostileInputs, ...sqlInputs]) {
+    const responded = await send(daemon.port).catch(String);
+    if (typeof response === 'string') t.equal(responded, response, name);
+    else t.match(responded, response, name);
     await stillServes(daemon.port);
     const found = await other.query('SELECT * FROM mine').catch(String);
     t.same(found, [[5n]], `${name}: the session of another client continues`);
@@ -161,8 +161,8 @@ t.test('an endless statement is interrupted, and other clients are served', asyn
   const daemon = await daemonFor(t, ['--statement-timeout', '500']);
   const client = await SqlConnection.open(daemon.port, 'endless');
   for (const sql of [endless, `CREATE TABLE t AS ${endless}`]) {
-    const answer = await client.query(sql).catch(String);
-    t.match(answer, /interrupted/);
+    const response = await client.query(sql).catch(String);
+    t.match(response, /interrupted/);
     await stillServes(daemon.port);
   }
   client.close();

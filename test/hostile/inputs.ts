@@ -8,27 +8,27 @@ import {
   uint32,
   uint64,
 } from '../support/wire.ts';
-import { lastAnswer, lastAnswerIn } from './conversation.ts';
+import { lastResponse, lastResponseIn } from './conversation.ts';
 
 /** Input that no correct client sends, and the expected response. */
 export interface HostileInput {
   readonly name: string;
   /** Sends the input, and resolves to the last response as formatted by `describeResponse`. */
   readonly send: (port: number) => Promise<string>;
-  readonly answer: string | RegExp;
+  readonly response: string | RegExp;
 }
 
 const closed = 'connection closed';
 const query = 9;
 
 function afterHandshake(...messages: readonly Buffer[]): HostileInput['send'] {
-  return (port) => lastAnswer(port, handshake, ...messages);
+  return (port) => lastResponse(port, handshake, ...messages);
 }
 
 /** Sends `SELECT ?` with these bytes as its parameter tuple. */
 function withTuple(tuple: Buffer, schema = 0): HostileInput['send'] {
   const body = Buffer.concat([uint64(0), text('SELECT ?'), tuple]);
-  return (port) => lastAnswerIn(port, 'hostile', frame(query, body, schema));
+  return (port) => lastResponseIn(port, 'hostile', frame(query, body, schema));
 }
 
 /** Encodes a single parameter of type `code`. */
@@ -43,8 +43,8 @@ const handshakes: readonly HostileInput[] = [
   ['a TLS hello', Buffer.from('16030100f8010000f40303aabbccddeeff00112233445566778899', 'hex')],
 ].map(([name, bytes]) => ({
   name: String(name),
-  send: (port: number) => lastAnswer(port, bytes as Buffer),
-  answer: closed,
+  send: (port: number) => lastResponse(port, bytes as Buffer),
+  response: closed,
 }));
 
 const sizes: readonly HostileInput[] = (
@@ -54,52 +54,52 @@ const sizes: readonly HostileInput[] = (
     ['a message of 4 GiB', 0x20000000, /^FAILURE 18 "the message is too large/],
     ['a message of as many words as fit', 0xffffffff, /^FAILURE 18 "the message is too large/],
   ] as const
-).map(([name, words, answer]) => ({
+).map(([name, words, response]) => ({
   name,
   send: afterHandshake(frame(0, Buffer.alloc(0), 0, words)),
-  answer,
+  response,
 }));
 
 const bodies: readonly HostileInput[] = [
   {
     name: 'a body shorter than its fields',
     send: afterHandshake(frame(4, uint64(0))),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'a text without a zero byte at its end',
     send: afterHandshake(frame(4, Buffer.concat([uint64(0), Buffer.from('SELECT 1')]))),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'an OPEN that ends after the name',
     send: afterHandshake(frame(3, text('x'))),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'a parameter header longer than its message',
     send: withTuple(Buffer.from([255, 1, 1, 1, 1, 1, 1, 1])),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'a parameter count of four billion',
     send: withTuple(Buffer.from('ffffffff01010101', 'hex'), 1),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'more words after the last field',
     send: afterHandshake(frame(0, Buffer.alloc(800, 0xff))),
-    answer: /^SERVER/,
+    response: /^SERVER/,
   },
   ...[2, 20, 100, 255].map((type) => ({
     name: `request type ${type}`,
     send: afterHandshake(frame(type, uint64(0)), request.client()),
-    answer: 'WELCOME 15000',
+    response: 'WELCOME 15000',
   })),
   {
     name: 'CONNECT with an address without a zero byte at its end',
     send: afterHandshake(frame(11, Buffer.concat([uint64(7), Buffer.alloc(8, 0x61)]))),
-    answer: closed,
+    response: closed,
   },
   {
     name: 'CONNECT followed by random bytes',
@@ -109,7 +109,7 @@ const bodies: readonly HostileInput[] = [
         Buffer.alloc(4096, 0xa5),
       ]),
     ),
-    answer: closed,
+    response: closed,
   },
 ];
 
@@ -118,42 +118,42 @@ const values: readonly HostileInput[] = [
   ...[0, 6, 7, 8, 9, 12, 200, 255].map((code) => ({
     name: `a parameter of type ${code}`,
     send: withTuple(oneValue(code, uint64(1))),
-    answer: wrongParameters,
+    response: wrongParameters,
   })),
   {
     name: 'a parameter without its value',
     send: withTuple(Buffer.from([1, 1, 0, 0, 0, 0, 0, 0])),
-    answer: wrongParameters,
+    response: wrongParameters,
   },
   {
     name: 'a text parameter without a zero byte at its end',
     send: withTuple(oneValue(3, Buffer.alloc(8, 0x61))),
-    answer: wrongParameters,
+    response: wrongParameters,
   },
   ...([2n ** 63n, 2n ** 64n - 1n, 9n] as const).map((size) => ({
     name: `a blob parameter that claims ${size} bytes`,
     send: withTuple(oneValue(4, Buffer.concat([uint64(size), uint64(0)]))),
-    answer: wrongParameters,
+    response: wrongParameters,
   })),
   {
     name: 'a NaN parameter',
     send: withTuple(oneValue(2, Buffer.from('000000000000f87f', 'hex'))),
-    answer: 'ROWS ["?"] (5:null) done',
+    response: 'ROWS ["?"] (5:null) done',
   },
   {
     name: 'a text parameter that is not UTF-8',
     send: withTuple(oneValue(3, Buffer.from('fffe80c100000000', 'hex'))),
-    answer: /^ROWS \["\?"\] \(3:.*\) done$/,
+    response: /^ROWS \["\?"\] \(3:.*\) done$/,
   },
   {
     name: 'more parameters than the statement has',
     send: withTuple(parameters([1, 2, 3])),
-    answer: wrongParameters,
+    response: wrongParameters,
   },
   {
     name: 'a blob parameter of 20 MiB',
     send: (port) =>
-      lastAnswerIn(
+      lastResponseIn(
         port,
         'hostile',
         frame(
@@ -165,7 +165,7 @@ const values: readonly HostileInput[] = [
           ]),
         ),
       ),
-    answer: 'ROWS ["length(?)"] (1:20971520) done',
+    response: 'ROWS ["length(?)"] (1:20971520) done',
   },
 ];
 
@@ -173,30 +173,30 @@ const names: readonly HostileInput[] = [
   ...['', ':memory:', 'file:x?mode=memory', 'file::memory:'].map((name) => ({
     name: `OPEN of "${name}"`,
     send: (port: number) =>
-      lastAnswerIn(
+      lastResponseIn(
         port,
         name,
         request.execSql('CREATE TABLE IF NOT EXISTS t (x)'),
         request.querySql('SELECT 1'),
       ),
-    answer: /^(FAILURE 12 "no database opened"|ROWS \["1"\] \(1:1\) done)$/,
+    response: /^(FAILURE 12 "no database opened"|ROWS \["1"\] \(1:1\) done)$/,
   })),
   ...['a-wal', 'a-journal'].map((name) => ({
     name: `OPEN of "${name}"`,
-    send: (port: number) => lastAnswerIn(port, name, request.querySql('SELECT 1')),
-    answer: /^(FAILURE 12 "no database opened"|ROWS \["1"\] \(1:1\) done)$/,
+    send: (port: number) => lastResponseIn(port, name, request.querySql('SELECT 1')),
+    response: /^(FAILURE 12 "no database opened"|ROWS \["1"\] \(1:1\) done)$/,
   })),
   ...['../../etc/passwd', '/dev/zero', 'a?mode=ro&cache=shared', '\u0001\u001f', ' '].map(
     (name) => ({
       name: `OPEN of ${JSON.stringify(name)}`,
       send: (port: number) =>
-        lastAnswerIn(
+        lastResponseIn(
           port,
           name,
           request.execSql('CREATE TABLE IF NOT EXISTS t (x)'),
           request.querySql('SELECT count(*) FROM t'),
         ),
-      answer: 'ROWS ["count(*)"] (1:0) done',
+      response: 'ROWS ["count(*)"] (1:0) done',
     }),
   ),
   {
@@ -205,18 +205,18 @@ const names: readonly HostileInput[] = [
       frame(3, Buffer.concat([Buffer.from('fffe000000000000', 'hex'), uint64(0), text('')])),
       request.querySql('SELECT 1'),
     ),
-    answer: 'ROWS ["1"] (1:1) done',
+    response: 'ROWS ["1"] (1:1) done',
   },
   {
     name: 'OPEN of 505 bytes',
     send: afterHandshake(request.open('x'.repeat(505))),
-    answer: 'FAILURE 14 "a database name cannot be longer than 504 bytes"',
+    response: 'FAILURE 14 "a database name cannot be longer than 504 bytes"',
   },
   {
     name: 'a second OPEN',
     send: (port) =>
-      lastAnswerIn(port, 'hostile', request.open('other'), request.querySql('SELECT 1')),
-    answer: 'ROWS ["1"] (1:1) done',
+      lastResponseIn(port, 'hostile', request.open('other'), request.querySql('SELECT 1')),
+    response: 'ROWS ["1"] (1:1) done',
   },
 ];
 
@@ -229,8 +229,8 @@ const statements: readonly HostileInput[] = [
   ['QUERY of a statement id far beyond any', request.query(0xffffffff)],
 ].map(([name, message]) => ({
   name: String(name),
-  send: (port: number) => lastAnswerIn(port, 'hostile', ...twoPrepared, message as Buffer),
-  answer: unknownStatement,
+  send: (port: number) => lastResponseIn(port, 'hostile', ...twoPrepared, message as Buffer),
+  response: unknownStatement,
 }));
 
 const invalidId = 'FAILURE 1 "server ID is not valid"';
@@ -238,50 +238,50 @@ const membership: readonly HostileInput[] = [
   {
     name: 'DESCRIBE in an unknown format',
     send: afterHandshake(request.describe(1)),
-    answer: 'FAILURE 15 "bad format version"',
+    response: 'FAILURE 15 "bad format version"',
   },
   {
     name: 'a request after DESCRIBE in an unknown format',
     send: afterHandshake(request.describe(1), request.client()),
-    answer: 'WELCOME 15000',
+    response: 'WELCOME 15000',
   },
   {
     name: 'CLUSTER in an unknown format',
     send: afterHandshake(request.cluster(7)),
-    answer: 'FAILURE 1005 "unrecognized cluster format"',
+    response: 'FAILURE 1005 "unrecognized cluster format"',
   },
-  { name: 'ADD of id 0', send: afterHandshake(request.add(0, '127.0.0.1:1')), answer: invalidId },
-  { name: 'REMOVE of id 0', send: afterHandshake(request.remove(0)), answer: invalidId },
+  { name: 'ADD of id 0', send: afterHandshake(request.add(0, '127.0.0.1:1')), response: invalidId },
+  { name: 'REMOVE of id 0', send: afterHandshake(request.remove(0)), response: invalidId },
   {
     name: 'REMOVE of the only voter',
     send: afterHandshake(request.remove(1)),
-    answer: /^FAILURE 1 "the only voter/,
+    response: /^FAILURE 1 "the only voter/,
   },
   ...[1, 2].map((role) => ({
     name: `ASSIGN of role ${role} to the only voter`,
     send: afterHandshake(request.assign(1, role)),
-    answer: /^FAILURE 1 "the only voter/,
+    response: /^FAILURE 1 "the only voter/,
   })),
   {
     name: 'ASSIGN of an unknown role',
     send: afterHandshake(request.assign(1, 9)),
-    answer: 'FAILURE 1 "server role is not valid"',
+    response: 'FAILURE 1 "server role is not valid"',
   },
   {
     name: 'TRANSFER to server 0',
     send: afterHandshake(request.transfer(0)),
-    answer: 'FAILURE 1 "Resource not found"',
+    response: 'FAILURE 1 "Resource not found"',
   },
-  { name: 'TRANSFER to itself', send: afterHandshake(request.transfer(1)), answer: 'EMPTY 0' },
+  { name: 'TRANSFER to itself', send: afterHandshake(request.transfer(1)), response: 'EMPTY 0' },
   {
     name: 'WEIGHT of 64 bits',
     send: afterHandshake(frame(19, uint64(2n ** 64n - 1n)), request.describe()),
-    answer: 'METADATA 0 -1',
+    response: 'METADATA 0 -1',
   },
   {
     name: 'a database id of 32 bits',
-    send: (port) => lastAnswerIn(port, 'hostile', frame(5, uint32(0xffffffff, 0))),
-    answer: 'FAILURE 12 "no database opened"',
+    send: (port) => lastResponseIn(port, 'hostile', frame(5, uint32(0xffffffff, 0))),
+    response: 'FAILURE 12 "no database opened"',
   },
 ];
 

@@ -1,6 +1,6 @@
 import { deepStatements } from '../support/deep-statements.ts';
 import { request } from '../support/wire.ts';
-import { lastAnswerIn } from './conversation.ts';
+import { lastResponseIn } from './conversation.ts';
 import type { HostileInput } from './inputs.ts';
 
 let databases = 0;
@@ -9,12 +9,12 @@ let databases = 0;
  * Builds an input that runs SQL in a new database. Strings that start with "?" use QUERY_SQL, and
  * the others EXEC_SQL.
  */
-function session(name: string, sql: readonly string[], answer: string | RegExp): HostileInput {
+function session(name: string, sql: readonly string[], response: string | RegExp): HostileInput {
   const database = `sql-${databases++}`;
   const messages = sql.map((text) =>
     text.startsWith('?') ? request.querySql(text.slice(1)) : request.execSql(text),
   );
-  return { name, answer, send: (port) => lastAnswerIn(port, database, ...messages) };
+  return { name, response, send: (port) => lastResponseIn(port, database, ...messages) };
 }
 
 /** Statements that would overflow the stack. */

@@ -45,14 +45,14 @@ export function cNodeMissing(): string | undefined {
 /**
  * Returns the C library's version, such as `1.18.6`. The system library's version comes from
  * pkg-config, because Debian's 1.11.1 reports itself as 1.10.0.
- * @param folder a directory with another build of the shared library, to query instead of the
+ * @param directory a directory with another build of the shared library, to query instead of the
  * system one
  */
-export function cLibraryVersion(folder?: string): string {
+export function cLibraryVersion(directory?: string): string {
   const [command, args, env] =
-    folder === undefined
+    directory === undefined
       ? (['pkg-config', ['--modversion', 'dqlite'], undefined] as const)
-      : ([binary, ['--version'], { LD_LIBRARY_PATH: folder }] as const);
+      : ([binary, ['--version'], { LD_LIBRARY_PATH: directory }] as const);
   return execFileSync(command, args, { env, encoding: 'utf8' }).trim();
 }
 

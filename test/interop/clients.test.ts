@@ -136,19 +136,19 @@ async function shellSession(t: Test, server: ServerProcess): Promise<Record<stri
     '.dump ADDRESS app',
     '.nonsense',
   ];
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const printed: Record<string, string> = {};
   for (const [i, command] of commands.entries()) {
     const text = command.replace('ADDRESS', server.address);
     const run = execute('dqlite', ['-s', server.address, 'app', text], {
-      cwd: folder,
+      cwd: directory,
       timeout: DEADLINE_MS,
     });
     const { stdout, stderr } = await run.catch((error) => error);
     const output = `${stdout}${stderr}`.replaceAll(server.address, 'ADDRESS');
     printed[printed[command] === undefined ? command : `${command} (${i})`] = output;
   }
-  printed.files = (await readdir(folder)).sort().join(' ');
-  printed.image = (await readFile(join(folder, 'app'))).subarray(0, 15).toString();
+  printed.files = (await readdir(directory)).sort().join(' ');
+  printed.image = (await readFile(join(directory, 'app'))).subarray(0, 15).toString();
   return printed;
 }

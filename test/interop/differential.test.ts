@@ -34,7 +34,7 @@ t.test(
     );
     t.teardown(() => ours.kill());
 
-    let answers = 0;
+    let responses = 0;
     let refusals = 0;
     for (let i = 0; i < sessions; i++) {
       const steps = sessionOf(seededRandom(seed + i));
@@ -43,21 +43,23 @@ t.test(
         play(theirs.port, database, steps),
         play(ours.port, database, steps),
       ]);
-      const refused = expected.findIndex((answer, j) => isRefusedThere(answer, actual[j] ?? ''));
+      const refused = expected.findIndex((response, j) =>
+        isRefusedThere(response, actual[j] ?? ''),
+      );
       if (refused >= 0) {
         refusals++;
         expected.length = refused;
       }
-      answers += expected.length;
-      const at = expected.findIndex((answer, j) => !isSame(steps[j], answer, actual[j] ?? ''));
+      responses += expected.length;
+      const at = expected.findIndex((response, j) => !isSame(steps[j], response, actual[j] ?? ''));
       if (at >= 0) {
         const lines = steps.slice(0, at + 1).map(({ connection, text }) => `${connection} ${text}`);
         t.equal(actual[at], expected[at], `DIFFERENTIAL_SEED=${seed + i}\n${lines.join('\n')}`);
         break;
       }
     }
-    t.comment(`${sessions} sessions, ${answers} answers, DIFFERENTIAL_SEED=${seed}`);
-    t.ok(answers > sessions);
+    t.comment(`${sessions} sessions, ${responses} answers, DIFFERENTIAL_SEED=${seed}`);
+    t.ok(responses > sessions);
     // Tolerate a few writes that only the C library rejects, about one per 50 sessions. There would
     // be many more if dqlited let two clients write at once.
     t.ok(refusals <= 1 + sessions / 50, `${refusals} writes were only refused by the C library`);
@@ -73,18 +75,18 @@ async function play(port: number, database: string, steps: readonly Step[]): Pro
     await wire.receive();
     wires.push(wire);
   }
-  const answers: string[] = [];
+  const responses: string[] = [];
   for (const { connection, message } of steps) {
     const wire = wires[connection];
     wire?.send(message);
-    answers.push(wire === undefined ? '' : await answerOf(wire));
+    responses.push(wire === undefined ? '' : await responseOf(wire));
   }
   for (const wire of wires) wire.destroy();
-  return answers;
+  return responses;
 }
 
 /** Receives one response, including all of its row batches. */
-async function answerOf(wire: WireConnection): Promise<string> {
+async function responseOf(wire: WireConnection): Promise<string> {
   const batches: string[] = [];
   for (;;) {
     const received = await wire.receive();

@@ -38,8 +38,8 @@ t.test('two instances of the Django example survive the loss of the leader', asy
     const child = spawn(program, [...run, ...gunicorn], { cwd, stdio: 'ignore' });
     t.teardown(() => void child.kill());
     const url = `http://${address}/`;
-    const answers = async () => (await fetch(url).catch(() => undefined))?.ok === true;
-    await until(answers, () => `${url} answers`);
+    const responses = async () => (await fetch(url).catch(() => undefined))?.ok === true;
+    await until(responses, () => `${url} answers`);
     return url;
   };
   const urls = [await startInstance(), await startInstance()];

@@ -18,9 +18,9 @@ t.test(
   { skip: packages.missing ?? false },
   async (t) => {
     if (packages.missing !== undefined) return;
-    const folder = packages.command;
+    const directory = packages.command;
     for (const file of ['app.js', 'database.js'])
-      copyFileSync(join(source, file), join(folder, file));
+      copyFileSync(join(source, file), join(directory, file));
     const cluster = await TestCluster.of(t, 3);
     const leader = await cluster.leader();
     const port = String(await freePort());
@@ -30,7 +30,7 @@ t.test(
     const [command, args] = outside('env', [
       ...variables,
       process.execPath,
-      join(folder, 'app.js'),
+      join(directory, 'app.js'),
     ]);
     const app = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     t.teardown(() => app.kill());

@@ -87,10 +87,10 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     t.teardown(() => child.kill('SIGKILL'));
-    const answers = createInterface(child.stdout)[Symbol.asyncIterator]();
+    const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
     const call = async (line) => {
       child.stdin.write(`${line}\n`);
-      return (await answers.next()).value;
+      return (await responses.next()).value;
     };
 
     for (const [failure, [disturb, failing]] of Object.entries(failures)) {

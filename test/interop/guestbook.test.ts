@@ -9,7 +9,7 @@ import { textSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const root = join(import.meta.dirname, '../..');
-const folder = await packedPackage(t);
+const directory = await packedPackage(t);
 
 t.test('the package leaves the process to the application', async (t) => {
   const program = `
@@ -23,7 +23,7 @@ t.test('the package leaves the process to the application', async (t) => {
     await server.stop();
     console.log(before === after ? 'unchanged' : before + ' became ' + after);
   `;
-  writeFileSync(join(folder, 'program.mjs'), program);
+  writeFileSync(join(directory, 'program.mjs'), program);
   const address = `127.0.0.1:${await freePort()}`;
 
   const [command, args] = outside(process.execPath, ['program.mjs', address]);
@@ -32,7 +32,7 @@ t.test('the package leaves the process to the application', async (t) => {
     DQLITED_TRACE: '1',
     LD_PRELOAD: textSetting('LD_PRELOAD', ''),
   };
-  const { status, stderr, stdout } = spawnSync(command, args, { cwd: folder, env });
+  const { status, stderr, stdout } = spawnSync(command, args, { cwd: directory, env });
 
   t.strictSame(
     { status, stderr: String(stderr), stdout: String(stdout) },
@@ -55,29 +55,29 @@ t.test('the types of the package fit together', async (t) => {
     // @ts-expect-error: a number is wanted
     await startServer({ voters: '3' });
   `;
-  writeFileSync(join(folder, 'program.mts'), program);
+  writeFileSync(join(directory, 'program.mts'), program);
   const compiler = join(root, 'node_modules/typescript/bin/tsc');
   const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')];
   const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext', ...types];
 
   const { status, stdout } = spawnSync(
     ...outside(process.execPath, [compiler, ...options, 'program.mts']),
-    { cwd: folder },
+    { cwd: directory },
   );
 
   t.equal(status, 0, String(stdout));
 });
 
 t.test('the example is a cluster, and continues when the leader is killed', async (t) => {
-  copyFileSync(join(root, 'examples/guestbook/app.js'), join(folder, 'app.mjs'));
+  copyFileSync(join(root, 'examples/guestbook/app.js'), join(directory, 'app.mjs'));
   const cluster = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await lastingPort()}`));
   const apps = await Promise.all(
     cluster.map(async (address, i) => {
       const port = await freePort();
-      const data = join(folder, `data-${i}`);
+      const data = join(directory, `data-${i}`);
       const { server } = launchServer({
         command: process.execPath,
-        args: [join(folder, 'app.mjs'), String(i + 1)],
+        args: [join(directory, 'app.mjs'), String(i + 1)],
         port,
         ready: '',
         environment: { CLUSTER: cluster.join(), PORT: String(port), DATA: data },

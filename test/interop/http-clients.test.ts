@@ -47,11 +47,11 @@ t.test(
     const url = `http://${cluster.nodes.find((node) => node !== leader)?.address}/app`;
     const names = Object.keys(clients).filter((name) => name !== 'prisma' || !prisma.missing);
     if (prisma.missing !== undefined) t.pass('Prisma', { skip: prisma.missing });
-    const prismaFolder = prisma.missing === undefined ? prisma.command : '';
+    const prismaDirectory = prisma.missing === undefined ? prisma.command : '';
     const loads = names.map((name) => {
-      const folder = name === 'prisma' ? prismaFolder : packages.command;
+      const directory = name === 'prisma' ? prismaDirectory : packages.command;
       const program = join(import.meta.dirname, 'http/workload.mjs');
-      const load = new Workload([process.execPath, program, folder, name, `${url}/`]);
+      const load = new Workload([process.execPath, program, directory, name, `${url}/`]);
       t.teardown(() => load.kill());
       return { name, load };
     });

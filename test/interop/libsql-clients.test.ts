@@ -53,7 +53,7 @@ async function startNginx(
   ports: number[],
   { files, texts }: TestCertificate,
 ): Promise<string> {
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const port = await lastingPort();
   const recipe = readFileSync(join(import.meta.dirname, '../../packaging/nginx.conf'), 'utf8')
     .replace(/10\.0\.0\.(\d):9080/g, (_, i) => `127.0.0.1:${ports[i - 1]}`)
@@ -61,14 +61,14 @@ async function startNginx(
     .replace(/\S+fullchain\.pem/, files.cert)
     .replace(/\S+privkey\.pem/, files.key);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (one) => `${one}_temp_path ${folder};`,
+    (one) => `${one}_temp_path ${directory};`,
   );
   // Set the group explicitly, because this nginx build's default group does not exist on Debian.
   // The `user` directive has no effect unless nginx runs as root.
-  const main = `user root root; daemon off; master_process off; pid ${folder}/pid; events {}`;
-  const file = join(folder, 'nginx.conf');
+  const main = `user root root; daemon off; master_process off; pid ${directory}/pid; events {}`;
+  const file = join(directory, 'nginx.conf');
   writeFileSync(file, `${main} http { access_log off; ${paths.join(' ')}\n${recipe}}`);
-  const log = join(folder, 'log');
+  const log = join(directory, 'log');
   const nginx = spawn(join(lineOf(tools.nginx)[0], 'nginx'), ['-e', log, '-c', file], {
     stdio: 'ignore',
   });

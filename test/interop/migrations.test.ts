@@ -70,8 +70,8 @@ class Balancer {
     const isRebuilding = this.durationsMs.length > 0 || /foreign_keys ?= ?off|__new_/i.test(body);
     if (isRebuilding) this.onRequest(this.durationsMs.length);
     const startedAt = performance.now();
-    const answer = await fetch(`http://${this.server}${path}`, { method: 'POST', body });
-    const whole = { status: answer.status, body: await answer.text() };
+    const response = await fetch(`http://${this.server}${path}`, { method: 'POST', body });
+    const whole = { status: response.status, body: await response.text() };
     if (isRebuilding) this.durationsMs.push(performance.now() - startedAt);
     return whole;
   }

@@ -13,7 +13,7 @@ import { nodePackages, pythonProgram, shippedNode } from './tools.ts';
 
 t.setTimeout(3600_000);
 
-const folder = join(import.meta.dirname, 'own-sqlite');
+const directory = join(import.meta.dirname, 'own-sqlite');
 const python = required(pythonProgram('own-sqlite'));
 const packages = required(nodePackages(join(import.meta.dirname, 'better-sqlite3')));
 const drivers = required(nodePackages(join(import.meta.dirname, 'node-drivers')));
@@ -57,9 +57,9 @@ print(*db.execute('SELECT text FROM notes').fetchone(), end='')`;
 const withoutPreload = ['env', '-u', 'LD_PRELOAD'];
 
 const applications = {
-  'active-record': ['ruby', join(folder, 'notes.rb')],
-  'active-record-without-preload': [...withoutPreload, 'ruby', join(folder, 'notes.rb')],
-  pdo: ['php', join(folder, 'notes.php')],
+  'active-record': ['ruby', join(directory, 'notes.rb')],
+  'active-record-without-preload': [...withoutPreload, 'ruby', join(directory, 'notes.rb')],
+  pdo: ['php', join(directory, 'notes.php')],
   'better-sqlite3': [process.execPath, ...inNode("import Database from 'better-sqlite3'")],
   'node-sqlite': [
     required(shippedNode()),
@@ -99,14 +99,14 @@ async function compare(t: Test, maps: string[], command: string[], parse) {
 t.test("CPython's test_sqlite3", async (t) => {
   const maps = Array.from({ length: 700 }, (_, n) => `${n}.db=cpython-${n}`);
   const parse = ({ stdout }) => JSON.parse(stdout.trim().split('\n').at(-1));
-  const { files, ran } = await compare(t, maps, [python, join(folder, 'cpython.py')], parse);
+  const { files, ran } = await compare(t, maps, [python, join(directory, 'cpython.py')], parse);
   t.ok(ran > 400 && files > 400 && files <= maps.length, `${files} mapped files were used`);
 });
 
 t.test("Django's ORM tests", async (t) => {
   // Only the source distribution contains the tests.
   const source = await temporaryDirectory(t);
-  const [django] = readFileSync(join(folder, 'requirements.txt'), 'utf8').split('\n');
+  const [django] = readFileSync(join(directory, 'requirements.txt'), 'utf8').split('\n');
   await execute(source, [
     python,
     '-m',
@@ -122,7 +122,7 @@ t.test("Django's ORM tests", async (t) => {
     db_functions delete expressions inspectdb introspection lookup many_to_many model_fields queries
     schema timezones transaction_hooks transactions update`.split(/\s+/);
   const command = [
-    ...['env', `PYTHONPATH=${folder}`, python, '-B', join(source, 'tests/runtests.py')],
+    ...['env', `PYTHONPATH=${directory}`, python, '-B', join(source, 'tests/runtests.py')],
     ...['--settings=orm_settings', '--parallel=1', '--noinput', ...suites],
   ];
   const parse = ({ stderr }) => ({

@@ -12,13 +12,13 @@ import { TokenSigner } from '../support/tokens.ts';
  * using the certificate `web`.
  */
 export async function publicCluster(t: Test) {
-  const folder = await temporaryDirectory(t);
-  const server = await (await TestAuthority.create(join(folder, 'own'))).issue('server', true);
-  const web = await (await TestAuthority.create(join(folder, 'public'))).issue('web', true);
+  const directory = await temporaryDirectory(t);
+  const server = await (await TestAuthority.create(join(directory, 'own'))).issue('server', true);
+  const web = await (await TestAuthority.create(join(directory, 'public'))).issue('web', true);
   const signer = new TokenSigner();
   const cluster = await TestCluster.empty(t, [
     ...server.flags,
-    ...signer.flagsWith(join(folder, 'jwt.pub')),
+    ...signer.flagsWith(join(directory, 'jwt.pub')),
     '--trusted-proxy=127.0.0.1',
     `--http-tls-cert=${web.files.cert}`,
     `--http-tls-key=${web.files.key}`,

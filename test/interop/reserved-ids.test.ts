@@ -13,7 +13,7 @@ import { nodePackages, prismaPackages, pythonProgram, type Tool } from './tools.
 t.setTimeout(900_000);
 
 const clients = 16;
-const folder = join(import.meta.dirname, 'families');
+const directory = join(import.meta.dirname, 'families');
 
 const schema = `CREATE TABLE parent (id INTEGER NOT NULL PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL);
   CREATE TABLE child (id INTEGER PRIMARY KEY, name TEXT NOT NULL, parent_id INTEGER NOT NULL REFERENCES parent)`;
@@ -28,7 +28,7 @@ const inNode =
   (orm: string): Orm['command'] =>
   (packages, place) => [
     process.execPath,
-    join(folder, 'families.mjs'),
+    join(directory, 'families.mjs'),
     packages,
     orm,
     `http://${place}/`,
@@ -37,7 +37,7 @@ const inNode =
 const orms: Readonly<Record<string, Orm>> = {
   SQLAlchemy: {
     install: pythonProgram,
-    command: (python, place) => [python, join(folder, 'families.py'), `dqlite://${place}`],
+    command: (python, place) => [python, join(directory, 'families.py'), `dqlite://${place}`],
   },
   Drizzle: {
     install: () => nodePackages(join(import.meta.dirname, 'http')),

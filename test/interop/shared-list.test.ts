@@ -22,13 +22,13 @@ t.test(
   { skip: tool.missing ?? false },
   async (t) => {
     // Link this checkout as a dependency, as `npm install` would.
-    const folder = await temporaryDirectory(t);
-    cpSync(join(root, 'examples/shared-list'), folder, {
+    const directory = await temporaryDirectory(t);
+    cpSync(join(root, 'examples/shared-list'), directory, {
       recursive: true,
       filter: (path) => !/\/shared-list\/(node_modules|data)$/.test(path),
     });
-    mkdirSync(join(folder, 'node_modules'));
-    symlinkSync(root, join(folder, 'node_modules/dqlited'));
+    mkdirSync(join(directory, 'node_modules'));
+    symlinkSync(root, join(directory, 'node_modules/dqlited'));
     const addresses = await Promise.all(
       [1, 2, 3].map(async () => `127.0.0.1:${await lastingPort()}`),
     );
@@ -37,7 +37,7 @@ t.test(
       delimiter,
     );
     const servers = spawn(...outside(process.execPath, ['servers.js']), {
-      cwd: folder,
+      cwd: directory,
       env: { LD_PRELOAD: textSetting('LD_PRELOAD', ''), PATH, SERVERS },
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -57,7 +57,7 @@ t.test(
     const port = await freePort();
     const app = await startServer({
       command: process.execPath,
-      args: [join(folder, 'app.js')],
+      args: [join(directory, 'app.js')],
       port,
       ready: 'Open',
       environment: { SERVERS, PORT: String(port) },

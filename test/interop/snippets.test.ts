@@ -18,8 +18,8 @@ t.test(
     const program = programOf(examples)
       .replaceAll("'@dqlited/client'", `'${client}'`)
       .replaceAll('10.0.0.1:9001,10.0.0.2:9001', daemon.address);
-    const folder = await temporaryDirectory(t);
-    const file = join(folder, 'examples.mts');
+    const directory = await temporaryDirectory(t);
+    const file = join(directory, 'examples.mts');
     writeFileSync(file, `${program}\ndatabase.close();\n`);
 
     const compiler = join(root, 'node_modules/typescript/bin/tsc');
@@ -29,7 +29,7 @@ t.test(
     const checked = spawnSync(
       ...outside(process.execPath, [compiler, ...options, ...types, ...places, file]),
       // Run outside the checkout, whose tsconfig.json lists other files.
-      { cwd: folder },
+      { cwd: directory },
     );
     t.equal(checked.status, 0, String(checked.stdout));
 

@@ -28,17 +28,17 @@ function missing(command: string, ...args: string[]): string | false {
  * Sends `opening` and then the queries over a connection without TLS, and returns the responses.
  * The result of each query must fit in one message, because only one message is read per request.
  */
-async function plainAnswers(queries: readonly Buffer[]): Promise<Buffer> {
+async function plainResponses(queries: readonly Buffer[]): Promise<Buffer> {
   const connection = await WireConnection.connect(daemon.port);
   connection.send(Buffer.concat([opening, ...queries]));
-  const answers: Buffer[] = [];
-  while (answers.length <= queries.length) {
+  const responses: Buffer[] = [];
+  while (responses.length <= queries.length) {
     const received = await connection.receive(60_000);
     if (received.kind !== 'message') throw new Error(`the server is ${received.kind}`);
-    answers.push(received.bytes);
+    responses.push(received.bytes);
   }
   connection.destroy();
-  return Buffer.concat(answers);
+  return Buffer.concat(responses);
 }
 
 const noPython = { skip: missing('python3', '-c', 'import ssl') };
@@ -46,14 +46,18 @@ t.test('a slow reader in Python gets all responses, and close_notify', noPython,
   const queries = Array.from({ length: 4000 }, (_, i) =>
     request.querySql('SELECT ?, hex(zeroblob(1500))', [i]),
   );
-  const expected = await plainAnswers(queries);
+  const expected = await plainResponses(queries);
   t.ok(expected.length > 12_000_000, 'more than the buffers of the kernel hold');
   const program = join(import.meta.dirname, 'python/slow-tls-reader.py');
   const input = Buffer.concat([opening, ...queries]);
   for (const version of ['TLSv1_2', 'TLSv1_3']) {
     const args = [program, daemon.address, dirname(files.cert), version, String(expected.length)];
-    const answers = execFileSync('python3', args, { input, maxBuffer: 2 ** 26, timeout: 120_000 });
-    t.ok(answers.equals(expected), version);
+    const responses = execFileSync('python3', args, {
+      input,
+      maxBuffer: 2 ** 26,
+      timeout: 120_000,
+    });
+    t.ok(responses.equals(expected), version);
   }
 });
 
@@ -63,23 +67,23 @@ t.test('the client of OpenSSL changes its keys between requests', noOpenSsl, asy
   const args = ['s_client', '-brief', '-tls1_3', '-connect', daemon.address, ...credentials];
   const client = spawn('openssl', args);
   t.teardown(() => client.kill());
-  let answers = Buffer.alloc(0);
+  let responses = Buffer.alloc(0);
   let said = '';
   client.stdout.on('data', (bytes: Buffer) => {
-    answers = Buffer.concat([answers, bytes]);
+    responses = Buffer.concat([responses, bytes]);
   });
   client.stderr.on('data', (bytes: Buffer) => {
     said += bytes.toString();
   });
   const queries: Buffer[] = [];
   async function sendAndCompare(bytes: Buffer): Promise<void> {
-    const expected = await plainAnswers(queries);
+    const expected = await plainResponses(queries);
     client.stdin.write(bytes);
     await until(
-      () => answers.length >= expected.length,
+      () => responses.length >= expected.length,
       () => said,
     );
-    t.same(answers, expected);
+    t.same(responses, expected);
   }
 
   await sendAndCompare(opening);

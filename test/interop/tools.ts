@@ -43,10 +43,10 @@ function installAlone(name: string, install: () => Tool): Tool {
 
 /**
  * Builds the Go program in `source` without cgo. Go downloads the modules.
- * @param folder the directory in which to put the executable
+ * @param directory the directory in which to put the executable
  */
-export function goProgram(source: string, folder = cache): Tool {
-  const output = join(folder, basename(source));
+export function goProgram(source: string, directory = cache): Tool {
+  const output = join(directory, basename(source));
   const args = ['build', '-tags', 'nosqlite3', '-o', output, '.'];
   const failure = run('go', args, { cwd: source, environment: { CGO_ENABLED: '0' } });
   return failure === undefined ? { command: output, args: [] } : { missing: failure };
@@ -58,18 +58,18 @@ export function goProgram(source: string, folder = cache): Tool {
  */
 export function publishedGoProgram(module: string): Tool {
   const [path = '', version = ''] = module.split('@');
-  const folder = join(cache, `${basename(path)}-${version}`);
-  const tool = { command: join(folder, basename(path)), args: [] };
+  const directory = join(cache, `${basename(path)}-${version}`);
+  const tool = { command: join(directory, basename(path)), args: [] };
   if (existsSync(tool.command)) return tool;
   if (nightlyOnly.skip !== false) return { missing: String(nightlyOnly.skip) };
   // Install to a temporary directory and rename it afterwards, so that a concurrent test never
   // finds a half-copied program.
-  const unfinished = `${folder}-${process.pid}`;
+  const unfinished = `${directory}-${process.pid}`;
   const environment = { GOBIN: unfinished };
   const failure = run('go', ['install', module], { environment, minutes: 15 });
   if (failure !== undefined) return { missing: failure };
   if (existsSync(tool.command)) rmSync(unfinished, { recursive: true });
-  else renameSync(unfinished, folder);
+  else renameSync(unfinished, directory);
   return tool;
 }
 
@@ -93,12 +93,12 @@ export function pythonProgram(name = 'python'): Tool {
 }
 
 function installPython(name: string): Tool {
-  const folder = join(import.meta.dirname, name);
+  const directory = join(import.meta.dirname, name);
   const environment = join(cache, name);
   const command = join(environment, 'bin/python');
-  const requirements = join(folder, 'requirements.txt');
+  const requirements = join(directory, 'requirements.txt');
   const stamp = join(environment, 'installed.txt');
-  const tool = { command, args: [join(folder, 'workload.py')] };
+  const tool = { command, args: [join(directory, 'workload.py')] };
   const wanted = readFileSync(requirements, 'utf8');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
   const interpreter = pythonInterpreters().find(isNewEnough);
@@ -141,12 +141,20 @@ export function shippedNode(): Tool {
 
 function installNode(version: string): Tool {
   const name = `node-${process.platform}-${process.arch}`;
-  const folder = join(cache, `node-${version}`);
-  const command = join(folder, 'node_modules', name, 'bin/node');
+  const directory = join(cache, `node-${version}`);
+  const command = join(directory, 'node_modules', name, 'bin/node');
   if (run(command, ['--version']) === undefined) return { command, args: [] };
   const failure = run(
     'npm',
-    ['install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund', `${name}@${version}`],
+    [
+      'install',
+      '--prefix',
+      directory,
+      '--no-save',
+      '--no-audit',
+      '--no-fund',
+      `${name}@${version}`,
+    ],
     // Clear NODE_OPTIONS, or npm would load the test runner's modules.
     { environment: { NODE_OPTIONS: '' } },
   );
@@ -162,13 +170,13 @@ export function condaPrograms(...names: readonly string[]): Tool {
 }
 
 function installFromConda(names: readonly string[]): Tool {
-  const folder = join(cache, `conda-${names.join('-')}`);
-  const tool = { command: join(folder, 'bin'), args: [] };
-  const stamp = join(folder, 'installed.txt');
+  const directory = join(cache, `conda-${names.join('-')}`);
+  const tool = { command: join(directory, 'bin'), args: [] };
+  const stamp = join(directory, 'installed.txt');
   if (existsSync(stamp)) return tool;
   const failure = run('micromamba', [
     ...['create', '--yes', '--quiet', '--root-prefix', join(cache, 'conda')],
-    ...['--prefix', folder, '--channel', 'conda-forge', ...names],
+    ...['--prefix', directory, '--channel', 'conda-forge', ...names],
   ]);
   if (failure !== undefined) return { missing: failure };
   writeFileSync(stamp, names.join('\n'));
@@ -184,14 +192,14 @@ export function nodePackages(source: string): Tool {
 }
 
 function installPackages(source: string): Tool {
-  const folder = join(cache, basename(source));
+  const directory = join(cache, basename(source));
   const wanted = readFileSync(join(source, 'package.json'), 'utf8');
-  const stamp = join(folder, 'installed.txt');
-  const tool = { command: folder, args: [] };
+  const stamp = join(directory, 'installed.txt');
+  const tool = { command: directory, args: [] };
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, 'package.json'), wanted);
-  const failure = run('npm', ['install', '--prefix', folder, '--no-audit', '--no-fund'], {
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, 'package.json'), wanted);
+  const failure = run('npm', ['install', '--prefix', directory, '--no-audit', '--no-fund'], {
     environment: { NODE_OPTIONS: '' },
   });
   if (failure !== undefined) return { missing: failure };
@@ -205,14 +213,14 @@ function installPackages(source: string): Tool {
  */
 export function javaWithLibraries(source: string): Tool {
   return installAlone(basename(source), () => {
-    const folder = join(cache, basename(source));
+    const directory = join(cache, basename(source));
     const project = join(source, 'pom.xml');
-    const stamp = join(folder, 'installed.txt');
-    const tool = { command: 'java', args: ['-cp', join(folder, '*')] };
+    const stamp = join(directory, 'installed.txt');
+    const tool = { command: 'java', args: ['-cp', join(directory, '*')] };
     const wanted = readFileSync(project, 'utf8');
     if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
-    rmSync(folder, { recursive: true, force: true });
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${folder}`];
+    rmSync(directory, { recursive: true, force: true });
+    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${directory}`];
     const failure = run('mvn', ['--quiet', '--batch-mode', '--file', project, ...goal]);
     if (failure !== undefined) return { missing: failure };
     writeFileSync(stamp, wanted);
@@ -228,10 +236,10 @@ export function prismaPackages(): Tool {
   const source = join(import.meta.dirname, 'prisma');
   const packages = nodePackages(source);
   if (packages.missing !== undefined) return packages;
-  const { command: folder } = packages;
-  copyFileSync(join(source, 'schema.prisma'), join(folder, 'schema.prisma'));
-  const failure = run(join(folder, 'node_modules/.bin/prisma'), ['generate'], {
-    cwd: folder,
+  const { command: directory } = packages;
+  copyFileSync(join(source, 'schema.prisma'), join(directory, 'schema.prisma'));
+  const failure = run(join(directory, 'node_modules/.bin/prisma'), ['generate'], {
+    cwd: directory,
     environment: { NODE_OPTIONS: '' },
   });
   return failure === undefined ? packages : { missing: failure };

@@ -11,7 +11,7 @@ const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 30, nightly: 500 }
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run stops once this many seeds have failed. */
-const mostFailures = numberSetting('JUDGE_FAILURES', 3);
+const maxFailures = numberSetting('JUDGE_FAILURES', 3);
 
 /** The number of seeds that run concurrently. */
 const lanes = numberSetting('JUDGE_LANES', 6);
@@ -39,7 +39,7 @@ t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, a
   let seedsRun = 0;
   let failures = 0;
   const runSeeds = async (): Promise<void> => {
-    while (next < first + seeds && failures < mostFailures) {
+    while (next < first + seeds && failures < maxFailures) {
       const seed = next++;
       if (!isInThisPart(seed)) continue;
       seedsRun++;

@@ -1,4 +1,4 @@
-import type { NativeAnswer, NativeSqlite } from './native.ts';
+import type { NativeResponse, NativeSqlite } from './native.ts';
 import type { Statement, Value } from './statements.ts';
 import { isBroken, type Seen, type Told } from './told.ts';
 
@@ -39,12 +39,12 @@ class World {
   async run(
     session: string,
     { sql, nativeSql = sql, args, refusal }: Statement,
-  ): Promise<Partial<NativeAnswer>> {
+  ): Promise<Partial<NativeResponse>> {
     if (refusal !== undefined) return { error: refusal };
-    const answer = await this.#native.run(this.#id, session, nativeSql, args);
-    if (answer.inTransaction) this.inTransaction.add(session);
+    const response = await this.#native.run(this.#id, session, nativeSql, args);
+    if (response.inTransaction) this.inTransaction.add(session);
     else this.inTransaction.delete(session);
-    return answer;
+    return response;
   }
 
   async rollBack(session: string): Promise<void> {
@@ -83,7 +83,7 @@ class World {
   #differenceOf(
     statement: Statement,
     seen: Seen,
-    native: Partial<NativeAnswer>,
+    native: Partial<NativeResponse>,
   ): string | undefined {
     if (seen.rows !== undefined && !this.#areSame(seen.rows, native.rows ?? [])) {
       const known = native.rows?.map((row) =>

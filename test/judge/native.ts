@@ -10,7 +10,7 @@ export const noNativeSqlite =
   spawnSync('python3', ['-c', 'import sqlite3']).status === 0 ? false : 'no python3 with sqlite3';
 
 /** The result of a statement in native SQLite. */
-export interface NativeAnswer {
+export interface NativeResponse {
   readonly error?: string;
   readonly rows: Value[][];
   readonly changes: number;
@@ -27,10 +27,10 @@ export class NativeSqlite {
   readonly #waiting: Waiter[] = [];
   #worlds = 0;
 
-  /** @param folder the directory in which the database files are stored */
-  constructor(folder: string) {
+  /** @param directory the directory in which the database files are stored */
+  constructor(directory: string) {
     const script = join(import.meta.dirname, 'native.py');
-    this.#child = spawn('python3', [script, folder], { stdio: ['pipe', 'pipe', 'inherit'] });
+    this.#child = spawn('python3', [script, directory], { stdio: ['pipe', 'pipe', 'inherit'] });
     createInterface(this.#child.stdout).on('line', (line) =>
       this.#waiting.shift()?.resolve(JSON.parse(line)),
     );
@@ -72,13 +72,13 @@ export class NativeSqlite {
     this.#child.stdin.end();
   }
 
-  #ask(request: object): Promise<NativeAnswer> {
+  #ask(request: object): Promise<NativeResponse> {
     this.#child.stdin.write(`${JSON.stringify(request)}\n`);
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 }
 
 interface Waiter {
-  readonly resolve: (answer: NativeAnswer) => void;
+  readonly resolve: (response: NativeResponse) => void;
   readonly reject: (error: Error) => void;
 }

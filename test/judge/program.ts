@@ -228,7 +228,7 @@ class BlockMaker {
    */
   #script(fits = this.#oneIn(2) ? isText : () => true): Statement[] {
     const make = this.statements;
-    const loose = (most: number) => this.#some(0, most, () => make.any(), fits);
+    const loose = (max: number) => this.#some(0, max, () => make.any(), fits);
     const setting = this.#oneIn(3) ? [make.setting()] : [];
     const roll = this.#random.int(0, 9);
     if (roll < 2) return [...loose(1), ...make.rebuild(), ...loose(1)];
@@ -264,13 +264,13 @@ class BlockMaker {
   }
 
   #some(
-    least: number,
-    most: number,
+    min: number,
+    max: number,
     make: () => Statement,
     fits = (_: Statement) => true,
   ): Statement[] {
     const found: Statement[] = [];
-    for (const count = this.#random.int(least, most); found.length < count; ) {
+    for (const count = this.#random.int(min, max); found.length < count; ) {
       const statement = make();
       if (fits(statement)) found.push(statement);
     }

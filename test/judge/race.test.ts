@@ -8,7 +8,7 @@ import { Servers } from './servers.ts';
 const first = numberSetting('RACE_SEED', 1);
 const seeds = numberSetting('RACE_SEEDS', 20);
 const lanes = 4;
-const mostFailures = 3;
+const maxFailures = 3;
 
 t.setTimeout(300_000 + seeds * 10_000);
 
@@ -25,7 +25,7 @@ t.test('concurrent transactions are serializable', { skip: noNativeSqlite }, asy
   let next = first;
   let failures = 0;
   const runSeeds = async (): Promise<void> => {
-    while (next < first + seeds && failures < mostFailures) {
+    while (next < first + seeds && failures < maxFailures) {
       const seed = next++;
       const race = await Race.of(servers, native, tally, seed);
       await race.run().catch((error) => {

@@ -1,5 +1,5 @@
 import { type Random, seededRandom } from '../../src/base/random.ts';
-import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { NoResponse, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { frame } from '../support/wire.ts';
 import { valuesOf } from './front-ends/wire.ts';
@@ -390,12 +390,12 @@ export class Race {
     } catch (error) {
       if (error instanceof WireFailure) {
         told = { statements, ...failureOfWire(error.code, error.message) };
-      } else if (error instanceof NoAnswer) told = { statements, outcome: 'unknown' };
+      } else if (error instanceof NoResponse) told = { statements, outcome: 'unknown' };
       else throw error;
     }
     if (isBroken(told)) this.#tally.lost++;
-    const answer = told.error ?? shortly(told.seen?.[0] ?? told.outcome);
-    this.transcript.push(`${session.name}: ${sql}; -- ${args} ${answer}`);
+    const response = told.error ?? shortly(told.seen?.[0] ?? told.outcome);
+    this.transcript.push(`${session.name}: ${sql}; -- ${args} ${response}`);
     return told;
   }
 
@@ -426,7 +426,7 @@ export class Race {
 }
 
 function isPassing(error: unknown): boolean {
-  if (error instanceof NoAnswer) return true;
+  if (error instanceof NoResponse) return true;
   return error instanceof WireFailure && [5, 9, 12, 10250, 10506].includes(error.code);
 }
 

@@ -1,5 +1,5 @@
 import { seededRandom } from '../../src/base/random.ts';
-import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { NoResponse, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import type { Doomed } from './doomed.ts';
 import { ClientPoolFrontEnd, ClientSessionFrontEnd } from './front-ends/client.ts';
@@ -243,7 +243,7 @@ export class Trial {
       await connection.exec(sql);
       return true;
     } catch (error) {
-      if (error instanceof WireFailure || error instanceof NoAnswer) return false;
+      if (error instanceof WireFailure || error instanceof NoResponse) return false;
       throw error;
     } finally {
       connection.close();
@@ -325,7 +325,7 @@ export class Trial {
         failure = error;
         const isPassing =
           error instanceof WireFailure && [5, 9, 12, 10250, 10506].includes(error.code);
-        if (isPassing || error instanceof NoAnswer) return false;
+        if (isPassing || error instanceof NoResponse) return false;
         throw error;
       } finally {
         connection.close();

@@ -15,7 +15,7 @@ interface Image {
   /** The result of `PRAGMA integrity_check`. */
   readonly integrity: string;
   /** The result of a query. */
-  readonly answer: string;
+  readonly response: string;
 }
 
 const PAGE_BYTES = 4096;
@@ -36,8 +36,8 @@ async function imageAt(address: string, database: string, query: string): Promis
     const sizes = await dumpTo(path, address, database);
     if (sizes.every((size) => size === 0)) return 'there is no such database';
     const sql = `PRAGMA wal_checkpoint(TRUNCATE); PRAGMA integrity_check; ${query}`;
-    const [, integrity = '', ...answer] = (await outputOf(path, sql)).trimEnd().split('\n');
-    return { bytes: usedPages(await readFile(path)), integrity, answer: answer.join('\n') };
+    const [, integrity = '', ...response] = (await outputOf(path, sql)).trimEnd().split('\n');
+    return { bytes: usedPages(await readFile(path)), integrity, response: response.join('\n') };
   } catch (error) {
     // The server may not have the database yet, or may be restoring a snapshot.
     if (error instanceof ClientError && error.code !== 'protocol') return error.message;
@@ -110,7 +110,7 @@ function complaints(
   if (typeof image === 'string') return [image];
   const wrong: string[] = [];
   if (image.integrity !== 'ok') wrong.push(`integrity_check: ${image.integrity}`);
-  if (image.answer !== expected) wrong.push(`${image.answer} instead of ${expected}`);
+  if (image.response !== expected) wrong.push(`${image.response} instead of ${expected}`);
   if (typeof first === 'object') wrong.push(...differences(image.bytes, first.bytes));
   return wrong;
 }

@@ -71,6 +71,6 @@ t.test(
     t.match(live.lines.at(-1), cause);
     const refused = await subscribe();
     await refused.until(cause);
-    t.equal(refused.answer.statusCode, 400);
+    t.equal(refused.response.statusCode, 400);
   },
 );

@@ -17,8 +17,8 @@ t.setTimeout(600_000);
 const application = goProgramWithC(join(import.meta.dirname, '../interop/go/app'));
 const options = { skip: application.missing ?? false };
 
-const folder = await temporaryDirectory(t);
-const authority = await TestAuthority.create(join(folder, 'certificates'));
+const directory = await temporaryDirectory(t);
+const authority = await TestAuthority.create(join(directory, 'certificates'));
 const server = await authority.issue('server', true);
 const client = await authority.issue('client', false);
 const dial = dialWithTls(dialWithNode, client.texts);

@@ -123,13 +123,13 @@ t.test('a disk that fills up', async (t) => {
 });
 
 t.test('certificates that expire, and an archive that fails', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const { flags } = await (await TestAuthority.create(folder)).issue('server', true);
-  const setDays = (days: number) => writeFileSync(join(folder, 'days'), String(days));
+  const dir = await temporaryDirectory(t);
+  const { flags } = await (await TestAuthority.create(dir)).issue('server', true);
+  const setDays = (days: number) => writeFileSync(join(dir, 'days'), String(days));
   setDays(0);
-  const archive = join(folder, 'archive');
+  const archive = join(dir, 'archive');
   mkdirSync(archive);
-  const directory = join(folder, 'data');
+  const directory = join(dir, 'data');
   const daemon = await startDaemon({
     directory,
     flags: [...flags, '--tls', 'optional', '--backup-to', archive],

@@ -423,8 +423,8 @@ t.test(
       t.teardown(() => imported.close());
       t.equal(await imported.query('SELECT text FROM notes').value(), 'imported');
       const request = { method: 'POST', body: 'SELECT text FROM notes' };
-      const answer = await fetch(await copied('libSQL, Drizzle, Prisma'), request);
-      t.strictSame(await answer.json(), [{ text: 'imported' }]);
+      const response = await fetch(await copied('libSQL, Drizzle, Prisma'), request);
+      t.strictSame(await response.json(), [{ text: 'imported' }]);
       await finish('Close');
     });
 

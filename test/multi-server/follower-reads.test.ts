@@ -2,7 +2,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 
-interface Answer {
+interface Reply {
   readonly rows: unknown;
   /**
    * The `dqlited-seen` response header. A later request that passes this value sees everything that
@@ -11,7 +11,7 @@ interface Answer {
   readonly seen: string | null;
 }
 
-async function send({ address }: Node, sql: string, query = ''): Promise<Answer> {
+async function send({ address }: Node, sql: string, query = ''): Promise<Reply> {
   const response = await fetch(`http://${address}/app${query}`, { method: 'POST', body: sql });
   return { rows: await response.json(), seen: response.headers.get('dqlited-seen') };
 }
@@ -39,9 +39,9 @@ t.test('every server serves reads itself, and shows every write', async (t) => {
   t.teardown(() => database.close());
   for (let v = 1; v <= 20; v++) {
     await send(v % 2 === 0 ? follower : leader, `INSERT INTO t VALUES (${v})`);
-    const answers = await Promise.all(cluster.nodes.map((node) => send(node, newest)));
+    const responses = await Promise.all(cluster.nodes.map((node) => send(node, newest)));
     t.strictSame(
-      answers.map(({ rows }) => rows),
+      responses.map(({ rows }) => rows),
       [[{ v }], [{ v }], [{ v }]],
     );
     t.strictSame({ ...(await database.query(newest).first()) }, { v });

@@ -31,10 +31,10 @@ async function plain(url, body) {
  */
 async function killWhileWaiting({ leader, url }, request) {
   await new LibsqlStream(url).execute('BEGIN IMMEDIATE');
-  const answer = request();
+  const response = request();
   await untilWaiting(leader);
   await leader.process.kill();
-  const result = await answer;
+  const result = await response;
   await cluster.start(leader);
   await cluster.untilApplied();
   return result;
@@ -116,7 +116,7 @@ t.test(
 t.test('a write after a PRAGMA is never stored twice, nor after "rolled back"', async (t) => {
   const { leader, url } = await roles('doubles');
   await plain(url, 'CREATE TABLE t (v)');
-  const answers = new Map();
+  const responses = new Map();
   let next = 0;
   let goesOn = true;
   const clients = Array.from({ length: 16 }, async () => {
@@ -126,11 +126,11 @@ t.test('a write after a PRAGMA is never stored twice, nor after "rolled back"', 
         url,
         `PRAGMA trusted_schema=OFF; INSERT INTO t VALUES (${value})`,
       );
-      answers.set(value, body.code ?? status);
+      responses.set(value, body.code ?? status);
     }
   });
   await until(
-    () => answers.size > 100,
+    () => responses.size > 100,
     () => 'some writes',
   );
   await leader.process.kill();
@@ -139,9 +139,11 @@ t.test('a write after a PRAGMA is never stored twice, nor after "rolled back"', 
   const stored = new Map(
     (await plain(url, 'SELECT v, count(*) AS n FROM t GROUP BY v')).body.map(({ v, n }) => [v, n]),
   );
-  const allowed = (answer) => ({ 200: [1], OUTCOME_UNKNOWN: [0, 1] })[answer] ?? [0];
+  const allowed = (response) => ({ 200: [1], OUTCOME_UNKNOWN: [0, 1] })[response] ?? [0];
   t.strictSame(
-    [...answers].filter(([value, answer]) => !allowed(answer).includes(stored.get(value) ?? 0)),
+    [...responses].filter(
+      ([value, response]) => !allowed(response).includes(stored.get(value) ?? 0),
+    ),
     [],
   );
   await cluster.start(leader);
@@ -162,7 +164,7 @@ t.test('a request of which a part is committed does not say that it was rolled b
     endless,
     'INSERT INTO t VALUES (2)',
   ];
-  const answers = Promise.all([
+  const responses = Promise.all([
     // With a BEGIN of its own, the script runs as written and does not hold the write lock.
     plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';')),
     new LibsqlStream(url).send({ type: 'sequence', sql: texts.join(';') }),
@@ -179,7 +181,7 @@ t.test('a request of which a part is committed does not say that it was rolled b
     () => 'three endless queries',
   );
   await leader.process.kill();
-  const [script, [sequence], [batch]] = await answers;
+  const [script, [sequence], [batch]] = await responses;
   t.match(script, { status: 500, body: { code: 'OUTCOME_UNKNOWN', committed: 3 } });
   t.match(sequence, { code: 'OUTCOME_UNKNOWN', message: /committed up to its statement 3/ });
   t.strictSame(

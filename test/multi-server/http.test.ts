@@ -71,8 +71,10 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
       { stmt: statement('COMMIT'), condition: ok(2) },
     ];
     const stream = new LibsqlStream(url);
-    const [answer] = await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' });
-    return answer.code === undefined ? (answer.result.step_errors.find(Boolean) ?? {}) : answer;
+    const [response] = await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' });
+    return response.code === undefined
+      ? (response.result.step_errors.find(Boolean) ?? {})
+      : response;
   });
 
   await Promise.all([plain.more(50), batched.more(50)]);

@@ -9,7 +9,8 @@ t.setTimeout(600_000);
 const cluster = await TestCluster.of(t, 3);
 const servers = cluster.addresses.join(',');
 const sql = (args, input) => sqlCommand(servers, args, input);
-const answerTo = async (database, query) => (await sql([database, '.mode list', query])).out.trim();
+const responseTo = async (database, query) =>
+  (await sql([database, '.mode list', query])).out.trim();
 
 async function changeLeader() {
   const before = await cluster.leader();
@@ -95,7 +96,11 @@ for (const [name, [before, after, error, rows]] of Object.entries(cases)) {
     })();
     await (error ? t.rejects(ran, { message: error, retryable: false }) : t.resolves(ran));
     for (const database of [ofScript, ofClient]) {
-      t.equal(await answerTo(database, 'SELECT group_concat(ifnull(p, 0)) FROM c'), rows, database);
+      t.equal(
+        await responseTo(database, 'SELECT group_concat(ifnull(p, 0)) FROM c'),
+        rows,
+        database,
+      );
     }
   });
 }
@@ -111,5 +116,5 @@ await t.test('a transaction whose function hides the loss of the leader runs aga
     for (const a of [2, 3]) await tx.exec('INSERT INTO t VALUES (?)', [a]).catch(() => {});
   });
   t.equal(runs, 2);
-  t.equal(await answerTo('hidden', 'SELECT group_concat(a) FROM t'), '1,2,3');
+  t.equal(await responseTo('hidden', 'SELECT group_concat(a) FROM t'), '1,2,3');
 });

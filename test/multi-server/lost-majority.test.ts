@@ -22,8 +22,8 @@ for (const survivor of ['leader', 'follower']) {
     // Read twice, because the first read may reach a leader whose lease has expired but that has
     // not yet noticed the loss of its quorum.
     for (const _ of [1, 2]) {
-      const answer = await fetch(url, { method: 'POST', body: 'SELECT a FROM t' });
-      t.match(await answer.text(), /^a\s+42\s*$/);
+      const response = await fetch(url, { method: 'POST', body: 'SELECT a FROM t' });
+      t.match(await response.text(), /^a\s+42\s*$/);
       await until(
         async () => kept !== undefined && (await cluster.status(kept)).leader === undefined,
         () => 'the survivor knows no leader',

@@ -27,11 +27,11 @@ t.test(`three servers run and stop on Node.js ${process.version}`, async (t) => 
   t.match(stdout, /^42$/m);
   t.match(await typed(cluster.addresses.join(), 'SELECT v + 1 FROM a;\r\u0004'), /^ *43\r$/m);
   for (const address of cluster.addresses) {
-    const answer = await fetch(`http://${address}/app`, {
+    const response = await fetch(`http://${address}/app`, {
       method: 'POST',
       body: 'SELECT v FROM a',
     });
-    t.strictSame(await answer.json(), [{ v: 42 }]);
+    t.strictSame(await response.json(), [{ v: 42 }]);
   }
   for (const node of cluster.nodes) {
     t.strictSame((await cluster.status(node)).fallbacks, [], 'every private interface works');

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { asideFolders } from '../../src/storage/directory/set-aside.ts';
+import { asideDirectories } from '../../src/storage/directory/set-aside.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { isDelta } from '../../src/vfs/checkpoint/sql-state-format.ts';
 import { collect, content, storeOn } from '../storage/store-support.ts';
@@ -122,10 +122,12 @@ for (const [culprit, options] of [
     const repaired = culprit === 'the leader' ? [leader, other] : [odd];
     await until(
       async () => {
-        const folders = await Promise.all(repaired.map(({ directory }) => asideFolders(directory)));
+        const directories = await Promise.all(
+          repaired.map(({ directory }) => asideDirectories(directory)),
+        );
         const hashes = cluster.addresses.map((address) => dumpHash(address).catch(() => address));
         const areEqual = new Set(await Promise.all(hashes)).size === 1;
-        return areEqual && folders.every(({ length }) => length === 1);
+        return areEqual && directories.every(({ length }) => length === 1);
       },
       () => 'all servers have the same database',
     );

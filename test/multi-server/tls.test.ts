@@ -12,8 +12,8 @@ import { Load } from './load.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const authority = await TestAuthority.create(join(folder, 'first'));
+const directory = await temporaryDirectory(t);
+const authority = await TestAuthority.create(join(directory, 'first'));
 const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
@@ -86,7 +86,7 @@ t.test('a cluster changes from plain text to TLS without a failed request', asyn
 });
 
 t.test('the CA changes under load, without a restart and without a failed request', async (t) => {
-  const next = await TestAuthority.create(join(folder, 'next'));
+  const next = await TestAuthority.create(join(directory, 'next'));
   const both = [authority, next];
   const cluster = await TestCluster.of(t, 3, server.flags, dial);
   const logged = async (count: number): Promise<void> => {

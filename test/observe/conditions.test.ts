@@ -28,7 +28,7 @@ const healthy = {
   lacksSpace: false,
   lacksMemory: false,
   space: undefined,
-  damagedPlaces: 0,
+  damagedRegions: 0,
   archive: undefined,
   certificateEnds: {},
   hasSetAside: false,

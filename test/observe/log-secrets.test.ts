@@ -15,8 +15,8 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { refuseSecrets } from '../support/secrets.ts';
 import { until } from '../support/until.ts';
 
-const folder = await temporaryDirectory(t);
-const server = await (await TestAuthority.create(folder)).issue('server', true);
+const directory = await temporaryDirectory(t);
+const server = await (await TestAuthority.create(directory)).issue('server', true);
 const hash = hashPassword('let me do', { cost: 5, blockSize: 8, parallelism: 1 });
 const header = `Basic ${Buffer.from('boss:let me do').toString('base64')}`;
 const token = `dqlited-join:${'Ab3_'.repeat(20)}`;
@@ -71,7 +71,7 @@ t.test('a message about a wrong setting shows no token', async (t) => {
 t.test(
   'a server logs no password: not with warnings of Node.js, wrong logins or the trace',
   async (t) => {
-    const [access, preload] = [join(folder, 'access.yaml'), join(folder, 'warn.mjs')];
+    const [access, preload] = [join(directory, 'access.yaml'), join(directory, 'warn.mjs')];
     await writeFile(access, `server: server\nboss: { role: admin, password: "${hash}" }\n`);
     // Trigger a MaxListenersExceededWarning on a response. Node.js attaches the emitter to the
     // warning, so logging it in full would expose the request's credentials.
@@ -83,7 +83,7 @@ t.test(
     });`,
     );
     const flags = [...server.flags, '--access', access, '--log-level', 'trace'];
-    const daemon = await startDaemon({ directory: join(folder, 'data'), flags, preload });
+    const daemon = await startDaemon({ directory: join(directory, 'data'), flags, preload });
     t.teardown(() => daemon.kill());
     const curl = async (login, path, sql, ...more) => {
       const args = [

@@ -36,16 +36,18 @@ t.test(
     const debian = present(await debianTree());
     const node = present(shippedNode());
     const engine = present(condaPrograms('docker-compose'));
-    const folder = await temporaryDirectory(t);
-    t.teardown(() => command('umount', '--recursive', `${folder}/images/overlay`).catch(() => {}));
-    const podman = await podmanIn(folder);
-    await baseImage(podman, folder, debian.path, node.command);
+    const directory = await temporaryDirectory(t);
+    t.teardown(() =>
+      command('umount', '--recursive', `${directory}/images/overlay`).catch(() => {}),
+    );
+    const podman = await podmanIn(directory);
+    await baseImage(podman, directory, debian.path, node.command);
     const toolchain = (await command('rustc', '--print', 'sysroot')).trim();
     const bases = ['--build-arg', 'NODE=localhost/base', '--build-arg', 'RUST=localhost/base'];
     const volume = `${toolchain}:/opt/rust:ro`;
     await podman('build', ...building, ...bases, '--volume', volume, '--tag', 'dqlited', root);
 
-    const socket = await startEngine(t, folder);
+    const socket = await startEngine(t, directory);
     const program = join(engine.command, 'docker-compose');
     const run = (...args: string[]): Promise<string> =>
       command('env', `DOCKER_HOST=unix://${socket}`, program, '--file', composeFile, ...args);
@@ -87,9 +89,9 @@ const building = [
 ];
 
 /** Returns a Podman that keeps its settings and all images in the given directory. */
-async function podmanIn(folder: string): Promise<Podman> {
-  const storage = `[storage]\ndriver = "overlay"\ngraphroot = "${folder}/images"\nrunroot = "${folder}/run"\n`;
-  await writeFile(join(folder, 'storage.conf'), storage);
+async function podmanIn(directory: string): Promise<Podman> {
+  const storage = `[storage]\ndriver = "overlay"\ngraphroot = "${directory}/images"\nrunroot = "${directory}/run"\n`;
+  await writeFile(join(directory, 'storage.conf'), storage);
   const settings = `[containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 [engine]
@@ -98,17 +100,17 @@ cgroup_manager = "cgroupfs"
 events_logger = "file"
 [network]
 network_backend = "netavark"
-network_config_dir = "${folder}/networks"
+network_config_dir = "${directory}/networks"
 `;
-  await writeFile(join(folder, 'containers.conf'), settings);
-  return (...args) => command('env', ...variables(folder), 'podman', ...args);
+  await writeFile(join(directory, 'containers.conf'), settings);
+  return (...args) => command('env', ...variables(directory), 'podman', ...args);
 }
 
-function variables(folder: string): string[] {
+function variables(directory: string): string[] {
   return [
-    `CONTAINERS_CONF=${folder}/containers.conf`,
-    `CONTAINERS_STORAGE_CONF=${folder}/storage.conf`,
-    `TMPDIR=${folder}`,
+    `CONTAINERS_CONF=${directory}/containers.conf`,
+    `CONTAINERS_STORAGE_CONF=${directory}/storage.conf`,
+    `TMPDIR=${directory}`,
   ];
 }
 
@@ -118,14 +120,14 @@ function variables(folder: string): string[] {
  */
 async function baseImage(
   podman: Podman,
-  folder: string,
+  directory: string,
   debian: string,
   node: string,
 ): Promise<void> {
-  const archive = join(folder, 'debian.tar');
+  const archive = join(directory, 'debian.tar');
   await command('tar', '--directory', debian, '--create', '--file', archive, '.');
   await podman('import', archive, 'localhost/debian');
-  const context = join(folder, 'base');
+  const context = join(directory, 'base');
   await mkdir(context);
   await copyFile(node, join(context, 'node'));
   const npm = dirname(dirname(await realpath((await command('which', 'npm')).trim())));
@@ -149,24 +151,24 @@ ENV PATH=/opt/rust/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
  * Starts the container engine for docker-compose in its own network namespace, and returns its
  * socket path.
  */
-async function startEngine(t: Test, folder: string): Promise<string> {
+async function startEngine(t: Test, directory: string): Promise<string> {
   const network = `dqlited-engine-${process.pid}`;
   await command('ip', 'netns', 'add', network);
   t.teardown(() => command('ip', 'netns', 'delete', network));
   await command('ip', '-n', network, 'link', 'set', 'lo', 'up');
-  const socket = join(folder, 'podman.sock');
+  const socket = join(directory, 'podman.sock');
   const service = ['podman', 'system', 'service', '--time', '0', `unix://${socket}`];
   // Use nsenter, because `ip netns exec` would hide the cgroups.
-  const args = [`--net=/run/netns/${network}`, 'env', ...variables(folder), ...service];
+  const args = [`--net=/run/netns/${network}`, 'env', ...variables(directory), ...service];
   const engine = spawn('nsenter', args, { stdio: 'ignore' });
   t.teardown(async () => {
     if (engine.exitCode === null && engine.kill()) await once(engine, 'exit');
   });
-  const answers = () =>
+  const responses = () =>
     command('curl', '--unix-socket', socket, 'http://podman/_ping').then(
       () => true,
       () => false,
     );
-  await until(answers, () => 'podman answers');
+  await until(responses, () => 'podman answers');
   return socket;
 }

@@ -12,9 +12,9 @@ const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 
 t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
   if (debian.missing !== undefined) return;
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const build = (version: string): Promise<string> =>
-    buildPackage(join(folder, 'srv'), '--version', version);
+    buildPackage(join(directory, 'srv'), '--version', version);
   await build('1.0.0');
   await build('1.0.1');
   // The copy takes no space if the file system supports reflinks.
@@ -24,9 +24,9 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     '--one-file-system',
     '--reflink=auto',
     `${debian.path}/.`,
-    folder,
+    directory,
   );
-  const machine = await Machine.start(t, folder);
+  const machine = await Machine.start(t, directory);
   const run = async (line: string): Promise<string> => (await machine.run(line)).output.trim();
   const install = (version: string) =>
     machine.run(`apt-get install --yes ./dqlited_${version}_*.deb`);

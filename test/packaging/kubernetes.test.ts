@@ -42,10 +42,10 @@ t.test(
  * output.
  */
 async function startKubernetes(t: Test, programs: string) {
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const start = (program: string, options: Readonly<Record<string, string>>): void => {
     const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
-    const child = spawn(join(programs, program), args, { cwd: folder, stdio: 'ignore' });
+    const child = spawn(join(programs, program), args, { cwd: directory, stdio: 'ignore' });
     t.teardown(async () => {
       if (child.exitCode === null && child.kill('SIGKILL')) await once(child, 'exit');
     });
@@ -58,8 +58,8 @@ async function startKubernetes(t: Test, programs: string) {
     'advertise-client-urls': database,
     'listen-peer-urls': peers,
   });
-  await command('openssl', 'genrsa', '-out', join(folder, 'key'), '2048');
-  await writeFile(join(folder, 'tokens'), 'token,admin,1,"system:masters"\n');
+  await command('openssl', 'genrsa', '-out', join(directory, 'key'), '2048');
+  await writeFile(join(directory, 'tokens'), 'token,admin,1,"system:masters"\n');
   start('kube-apiserver', {
     'etcd-servers': database,
     'bind-address': '127.0.0.1',

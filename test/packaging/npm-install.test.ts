@@ -36,9 +36,9 @@ const release = join(base, 'release');
 const tarball = (name) => join(release, `${name}-${version}.tgz`);
 
 // biome-ignore lint/style/noProcessEnv: the test decides which programs npm finds
-const path = process.env.PATH.split(':').filter((folder) => !folder.includes('node_modules'));
-const cargo = path.map((folder) => join(folder, 'cargo')).find(existsSync);
-const withoutCargo = path.filter((folder) => !existsSync(join(folder, 'cargo'))).join(':');
+const path = process.env.PATH.split(':').filter((directory) => !directory.includes('node_modules'));
+const cargo = path.map((directory) => join(directory, 'cargo')).find(existsSync);
+const withoutCargo = path.filter((directory) => !existsSync(join(directory, 'cargo'))).join(':');
 const withCargo = `${cargoWithCrates()}:${path.join(':')}`;
 const needsCargo = { ...slow, skip: cargo === undefined && 'cargo is not installed' };
 
@@ -71,7 +71,7 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
 });
 
 t.test('the tarball, globally', slow, async (t) => {
-  const prefix = folder('tarball-global');
+  const prefix = directory('tarball-global');
   await install(t, base, ['--global', '--prefix', prefix, tarball('dqlited')], withoutCargo);
   t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
   const { address } = await daemonFor(t);
@@ -143,7 +143,7 @@ t.test('a git URL as a dependency', needsCargo, async (t) => {
 });
 
 t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
-  const prefix = folder('git-global');
+  const prefix = directory('git-global');
   const installed = join(prefix, 'lib/node_modules/dqlited');
   await install(t, base, ['--global', '--prefix', prefix, gitUrl], withoutCargo);
   t.ok(lstatSync(installed).isDirectory(), 'no link to the clone of npm');
@@ -181,7 +181,7 @@ async function commitWorkingFiles() {
  * the addon itself is recompiled, and without optimization.
  */
 function cargoWithCrates() {
-  const tools = folder('tools');
+  const tools = directory('tools');
   const target = join(root, 'native-aio/target');
   const flags = '--config profile.release.package.native-aio.opt-level=0';
   const script = `#!/bin/sh\nmkdir -p '${target}' && ln -sfn '${target}' target && exec '${cargo}' "$@" ${flags}\n`;
@@ -201,19 +201,19 @@ async function install(t, cwd, args, programs) {
   t.notMatch(stderr, /EBADENGINE/);
 }
 
-function folder(name) {
+function directory(name) {
   mkdirSync(join(base, name));
   return join(base, name);
 }
 
 function project(name) {
-  const made = folder(name);
+  const made = directory(name);
   writeFileSync(join(made, 'package.json'), '{}');
   return made;
 }
 
 function copyOfExample(name) {
-  const copy = join(folder(name), 'apps', name);
+  const copy = join(directory(name), 'apps', name);
   cpSync(join(source, 'examples', name), copy, { recursive: true });
   return copy;
 }

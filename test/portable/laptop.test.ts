@@ -128,8 +128,8 @@ t.test('an embedded server and a test cluster work', laptop, async (t) => {
 });
 
 t.test('an embedded server starts whatever flags the node of the application has', async (t) => {
-  const folder = await temporaryDirectory(t);
-  const preload = join(folder, 'preload.cjs');
+  const dir = await temporaryDirectory(t);
+  const preload = join(dir, 'preload.cjs');
   const refusal = "if (!require('node:worker_threads').isMainThread) throw new Error('a thread');";
   writeFileSync(preload, refusal);
   const program = `import('dqlited/server').then(async ({ startServer }) => {
@@ -149,7 +149,7 @@ t.test('an embedded server starts whatever flags the node of the application has
   ];
   const address = `127.0.0.1:${await lastingPort()}`;
   for (const [at, { flags, variable }] of ways.entries()) {
-    const directory = join(folder, String(at));
+    const directory = join(dir, String(at));
     mkdirSync(directory);
     const args = [...flags, '--eval', program, address, directory, longQuery];
     const env = {

@@ -13,13 +13,13 @@ const skip = loadNativeAddon().reason ?? noCompiler;
 
 for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
   t.test(`auto takes node:fs where the kernel returns ${refusal}`, { skip }, async (t) => {
-    const folder = await temporaryDirectory(t);
-    const library = join(folder, 'refusing-kernel.so');
+    const dir = await temporaryDirectory(t);
+    const library = join(dir, 'refusing-kernel.so');
     const source = join(import.meta.dirname, 'refusing-kernel.c');
     execFileSync('cc', ['-shared', '-fPIC', `-DREFUSAL=${refusal}`, '-o', library, source]);
     // Keep the inherited libraries, which include the test clock.
     const preload = `${library} ${textSetting('LD_PRELOAD', '')}`.trim();
-    const directory = join(folder, 'data');
+    const directory = join(dir, 'data');
     const command = daemonCommand({ directory, port: await freePort() });
 
     const server = await startServer({ ...command, environment: { LD_PRELOAD: preload } });
@@ -30,7 +30,7 @@ for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
     const { out } = await dqlited(['status', '--data-dir', directory, '--json']);
     t.match(JSON.parse(out), { disk: 'node', diskReason: /the kernel refuses the writes/ });
 
-    const check = [`LD_PRELOAD=${preload}`, program, 'check', 'disk', folder, '--seconds', '1'];
+    const check = [`LD_PRELOAD=${preload}`, program, 'check', 'disk', dir, '--seconds', '1'];
     const report = execFileSync(...outside('env', check), { encoding: 'utf8' });
     t.match(report, /thread.*the kernel returned E/);
   });

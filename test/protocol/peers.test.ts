@@ -194,9 +194,9 @@ t.test('a response says beside its round whether the disk is full, and whether r
     ['0700000000007264', true, false],
     ['0700000000807264', true, true],
   ] as const) {
-    const answer = decodeOne(head, word) as WirePeerMessage;
-    t.has(answer, { round: 7, lacksSpace, hasReaders });
-    t.equal(encodePeerMessage(answer)[0]?.toString('hex'), head + word);
+    const response = decodeOne(head, word) as WirePeerMessage;
+    t.has(response, { round: 7, lacksSpace, hasReaders });
+    t.equal(encodePeerMessage(response)[0]?.toString('hex'), head + word);
   }
   t.end();
 });

@@ -205,7 +205,7 @@ t.test(
   async (t) => {
     const bench = new Bench({ 1: 'voter', 2: 'voter', 3: 'voter' });
     const leadership = await elected(bench);
-    for (const from of [2, 3]) await answer(bench, leadership, 2, from);
+    for (const from of [2, 3]) await respond(bench, leadership, 2, from);
     while (bench.writes.length > 0) await bench.finish();
     bench.events.length = 0;
     propose(bench, leadership, 1);
@@ -216,12 +216,12 @@ t.test(
 t.test('the lease ends before TimeoutNow is sent', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter' });
   const leadership = await elected(bench);
-  await answer(bench, leadership, 2, 2);
+  await respond(bench, leadership, 2, 2);
   t.ok(bench.driver.leaseUntil > bench.now);
   bench.events.length = 0;
   bench.driver.request({ type: 'transfer', ticket: 9, to: undefined });
   t.equal(bench.events[0], 'no lease');
-  await answer(bench, leadership, 2, 2);
+  await respond(bench, leadership, 2, 2);
   t.equal(bench.events.at(-1), 'send timeoutNow');
   t.notOk(bench.events.includes('lease'));
 });
@@ -229,20 +229,20 @@ t.test('the lease ends before TimeoutNow is sent', async (t) => {
 t.test('TimeoutNow is sent when all earlier proposals are committed', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter', 3: 'voter' });
   const leadership = await elected(bench);
-  const answers = async (last: number) => {
-    for (const from of [2, 3]) await answer(bench, leadership, last, from);
+  const responses = async (last: number) => {
+    for (const from of [2, 3]) await respond(bench, leadership, last, from);
   };
-  await answers(2);
+  await responses(2);
   while (bench.writes.length > 0) await bench.finish();
   propose(bench, leadership, 1);
   // Make a second proposal, and have the followers acknowledge only the first (entry 3). That
   // commits the first, even though both are still waiting for the leader's own disk.
   propose(bench, leadership, 2);
-  await answers(3);
+  await responses(3);
   bench.events.length = 0;
   bench.driver.request({ type: 'transfer', ticket: 9, to: undefined });
   t.notOk(bench.events.includes('send timeoutNow'), 'the second proposal is not committed');
-  await answers(4);
+  await responses(4);
   t.same(bench.events.slice(-2), ['send timeoutNow', 'apply 1']);
 });
 
@@ -266,7 +266,7 @@ async function elected(bench: Bench): Promise<Term> {
 }
 
 /** Has server `from` acknowledge all entries up to `last`. */
-async function answer(bench: Bench, inTerm: Term, last: number, from: number): Promise<void> {
+async function respond(bench: Bench, inTerm: Term, last: number, from: number): Promise<void> {
   const fields = { term: `${inTerm}`, last: `${last}`, round: '1' };
   const message = messageOf('appendEntriesResult', fields);
   const promising = { ...message, standing: { promiseMs: 1000, admissionNonce: 0 } };
@@ -277,7 +277,7 @@ async function answer(bench: Bench, inTerm: Term, last: number, from: number): P
 t.test('a leader hears of the next leader before that one commits its entries', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter', 3: 'voter' });
   const leadership = await elected(bench);
-  for (const from of [2, 3]) await answer(bench, leadership, 2, from);
+  for (const from of [2, 3]) await respond(bench, leadership, 2, from);
   while (bench.writes.length > 0) await bench.finish();
   propose(bench, leadership, 1);
   while (bench.writes.length > 0) await bench.finish();

@@ -17,9 +17,9 @@ class Cluster {
    * output.
    */
   run(...lines: string[]): string {
-    let answer = '';
-    for (const line of lines) answer = this.#script.run(directive(line));
-    return answer;
+    let response = '';
+    for (const line of lines) response = this.#script.run(directive(line));
+    return response;
   }
 }
 
@@ -213,11 +213,11 @@ t.test('a follower commits only entries that the message confirms', (t) => {
 t.test('an entry is committed when a majority has it', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 5', 'campaign 1', 'stabilize', 'propose 1 a b c', 'write 1', 'drop');
-  const answer = (from: number, last: number) =>
+  const respond = (from: number, last: number) =>
     cluster.run(`receive 1 appendEntriesResult from=${from} term=2 last=${last} round=1`);
-  t.notMatch(answer(2, 5), /apply/);
-  t.match(answer(3, 3), /apply 3\/2/, 'the median of 5, 5, 3, 2, 2');
-  t.match(answer(4, 4), /apply 4\/2/, 'the median of 5, 5, 4, 3, 2');
+  t.notMatch(respond(2, 5), /apply/);
+  t.match(respond(3, 3), /apply 3\/2/, 'the median of 5, 5, 3, 2, 2');
+  t.match(respond(4, 4), /apply 4\/2/, 'the median of 5, 5, 4, 3, 2');
   t.end();
 });
 

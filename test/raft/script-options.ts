@@ -39,13 +39,13 @@ export function timingIn(options: Directive['options'], n: number): Partial<Raft
 
 /**
  * Parses what a server remembers at startup besides its log, such as `committed=3/2` or
- * `leastLastTerm=3`.
+ * `minLastTerm=3`.
  */
 export function rememberedIn(options: Directive['options']): Partial<RaftOptions> {
   const [at, of] = options.committed?.split('/').map(Number) ?? [];
   return {
     committedBefore: at === undefined ? undefined : { index: index(at), term: term(of ?? 0) },
-    leastLastTerm: term(Number(options.leastLastTerm ?? 0)),
+    minLastTerm: term(Number(options.minLastTerm ?? 0)),
   };
 }
 

@@ -293,8 +293,8 @@ export class ScriptedCluster implements Surroundings {
       (options.from === undefined || from.id === id(Number(options.from))) &&
       (options.to === undefined || to === id(Number(options.to))) &&
       (options.kind === undefined || message.kind === options.kind);
-    const most = Number(options.count ?? Number.POSITIVE_INFINITY);
-    const taken = this.#waiting.filter(matches).slice(0, most);
+    const max = Number(options.count ?? Number.POSITIVE_INFINITY);
+    const taken = this.#waiting.filter(matches).slice(0, max);
     this.#waiting = this.#waiting.filter((waiting) => !taken.includes(waiting));
     if (options.order === 'reversed') taken.reverse();
     return taken;

@@ -20,8 +20,8 @@ function clusterOf(quick = '1,2,3', witness = 0) {
   return { run, grants, waitMs };
 }
 
-function within(t: Test, value: number, least: number, most: number): void {
-  t.ok(value >= least && value <= most, `${value} is between ${least} and ${most}`);
+function within(t: Test, value: number, min: number, max: number): void {
+  t.ok(value >= min && value <= max, `${value} is between ${min} and ${max}`);
 }
 
 const killLeader = ['crash 1', 'disconnected 2 1', 'disconnected 3 1'];

@@ -222,12 +222,12 @@ t.test('a response with a round proves contact at the start of that round', (t) 
   const { progress, rounds } = follower();
   rounds.begin(instant(10), index(5));
   rounds.begin(instant(20), index(5));
-  progress.answered(instant(30), 1, index(0), rounds);
+  progress.responded(instant(30), 1, index(0), rounds);
   t.equal(progress.contactRound, 1);
-  progress.answered(instant(31), 2, index(0), rounds);
-  progress.answered(instant(32), 1, index(0), rounds);
+  progress.responded(instant(31), 2, index(0), rounds);
+  progress.responded(instant(32), 1, index(0), rounds);
   t.equal(progress.contactRound, 2, 'an older answer changes nothing');
-  progress.answered(instant(33), 3, index(0), rounds);
+  progress.responded(instant(33), 3, index(0), rounds);
   t.equal(progress.contactRound, 2, 'a round that never began proves nothing');
   t.end();
 });
@@ -239,17 +239,17 @@ t.test(
     const send = (at: number) => progress.sent(instant(at), rounds.begin(instant(at), index(5)));
     send(10);
     t.equal(progress.contactRound, 0);
-    progress.answered(instant(11), 0, index(0), rounds);
+    progress.responded(instant(11), 0, index(0), rounds);
     t.equal(progress.contactRound, 1);
     send(20);
     send(30);
     const read = rounds.begin(instant(40), index(5));
     progress.probeFrom(read, instant(40));
     progress.sent(instant(40), read);
-    progress.answered(instant(41), 0, index(0), rounds);
-    progress.answered(instant(42), 0, index(0), rounds);
+    progress.responded(instant(41), 0, index(0), rounds);
+    progress.responded(instant(42), 0, index(0), rounds);
     t.ok(progress.contactRound < read, 'both answers may belong to earlier messages');
-    progress.answered(instant(43), 0, index(0), rounds);
+    progress.responded(instant(43), 0, index(0), rounds);
     t.equal(progress.contactRound, read);
     t.end();
   },
@@ -264,7 +264,7 @@ t.test('if responses may be lost, several heartbeats are sent at once', (t) => {
   progress.sent(instant(100), rounds.current);
   progress.probeFrom(rounds.current, instant(100));
   t.equal(progress.burst(instant(150), 50), 1, 'one when 16 would not be enough');
-  progress.answered(instant(151), 1, index(0), rounds);
+  progress.responded(instant(151), 1, index(0), rounds);
   t.equal(progress.burst(instant(200), 50), 1, 'always one if the answers have rounds');
   t.end();
 });
@@ -281,12 +281,12 @@ t.test('a leader stops sending after a number of unanswered messages or bytes', 
   t.equal(progress.next, 9);
   progress.advanceMatch(index(7), instant(5));
   t.ok(progress.hasCapacity(options), 'the first message was answered');
-  t.equal(progress.answerMs, 4, 'the time until its answer');
+  t.equal(progress.responseMs, 4, 'the time until its answer');
   progress.addInflight(index(9), 90, instant(6));
   t.notOk(progress.hasCapacity(options));
   progress.advanceMatch(index(9), instant(14));
   t.ok(progress.hasCapacity(options));
-  t.equal(progress.answerMs, 4.5, 'the average with the time of the newest answered message');
+  t.equal(progress.responseMs, 4.5, 'the average with the time of the newest answered message');
   t.end();
 });
 

@@ -17,23 +17,23 @@ t.setTimeout(600_000);
 
 const address = `127.0.0.1:${fixturePort}`;
 
-for (const { commit, folder } of releases()) {
-  for (const file of readdirSync(folder).filter((name) => name.endsWith('.tar.gz'))) {
-    t.test(`${file} of ${commit} opens whole`, (t) => opensWhole(t, join(folder, file)));
+for (const { commit, directory } of releases()) {
+  for (const file of readdirSync(directory).filter((name) => name.endsWith('.tar.gz'))) {
+    t.test(`${file} of ${commit} opens whole`, (t) => opensWhole(t, join(directory, file)));
   }
 }
 
 t.test('this version can record fixtures that open whole', ciOnly, async (t) => {
-  const folder = await temporaryDirectory(t);
-  await recordStoredData(steadyProgram, folder, ['data-checkpoint', 'archive-encrypted']);
-  t.equal(readdirSync(folder).length, 2);
-  for (const file of readdirSync(folder)) await opensWhole(t, join(folder, file));
+  const directory = await temporaryDirectory(t);
+  await recordStoredData(steadyProgram, directory, ['data-checkpoint', 'archive-encrypted']);
+  t.equal(readdirSync(directory).length, 2);
+  for (const file of readdirSync(directory)) await opensWhole(t, join(directory, file));
 });
 
 async function opensWhole(t, fixture) {
-  const folder = await temporaryDirectory(t);
-  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', folder]);
-  const at = (name) => join(folder, name);
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', directory]);
+  const at = (name) => join(directory, name);
   const text = (name) => (existsSync(at(name)) ? readFileSync(at(name), 'utf8').trim() : '');
   if (existsSync(at('data'))) {
     await holds(t, at('data'), text('expected'), text('flags').match(/\S+/g) ?? []);

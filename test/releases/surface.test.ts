@@ -23,9 +23,9 @@ const contradicted = [
   'type-has dqlited ColumnValue true',
 ];
 
-for (const { commit, folder } of releases()) {
+for (const { commit, directory } of releases()) {
   t.test(`each command, flag, variable, route, metric and export of ${commit} is there`, (t) => {
-    const promised = readFileSync(join(folder, 'surface.txt'), 'utf8').trimEnd().split('\n');
+    const promised = readFileSync(join(directory, 'surface.txt'), 'utf8').trimEnd().split('\n');
     t.strictSame(
       promised.filter((line) => !offered.has(line) && !contradicted.includes(line)),
       [],

@@ -15,7 +15,7 @@ import { type Credential, type Visit, waysIn } from './ways-in.ts';
 
 t.setTimeout(600_000);
 
-const folder = await temporaryDirectory(t);
+const dir = await temporaryDirectory(t);
 const root = await issue('root');
 let own = await issue('server', { by: root });
 const signer = new TokenSigner();
@@ -44,15 +44,15 @@ function writeFiles(): string[] {
     access: [...entries].map(([name, entry]) => `${name}: ${entry}\n`).join(''),
   };
   return Object.entries(files).flatMap(([flag, content]) => {
-    replaceFile(join(folder, flag), content);
-    return [`--${flag}`, join(folder, flag)];
+    replaceFile(join(dir, flag), content);
+    return [`--${flag}`, join(dir, flag)];
   });
 }
 
 const flags = [...writeFiles(), '--idle-transaction-timeout', '0', '--max-handshakes', '1000'];
 const preload = join(import.meta.dirname, 'shifted-clock.mjs');
 const start = async (id: number, ...more: string[]) => {
-  const directory = join(folder, String(id));
+  const directory = join(dir, String(id));
   const server = await startDaemon({ directory, id, preload, flags: [...flags, ...more] });
   t.teardown(() => server.kill());
   return server;
@@ -262,8 +262,8 @@ for (const [name, prepare] of Object.entries({ ...endings, ...survivals })) {
 t.test('a subscription is told that its certificate has expired', async (t) => {
   const { tls } = byCertificate(await issue('shop', { by: root, days: soon() }));
   const url = `https://${leader.address}/${await newDatabase()}/live?sql=SELECT+1&heartbeat=1h`;
-  const [answer] = await once(request(url, { ...tls, agent: false }).end(), 'response');
-  const [body] = await Promise.all([text(answer), tenDaysPass()]);
+  const [response] = await once(request(url, { ...tls, agent: false }).end(), 'response');
+  const [body] = await Promise.all([text(response), tenDaysPass()]);
   t.match(body, /^{"rows".*\n{"error":{"code":"CERTIFICATE_ENDED",.*}}\n$/);
 });
 

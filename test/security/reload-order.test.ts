@@ -65,8 +65,8 @@ t.test('a slow reload does not restore a replaced certificate', async (t) => {
   const root = await issue('root');
   const old = await issue('server', { by: root, days: 50 });
   const next = await issue('server', { by: root, days: 100, keys: old.keys });
-  const folder = await temporaryDirectory(t);
-  const [key, ca] = [join(folder, 'key'), join(folder, 'ca')];
+  const directory = await temporaryDirectory(t);
+  const [key, ca] = [join(directory, 'key'), join(directory, 'ca')];
   replaceFile(key, old.key);
   replaceFile(ca, root.pem);
   const endMs = Date.parse(new X509Certificate(next.cert).validTo);

@@ -48,8 +48,8 @@ const wire: Way = async (t, { secret, tls }, { database, leads, server }) => {
   const ended = new Promise((resolve) => connection.socket.once('close', resolve));
   const succeeds = async (bytes: Buffer) => {
     connection.send(bytes);
-    const answer = await connection.receive(60_000);
-    return answer.kind === 'message' && answer.bytes[4] !== FAILURE;
+    const response = await connection.receive(60_000);
+    return response.kind === 'message' && response.bytes[4] !== FAILURE;
   };
   connection.send(handshake);
   const [password = '', user = ''] = secret?.split(':').reverse() ?? [];
@@ -133,12 +133,13 @@ const subscription =
     const url = `https://${server.address}/${database}/${path}`;
     const sent = secureRequest(url, { ...tls, headers, agent: false }).end();
     t.teardown(() => sent.destroy());
-    const [answer] = await once(sent, 'response');
-    if (answer.statusCode !== 200) throw new Error(`${path} has the status ${answer.statusCode}`);
-    for (const emitter of [sent, answer]) emitter.on('error', () => {});
-    const ended = new Promise<boolean>((resolve) => answer.once('close', () => resolve(false)));
+    const [response] = await once(sent, 'response');
+    if (response.statusCode !== 200)
+      throw new Error(`${path} has the status ${response.statusCode}`);
+    for (const emitter of [sent, response]) emitter.on('error', () => {});
+    const ended = new Promise<boolean>((resolve) => response.once('close', () => resolve(false)));
     const told = new Promise<boolean>((resolve) => {
-      answer.on('data', (bytes: Buffer) => bytes.includes('touched') && resolve(true));
+      response.on('data', (bytes: Buffer) => bytes.includes('touched') && resolve(true));
     });
     return { ended, goesOn: () => touch(database).then(() => Promise.race([told, ended])) };
   };
@@ -152,16 +153,16 @@ const resumed =
       const socket = connect({ ...tls, session, maxVersion, host: '127.0.0.1', port: server.port });
       const login = secret ? `authorization: Bearer ${secret}\r\n` : '';
       socket.write(`POST /${database} HTTP/1.0\r\n${login}content-length: 8\r\n\r\nSELECT 1`);
-      let [answer, isResumed] = ['', false];
+      let [response, isResumed] = ['', false];
       socket.on('session', (ticket) => {
         session ??= ticket;
       });
       socket.on('data', (bytes) => {
         isResumed ||= socket.isSessionReused();
-        answer += bytes;
+        response += bytes;
       });
       await new Promise((resolve) => socket.on('error', () => {}).once('close', resolve));
-      return { isServed: answer.startsWith('HTTP/1.1 200'), isResumed };
+      return { isServed: response.startsWith('HTTP/1.1 200'), isResumed };
     };
     await visit();
     const second = await visit();

@@ -32,23 +32,23 @@ export class Counter {
   }
 
   async #increment(connection, port) {
-    const least = this.highest + 1;
+    const min = this.highest + 1;
     const { lastInsertId } = await connection.exec('INSERT INTO counter DEFAULT VALUES');
-    this.#check(`an increment on port ${port}`, Number(lastInsertId), least);
+    this.#check(`an increment on port ${port}`, Number(lastInsertId), min);
     if (lastInsertId <= this.#highestWritten) return;
     this.#highestWritten = Number(lastInsertId);
     this.leaderPort = port;
   }
 
   async #read(connection, port) {
-    const least = this.highest;
+    const min = this.highest;
     const [[value]] = await connection.query('SELECT ifnull(max(id), 0) FROM counter');
-    this.#check(`a read on port ${port}`, Number(value), least);
+    this.#check(`a read on port ${port}`, Number(value), min);
     this.reads++;
   }
 
-  #check(request, value, least) {
-    if (value < least) this.violations.push(`${request} returned ${value}, less than ${least}`);
+  #check(request, value, min) {
+    if (value < min) this.violations.push(`${request} returned ${value}, less than ${min}`);
     this.highest = Math.max(this.highest, value);
   }
 

@@ -1,5 +1,5 @@
 import { seededRandom } from '../../src/base/random.ts';
-import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { NoResponse, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { connectToLeader } from './clients.ts';
 import { BrokenRule, rules, type Sql, tryRule } from './rules.ts';
 
@@ -38,7 +38,7 @@ export class RuleClients {
         }
       } catch (error) {
         if (error instanceof BrokenRule) this.broken.push(error.message);
-        else if (!(error instanceof WireFailure || error instanceof NoAnswer)) throw error;
+        else if (!(error instanceof WireFailure || error instanceof NoResponse)) throw error;
       } finally {
         connection.close();
       }

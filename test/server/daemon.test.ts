@@ -26,8 +26,8 @@ t.test(
     // The query never ends, so the session has to read this INTERRUPT while SQLite is still running
     // it.
     client.send(request.interrupt());
-    const answer = await client.receive();
-    t.equal(answer.kind === 'message' && answer.bytes[4], 8, 'EMPTY');
+    const response = await client.receive();
+    t.equal(response.kind === 'message' && response.bytes[4], 8, 'EMPTY');
     client.send(request.querySql(endless));
     client.destroy();
     const database = await connect({ servers: [daemon.address], database: 'app', connections: 1 });

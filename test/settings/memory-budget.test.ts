@@ -1,5 +1,5 @@
 import t from 'tap';
-import { largestResultBytes } from '../../src/changes/live/live-query.ts';
+import { maxResultBytes } from '../../src/changes/live/live-query.ts';
 import { createPageStore, memoryForData } from '../../src/server/create-page-store.ts';
 import { sessionLimits } from '../../src/server/daemon-options.ts';
 import { enforcedMemoryLimit, loadConfig } from '../../src/settings/config.ts';
@@ -27,7 +27,7 @@ t.test(
 
 t.test('a live result of --max-message-size fits by default', async (t) => {
   const { maxLiveMemory } = loadConfig({ maxMessageSize: '400MiB' }, {});
-  t.ok(largestResultBytes(maxLiveMemory) >= 400 * MIB);
+  t.ok(maxResultBytes(maxLiveMemory) >= 400 * MIB);
   const explicit = loadConfig({ maxMessageSize: '400MiB', maxLiveMemory: '8MiB' }, {});
   t.equal(explicit.maxLiveMemory, 8 * MIB);
 });
@@ -45,7 +45,7 @@ t.test('the limit of a cgroup shrinks the cache, but no limit on clients', async
   const plain = loadConfig({}, {});
   const contained = { ...plain, cgroupMemory: 512 * MIB };
   const store = createPageStore(contained, '.', t.error);
-  t.equal(store.memory.mostFrames * 4096, 80 * MIB);
+  t.equal(store.memory.maxFrames * 4096, 80 * MIB);
   t.same(store.capacity, createPageStore(plain, '.', t.error).capacity);
   t.same(sessionLimits(contained), sessionLimits(plain));
 });

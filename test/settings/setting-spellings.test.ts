@@ -19,13 +19,13 @@ import { savedForms } from '../support/saved-files.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const hash = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
 const day = 86_400_000;
 
 function file(content, name = 'settings.yaml') {
-  writeFileSync(join(folder, name), content);
-  return join(folder, name);
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
 }
 
 const fromFile = (content) => loadConfig({ config: file(content) }, {});
@@ -98,7 +98,7 @@ t.test('an ambiguous value is refused', async (t) => {
 t.test('a path that exists below a directory named ~ keeps its meaning', async (t) => {
   const before = process.cwd();
   t.teardown(() => process.chdir(before));
-  process.chdir(folder);
+  process.chdir(directory);
   mkdirSync('~/data', { recursive: true });
   t.match(loadConfig({ dataDir: '~/data' }, {}), {
     dataDir: /^~\/data$/,
@@ -129,7 +129,7 @@ t.test('files give the same result however they were saved', async (t) => {
   t.throws(() => fromFile('data-dir: “data”'), /line 1: .*typographic quotes/);
   t.throws(() => fromFile(Buffer.from('fffe000076000000', 'hex')), /UTF-32/);
 
-  const { files, texts } = await (await TestAuthority.create(folder)).issue('server', true);
+  const { files, texts } = await (await TestAuthority.create(directory)).issue('server', true);
   for (const form of Object.keys(savedForms(''))) {
     t.strictSame(
       readKey(file(savedForms(`${'ab'.repeat(32)}\n`)[form], 'key')),

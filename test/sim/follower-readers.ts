@@ -2,13 +2,13 @@ import { DqliteError } from '../../src/base/errors.ts';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';
 import { type Freshness, newest } from '../../src/gateway/ports/freshness.ts';
-import { AnswerConditions } from '../../src/gateway/reads/answer-conditions.ts';
+import { ResponseConditions } from '../../src/gateway/reads/answer-conditions.ts';
 import { FollowerProof } from '../../src/gateway/reads/follower-proof.ts';
 import { type Steps, Task } from '../../src/gateway/waiting/task.ts';
 import type { EntryName } from '../../src/protocol/log.ts';
 import type { Replica } from '../../src/replica/replica.ts';
 import { request } from '../support/wire.ts';
-import { GatewayConnection, NoAnswer } from './gateway-connection.ts';
+import { GatewayConnection, NoResponse } from './gateway-connection.ts';
 import type { Histories } from './histories.ts';
 import type { Host } from './host.ts';
 import type { RegisterMachine } from './register-machine.ts';
@@ -85,9 +85,15 @@ export class FollowerReaders {
         const { service } = life;
         const task = new Task(() => {}, undefined);
         const accepted = { ...newest, maxStalenessMs: maxStalenessMs ?? 0 };
-        const answer = (found: number | undefined) =>
+        const response = (found: number | undefined) =>
           clock.after(random.int(0, maxDelayMs), () => endOnce({ found }));
-        const steps = readAsGateway(service, task, accepted, () => service.read(register), answer);
+        const steps = readAsGateway(
+          service,
+          task,
+          accepted,
+          () => service.read(register),
+          response,
+        );
         task.start(refusing(steps, () => endOnce(undefined)));
       });
     });
@@ -127,7 +133,7 @@ function* readAsGateway(
   task: Task,
   accepted: Freshness,
   read: () => number | undefined,
-  answer: (found: number | undefined) => void,
+  respond: (found: number | undefined) => void,
 ): Steps {
   const replica = {
     get changedIndex() {
@@ -144,7 +150,7 @@ function* readAsGateway(
   };
   const reads = service.followerReads;
   const proof = new FollowerProof({ reads, machine, replica, accepted: () => accepted });
-  const conditions = new AnswerConditions({
+  const conditions = new ResponseConditions({
     connection: { takeDependency: () => 0 },
     replica: replica as Replica,
     proof,
@@ -156,7 +162,7 @@ function* readAsGateway(
   const found = read();
   conditions.dependOn(service.index);
   if (!conditions.met) yield* conditions.untilMet();
-  answer(found);
+  respond(found);
 }
 
 function* refusing(steps: Steps, refused: () => void): Steps {
@@ -170,7 +176,7 @@ function* refusing(steps: Steps, refused: () => void): Steps {
 
 /**
  * Returns a function that asks the host's known leader for its latest entry, as
- * `NewestEntryQuestions` does. Requests and responses are delayed, and some are lost.
+ * `NewestEntryQueries` does. Requests and responses are delayed, and some are lost.
  */
 export function questionToLeader(
   clock: VirtualClock,
@@ -214,11 +220,11 @@ export async function askOverWire(
   if (leader?.life === undefined) throw DqliteError.of('notLeader');
   const connection = new GatewayConnection(clock, random, leader, maxDelayMs);
   try {
-    const answer = await connection.call(request.newestEntry(), 300);
-    if (answer.kind !== 'entry') throw DqliteError.of('notLeader');
-    return { index: answer.index as Index, term: answer.term as Term };
+    const response = await connection.call(request.newestEntry(), 300);
+    if (response.kind !== 'entry') throw DqliteError.of('notLeader');
+    return { index: response.index as Index, term: response.term as Term };
   } catch (error) {
-    if (error instanceof NoAnswer) throw DqliteError.of('notLeader');
+    if (error instanceof NoResponse) throw DqliteError.of('notLeader');
     throw error;
   } finally {
     connection.hangUp();

@@ -211,7 +211,7 @@ export class FormingWorld {
   }
 
   #report({ address, directory, process }: Host, proposal?: Founding): Report {
-    if (process?.formation !== undefined) return process.formation.answer(proposal);
+    if (process?.formation !== undefined) return process.formation.respond(proposal);
     const { cluster, founding, id } = directory;
     const leads = cluster !== undefined && this.#works(cluster);
     return {

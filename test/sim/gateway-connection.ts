@@ -10,8 +10,8 @@ import type { VirtualClock } from './virtual-clock.ts';
  * The connection closed or the request timed out, so the client cannot tell whether it was
  * executed.
  */
-export class NoAnswer extends Error {
-  override readonly name = 'NoAnswer';
+export class NoResponse extends Error {
+  override readonly name = 'NoResponse';
 }
 
 const headerBytes = 8;
@@ -43,7 +43,7 @@ export class GatewayConnection {
 
   /**
    * Sends a request and resolves to its first response.
-   * @throws NoAnswer
+   * @throws NoResponse
    */
   async call(request: Buffer, timeoutMs: number): Promise<Response> {
     this.#link.send(request);
@@ -52,10 +52,10 @@ export class GatewayConnection {
 
   /**
    * Waits for the next response.
-   * @throws NoAnswer
+   * @throws NoResponse
    */
   async next(timeoutMs: number): Promise<Response> {
-    if (this.#closed) throw new NoAnswer('closed');
+    if (this.#closed) throw new NoResponse('closed');
     const ready = this.#ready.shift();
     if (ready !== undefined) return ready;
     const response = await new Promise<Response | undefined>((resolve) => {
@@ -65,7 +65,7 @@ export class GatewayConnection {
     this.#waiting = undefined;
     if (response !== undefined) return response;
     this.hangUp();
-    throw new NoAnswer('no response');
+    throw new NoResponse('no response');
   }
 
   /** Closes the connection from the client's side. */

@@ -1,5 +1,5 @@
 import type { Term } from '../../src/base/ids.ts';
-import type { RaftQuestion, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
+import type { RaftRequest, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
 import type { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
 import { encoded, type UnencodedPart } from '../../src/vfs/checkpoint/unencoded-part.ts';
@@ -29,7 +29,7 @@ export class InlineRequests implements RaftRequests {
     return this.#request(ticket, { type: 'propose', term, proposals });
   }
 
-  ask(question: RaftQuestion): Ticket {
+  ask(question: RaftRequest): Ticket {
     const ticket = ++this.#lastTicket;
     return this.#request(ticket, { ...question, ticket });
   }

@@ -101,10 +101,10 @@ export class Operators {
 
   /** Requests a membership change from `leader`. */
   change(leader: Host, change: Change): void {
-    const answer = leader.life?.consensus.change(change);
-    if (answer === undefined) return;
+    const response = leader.life?.consensus.change(change);
+    if (response === undefined) return;
     const what = `${change.kind} ${change.id}${change.kind === 'assign' ? ` ${change.role}` : ''}`;
-    this.#ask(leader, what, answer, () => this.#changes++);
+    this.#ask(leader, what, response, () => this.#changes++);
   }
 
   #sensible({ id, address }: Host, role: Role | undefined): Change {
@@ -168,13 +168,13 @@ export class Operators {
     log(() => `${host.id} is asked: ${what}`);
     const asked = { host, run: host.run, what };
     this.#unanswered.add(asked);
-    const answered = (error: unknown) => {
+    const responded = (error: unknown) => {
       this.#unanswered.delete(asked);
       log(() => `${host.id} answers: ${what}: ${error ?? 'done'}`);
       if (error === undefined) done();
       else if (!(error instanceof DqliteError)) throw error;
     };
-    promise.then(() => answered(undefined), answered);
+    promise.then(() => responded(undefined), responded);
   }
 
   #happens(percent: number): boolean {

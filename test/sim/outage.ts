@@ -31,7 +31,7 @@ const longestTransferMs = 6 * electionTimeoutMs;
  */
 const absenceMs = 10 * electionTimeoutMs;
 /** Enough entries to make every server take a snapshot and compact its log. */
-const mostWrites = 90;
+const maxWrites = 90;
 
 /** The ways in which a server can be lost for the rest of the run. */
 const losses = ['kill', 'power cut', 'hang', 'partition', 'full disk'] as const;
@@ -98,7 +98,7 @@ export class Outage {
     const { random } = this.#deps;
     host.crash('kill');
     this.snapshotPaddingBytes = bytesPerMs * random.int(0, longestTransferMs);
-    const writes = random.int(0, 2) === 0 ? 1 : random.int(1, mostWrites);
+    const writes = random.int(0, 2) === 0 ? 1 : random.int(1, maxWrites);
     for (let i = 0; i < writes; i++) await this.#complete('write', 'without one follower');
     await this.#wait(absenceMs);
   }

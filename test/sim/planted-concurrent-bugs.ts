@@ -42,11 +42,11 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: transaction,
     patches: [
       {
-        find: '        drift = repeatStatement(connection, text, format, drift, repeated);\n',
+        find: '        drift = replayStatement(connection, text, format, drift, repeated);\n',
         // The bug: each replayed statement is wrapped in `defer_foreign_keys`. Turning that pragma
         // off again makes SQLite forget the violations that it deferred.
         replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();
-        drift = repeatStatement(connection, text, format, drift, repeated);
+        drift = replayStatement(connection, text, format, drift, repeated);
         connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = OFF')).statement?.finalize();\n`,
       },
     ],

@@ -6,7 +6,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/gateway/requests/execute.ts',
     patches: [
       {
-        find: '  if (!conditions.mayAnswer && !isEarly()) yield* conditions.untilMet();\n  session.reply',
+        find: '  if (!conditions.mayRespond && !isEarly()) yield* conditions.untilMet();\n  session.reply',
         replace: '  session.reply',
       },
     ],
@@ -18,8 +18,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/gateway/execution/streamed-reads.ts',
     patches: [
       {
-        find: 'if (!conditions.mayAnswer) return {',
-        replace: 'if (!conditions.mayAnswer && this.#context.isLost()) return {',
+        find: 'if (!conditions.mayRespond) return {',
+        replace: 'if (!conditions.mayRespond && this.#context.isLost()) return {',
       },
     ],
     why: 'a client sees changes that are lost when the leader changes',

@@ -36,7 +36,7 @@ export interface ClientOptions {
  * A server's response. `refused` means that nothing was executed, and `unknown` that the client
  * cannot tell.
  */
-type Answer =
+type Reply =
   | { readonly kind: 'done'; readonly value: number | undefined }
   | { readonly kind: 'refused'; readonly leader: ServerId | undefined }
   | { readonly kind: 'unknown' };
@@ -145,7 +145,7 @@ export class RegisterClients implements Clients {
     const host = leaders[this.#random.int(0, Math.max(0, leaders.length - 1))];
     const retry = () => this.#clock.after(retryMs, () => this.insist(kind, done));
     if (host === undefined) retry();
-    else this.#attempt(host, kind, 0, (answer) => (answer.kind === 'done' ? done() : retry()));
+    else this.#attempt(host, kind, 0, (response) => (response.kind === 'done' ? done() : retry()));
   }
 
   check(): string | undefined {
@@ -172,9 +172,9 @@ export class RegisterClients implements Clients {
     const register = this.#random.int(0, this.#options.registers - 1);
     const readPercent = this.#calm ? 30 : this.#options.readPercent;
     const isRead = this.#random.int(0, 99) < readPercent;
-    this.#attempt(host, isRead ? 'read' : 'write', register, (answer) => {
-      const leader = answer.kind === 'refused' ? answer.leader : undefined;
-      this.#think(answer.kind === 'done' ? host.id : leader);
+    this.#attempt(host, isRead ? 'read' : 'write', register, (response) => {
+      const leader = response.kind === 'refused' ? response.leader : undefined;
+      this.#think(response.kind === 'done' ? host.id : leader);
     });
   }
 
@@ -182,29 +182,29 @@ export class RegisterClients implements Clients {
     host: Host<RegisterMachine>,
     kind: 'read' | 'write',
     register: number,
-    ended: (answer: Answer) => void,
+    ended: (response: Reply) => void,
   ): void {
     const begun = this.#histories.begin(kind, register, this.#clock.now());
     let over = false;
-    const end = (answer: Answer) => {
+    const end = (response: Reply) => {
       if (over) return;
       over = true;
-      if (answer.kind === 'done') this.#histories.end(begun, this.#clock.now(), answer.value);
-      if (answer.kind === 'refused') this.#histories.forget(begun);
-      ended(answer);
+      if (response.kind === 'done') this.#histories.end(begun, this.#clock.now(), response.value);
+      if (response.kind === 'refused') this.#histories.forget(begun);
+      ended(response);
     };
     this.#clock.after(this.#options.timeoutMs, () => end({ kind: 'unknown' }));
-    this.#travel(() => this.#ask(host, begun, (answer) => this.#travel(() => end(answer))));
+    this.#travel(() => this.#ask(host, begun, (response) => this.#travel(() => end(response))));
   }
 
   /**
    * Has the server execute or reject an operation. A host whose process is down refuses the
    * connection.
    */
-  #ask(host: Host<RegisterMachine>, begun: Begun, answer: (answer: Answer) => void): void {
+  #ask(host: Host<RegisterMachine>, begun: Begun, respond: (response: Reply) => void): void {
     const { register, operation } = begun;
     if (host.life === undefined) {
-      answer({ kind: 'refused', leader: undefined });
+      respond({ kind: 'refused', leader: undefined });
       return;
     }
     host.mainClock.arrive(() => {
@@ -212,16 +212,16 @@ export class RegisterClients implements Clients {
       const { consensus, service } = host.life;
       const refused = { kind: 'refused', leader: consensus.latest.leader?.id } as const;
       if (service.leadingTerm === undefined) {
-        answer(refused);
+        respond(refused);
       } else if (operation.kind === 'read') {
-        const read = () => answer({ kind: 'done', value: service.read(register) });
-        this.#read(host, read, () => answer(refused));
+        const read = () => respond({ kind: 'done', value: service.read(register) });
+        this.#read(host, read, () => respond(refused));
       } else if (service.transferring) {
-        answer(refused);
+        respond(refused);
       } else {
         const words = this.#stopped ? 0 : this.#random.int(0, this.#options.maxWords);
         service.write(encodeWrite(register, operation.value ?? 0, words), (outcome) => {
-          answer(outcome === 'committed' ? { kind: 'done', value: 0 } : { kind: 'unknown' });
+          respond(outcome === 'committed' ? { kind: 'done', value: 0 } : { kind: 'unknown' });
         });
       }
     });

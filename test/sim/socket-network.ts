@@ -4,7 +4,7 @@ import type { Random } from '../../src/base/random.ts';
 import { RaftNode } from '../../src/cluster/consensus/raft-node.ts';
 import { introduction } from '../../src/cluster/peers/peer-dial.ts';
 import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
-import type { PeerQuestions } from '../../src/cluster/peers/peer-questions.ts';
+import type { PeerQueries } from '../../src/cluster/peers/peer-questions.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
@@ -112,10 +112,10 @@ export class SocketNetwork implements Network {
         onLease,
         fatal,
         dial: (to) => this.#dial(host, to),
-        questions: this.#questionsOf(host),
+        queries: this.#questionsOf(host),
       },
     );
-    this.#answerAsCServers(node);
+    this.#respondAsCServers(node);
     this.#hosts.set(id, host);
     this.#nodes.set(address, { host, node });
     return node;
@@ -125,7 +125,7 @@ export class SocketNetwork implements Network {
    * Makes hosts that emulate C dqlite servers appear not to echo the leader's round number, by
    * zeroing it in their AppendEntries responses.
    */
-  #answerAsCServers({ driver }: RaftNode): void {
+  #respondAsCServers({ driver }: RaftNode): void {
     const received = driver.received.bind(driver);
     driver.received = (from, message) => {
       const isPlain = this.#hosts.get(from.id)?.isPlain === true;
@@ -205,8 +205,8 @@ export class SocketNetwork implements Network {
    * Simulates a server's queries to its peers about the cluster, which each peer's main thread
    * answers.
    */
-  #questionsOf(from: Host): PeerQuestions {
-    const ask = <T>(address: string, signal: AbortSignal, answer: (place: Transition) => T) =>
+  #questionsOf(from: Host): PeerQueries {
+    const ask = <T>(address: string, signal: AbortSignal, respond: (place: Transition) => T) =>
       new Promise<T>((resolve, reject) => {
         signal.addEventListener('abort', () => reject(new Error('no answer in time')));
         const target = this.#nodes.get(address)?.host;
@@ -215,7 +215,7 @@ export class SocketNetwork implements Network {
           target.mainClock.arrive(() => {
             const place = target.life?.transition;
             if (place === undefined || this.#paths.isCut(target.id, from.id)) return;
-            const told = answer(place);
+            const told = respond(place);
             const backMs = this.#paths.delayMs(target.id, from.id);
             this.#clock.after(backMs, () => from.clock.arrive(() => resolve(told)));
           }),
@@ -331,7 +331,7 @@ function limitsFor(electionTimeoutMs: number): PeerLimits {
     ...peerLimits(electionTimeoutMs),
     connectTimeoutMs: electionTimeoutMs,
     firstRetryMs: 4,
-    longestRetryMs: electionTimeoutMs,
+    maxRetryMs: electionTimeoutMs,
     stableAfterMs: electionTimeoutMs,
     writeTimeoutMs: 4 * electionTimeoutMs,
     silenceTimeoutMs: 3 * electionTimeoutMs,

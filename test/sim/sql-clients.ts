@@ -4,7 +4,7 @@ import { openFlag } from '../../src/protocol/open-flags.ts';
 import type { Response } from '../../src/protocol/responses.ts';
 import { rules, type Sql, tryRule } from '../serializability/rules.ts';
 import { request } from '../support/wire.ts';
-import { GatewayConnection, NoAnswer } from './gateway-connection.ts';
+import { GatewayConnection, NoResponse } from './gateway-connection.ts';
 import { type Begun, Histories } from './histories.ts';
 import type { Host } from './host.ts';
 import { type ClientOptions, calmThinkMs } from './register-clients.ts';
@@ -124,7 +124,7 @@ export class SqlClients implements Clients {
         if (connection === undefined || connection.closed) connection = await this.#connect();
         await this.#operate(connection);
       } catch (error) {
-        if (!(error instanceof NoAnswer || error instanceof Refused)) throw error;
+        if (!(error instanceof NoResponse || error instanceof Refused)) throw error;
         connection?.hangUp();
         connection = undefined;
       }
@@ -146,7 +146,7 @@ export class SqlClients implements Clients {
           else await this.#read(connection, register, random.int(0, 3) === 0);
         }
       } catch (error) {
-        if (!(error instanceof NoAnswer || error instanceof Refused)) throw error;
+        if (!(error instanceof NoResponse || error instanceof Refused)) throw error;
       }
       connection?.hangUp();
       await new Promise<void>((resolve) => void this.#clock.after(random.int(1, 15), resolve));
@@ -169,7 +169,7 @@ export class SqlClients implements Clients {
       if (this.#random.int(0, 1) === 0) await this.#readJournal(connection);
       else await this.#read(connection, this.#anyRegister(), false);
     } catch (error) {
-      if (!(error instanceof NoAnswer || error instanceof Refused)) throw error;
+      if (!(error instanceof NoResponse || error instanceof Refused)) throw error;
       connection?.hangUp();
     } finally {
       this.#probing.delete(host.id);
@@ -188,7 +188,7 @@ export class SqlClients implements Clients {
       await this.#call(connection, request.execSql(insert, [line, bytes]));
       this.#acknowledgedLines.add(line);
     } catch (error) {
-      if (!(error instanceof NoAnswer || error instanceof Refused)) throw error;
+      if (!(error instanceof NoResponse || error instanceof Refused)) throw error;
     }
     connection.hangUp();
   }
@@ -217,7 +217,7 @@ export class SqlClients implements Clients {
   }
 
   #dial(host: Host<SqlService> | undefined, random = this.#random): GatewayConnection {
-    if (host?.life === undefined) throw new NoAnswer('connection refused');
+    if (host?.life === undefined) throw new NoResponse('connection refused');
     return new GatewayConnection(this.#clock, random, host, maxDelayMs);
   }
 

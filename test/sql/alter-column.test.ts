@@ -144,9 +144,9 @@ for (const { before, after, ...options } of ways) {
       const [from, to] = change.map((definition) => `c ${definition}`.trim());
       const client = await harness.open(`case${i}`);
       t.match(await client.exec(`${sql.replace('@', from)}; ${before}`), /^result/);
-      const answer = await client.exec(`ALTER TABLE t ALTER COLUMN c TO ${to}`);
+      const response = await client.exec(`ALTER TABLE t ALTER COLUMN c TO ${to}`);
       const failsAtCommit = after !== '' && /FOREIGN KEY/.test(refusal?.source);
-      t.match(answer, (!failsAtCommit && refusal) || /^result/, title);
+      t.match(response, (!failsAtCommit && refusal) || /^result/, title);
       if (after !== '') t.match(await client.exec(after), failsAtCommit ? refusal : /^result/);
       if (failsAtCommit) await client.exec('ROLLBACK');
       client.send(request.dump(`case${i}`));

@@ -249,7 +249,7 @@ t.test('the last idle thread ends only when it keeps much memory that was given 
   bench.busy[0]?.finish();
   while (clock.runNext(60_000));
   t.equal(bench.threads[0]?.terminated, false);
-  for (const slot of slots) store.memory.give(slot);
+  for (const slot of slots) store.memory.free(slot);
   while (clock.runNext(120_000));
   t.equal(bench.threads[0]?.terminated, true);
   t.end();

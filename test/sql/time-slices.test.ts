@@ -31,15 +31,15 @@ class Bench {
 
   /** Runs the statements for `ms`, and returns the maximum number that ran at once. */
   run(statements: readonly Statement[], ms: number): number {
-    let most = 0;
+    let max = 0;
     for (const until = this.clock.now() + ms; this.clock.now() < until; ) {
       const running = statements.filter(({ taker }) => taker.state !== sliceState.wait);
-      most = Math.max(most, running.length);
+      max = Math.max(max, running.length);
       for (const statement of running) statement.ranMs++;
       const next = this.clock.now() + 1;
       while (this.clock.runNext(next));
     }
-    return most;
+    return max;
   }
 }
 
@@ -101,10 +101,10 @@ t.test('a short statement goes first, but not for ever', (t) => {
       bench.run([...long, ...many], 100);
       for (const { taker } of many) bench.slices.end(taker);
     }
-    const least = Math.min(...long.map(({ ranMs }) => ranMs));
+    const min = Math.min(...long.map(({ ranMs }) => ranMs));
     // Each long statement must get a 10 ms slice at least every two seconds, which adds up to 50 ms
     // over these 10 s.
-    t.ok(least >= 50, `a long one ran for ${least} ms of 10 s`);
+    t.ok(min >= 50, `a long one ran for ${min} ms of 10 s`);
   }
   t.end();
 });

@@ -6,11 +6,11 @@ import { Blocks } from '../../src/storage/checkpoint/blocks.ts';
 class PlayedFile {
   readonly blocks = new Blocks(2);
   /** The block of each page. */
-  readonly places: number[] = [];
+  readonly locations: number[] = [];
   generation = 1;
 
   constructor(pages: number) {
-    for (let page = 0; page < pages; page++) this.places.push(this.blocks.take());
+    for (let page = 0; page < pages; page++) this.locations.push(this.blocks.take());
     this.blocks.replace(this.generation, []);
   }
 
@@ -18,14 +18,14 @@ class PlayedFile {
    * Rewrites these pages in newly allocated blocks, and returns the number of disk writes needed.
    */
   change(pages: readonly number[]): number {
-    const replaced = pages.map((page) => this.places[page] ?? 0);
+    const replaced = pages.map((page) => this.locations[page] ?? 0);
     let writes = 0;
     let before = -1;
     for (const [at, page] of pages.entries()) {
       const block = this.blocks.take(at + 1);
       if (block !== before + 1) writes++;
       before = block;
-      this.places[page] = block;
+      this.locations[page] = block;
     }
     this.blocks.replace(++this.generation, replaced);
     return writes;
@@ -42,7 +42,7 @@ t.test('no block is taken twice, and the file stays little longer than its conte
     while (changed.size < 200) changed.add(random.int(0, pageCount - 1));
     file.change([...changed]);
     if (round % 20 > 0) continue;
-    t.equal(new Set(file.places).size, pageCount);
+    t.equal(new Set(file.locations).size, pageCount);
     t.ok(file.blocks.usedShare > 0.7, `${file.blocks.usedShare}`);
   }
   t.end();
@@ -65,7 +65,7 @@ t.test(
     const random = seededRandom(3);
     const file = new PlayedFile(pageCount);
     for (let round = 0; round < 20; round++) {
-      file.change([...file.places.keys()].filter(() => random.int(0, 3) === 0));
+      file.change([...file.locations.keys()].filter(() => random.int(0, 3) === 0));
     }
     t.ok(file.blocks.length < 1.28 * pageCount, `${file.blocks.length} blocks`);
     t.end();
@@ -74,7 +74,7 @@ t.test(
 
 t.test('a slow reader holds only the blocks of its own checkpoint', (t) => {
   const file = new PlayedFile(pageCount);
-  const hot = [...file.places.keys()].filter((page) => page % 10 === 0);
+  const hot = [...file.locations.keys()].filter((page) => page % 10 === 0);
   file.blocks.startReading(file.generation);
   for (let round = 0; round < 30; round++) file.change(hot);
   t.equal(file.blocks.heldCount, hot.length);
@@ -93,13 +93,13 @@ t.test('no block is reused while it is being read, and none is lost', (t) => {
   for (let round = 0; round < 400; round++) {
     for (let more = random.int(-2, 2); more > 0; more--) {
       file.blocks.startReading(file.generation);
-      readers.push({ generation: file.generation, blocks: [...file.places] });
+      readers.push({ generation: file.generation, blocks: [...file.locations] });
     }
     while (readers.length > random.int(0, 12)) end(random.int(0, readers.length - 1));
-    const read = new Set([...file.places, ...readers.flatMap(({ blocks }) => blocks)]);
-    const pages = [...file.places.keys()].filter(() => random.int(0, 4) === 0);
+    const read = new Set([...file.locations, ...readers.flatMap(({ blocks }) => blocks)]);
+    const pages = [...file.locations.keys()].filter(() => random.int(0, 4) === 0);
     file.change(pages);
-    overwritten += pages.filter((page) => read.has(file.places[page] ?? 0)).length;
+    overwritten += pages.filter((page) => read.has(file.locations[page] ?? 0)).length;
   }
   t.equal(overwritten, 0);
   while (readers.length > 0) end(0);
@@ -110,12 +110,12 @@ t.test('no block is reused while it is being read, and none is lost', (t) => {
 t.test('compacting takes the first free blocks, and then the file can be shorter', (t) => {
   const file = new PlayedFile(pageCount);
   // Free the first half, so that the remaining blocks are at the end of the file.
-  const { blocks, places } = file;
-  blocks.freeNow(places.splice(0, pageCount / 2));
+  const { blocks, locations } = file;
+  blocks.freeNow(locations.splice(0, pageCount / 2));
   t.equal(blocks.shorten(), undefined);
   const end = blocks.usedCount;
   blocks.compacting = true;
-  const moved = places.filter((place) => place >= end);
+  const moved = locations.filter((place) => place >= end);
   const taken = moved.map(() => blocks.take());
   blocks.compacting = false;
   t.ok(taken.every((block) => block < end));

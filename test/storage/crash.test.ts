@@ -7,7 +7,7 @@ import type { Loaded } from '../../src/raft/ports.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
 import { Space } from '../../src/storage/disk/space.ts';
-import { StallWatch } from '../../src/storage/disk/stall-watch.ts';
+import { StallMonitor } from '../../src/storage/disk/stall-watch.ts';
 import { Segments } from '../../src/storage/log/segments.ts';
 import { FaultyDisk } from '../sim/faulty-disk.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
@@ -311,7 +311,7 @@ t.test(
       const segments = new Segments({
         disk,
         space: new Space(hurriedClock, nullLogger),
-        watch: new StallWatch(hurriedClock, () => {}, t.fail),
+        watch: new StallMonitor(hurriedClock, () => {}, t.fail),
         directory,
         segmentBytes,
         spareSegments: 1,

@@ -43,11 +43,11 @@ for (const backend of ['io_uring', 'thread'] as const) {
 
 t.test('a large file becomes durable while it is written', async (t) => {
   let unsyncedBytes = 0;
-  let mostBytes = 0;
+  let maxBytes = 0;
   const file = durableInSteps({
     write: async ({ length }) => {
       unsyncedBytes += length;
-      mostBytes = Math.max(mostBytes, unsyncedBytes);
+      maxBytes = Math.max(maxBytes, unsyncedBytes);
     },
     sync: async () => {
       unsyncedBytes = 0;
@@ -57,7 +57,7 @@ t.test('a large file becomes durable while it is written', async (t) => {
   });
   const part = Buffer.alloc(256 * 1024);
   for (let i = 0; i < 400; i++) await file.write(part, i * part.length);
-  t.equal(mostBytes, 4 * part.length);
+  t.equal(maxBytes, 4 * part.length);
 });
 
 t.test('a write to a full device fails with a DiskFullError', async (t) => {

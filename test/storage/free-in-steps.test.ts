@@ -45,15 +45,15 @@ t.test('the content stays under another name', async (t) => {
 });
 
 t.test('the content stays for a reader', { skip: reason ?? false }, async (t) => {
-  const answers: boolean[] = [];
+  const responses: boolean[] = [];
   const isOpenOnce = (descriptor: number): boolean => {
-    answers.push(addon?.isOpenOnce(descriptor) === true);
-    return answers.at(-1) === true;
+    responses.push(addon?.isOpenOnce(descriptor) === true);
+    return responses.at(-1) === true;
   };
   const path = await largeFile(t);
   const size = watch(t, path);
   await removeInSteps(disk, path, isOpenOnce);
   t.equal(size(), sizeBytes);
   await removeInSteps(disk, await largeFile(t), isOpenOnce);
-  t.same(answers, [false, true]);
+  t.same(responses, [false, true]);
 });

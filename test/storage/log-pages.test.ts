@@ -8,7 +8,7 @@ import { LogRuns } from '../../src/vfs/backing/log-runs.ts';
 import {
   decodePartHead,
   headBytesOf,
-  mostPagesInLog,
+  maxPagesInLog,
 } from '../../src/vfs/checkpoint/part-in-log.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
@@ -103,7 +103,7 @@ t.test('pages are read from the log, in any order', async (t) => {
   for (let index = 1; index <= 30; index++) {
     const part = log.stubAt(index as Index);
     if (part === undefined) throw new Error(`entry ${index} has no part`);
-    t.equal(pages.add(part.rest, 5), mostPagesInLog * (index - 1));
+    t.equal(pages.add(part.rest, 5), maxPagesInLog * (index - 1));
   }
   const random = seededRandom(1);
   for (let i = 0; i < 200; i++) {
@@ -111,7 +111,7 @@ t.test('pages are read from the log, in any order', async (t) => {
     const first = random.int(0, 4);
     const count = random.int(1, 5 - first);
     const target = Buffer.alloc(count * pageBytes);
-    const offset = (run * mostPagesInLog + first) * pageBytes;
+    const offset = (run * maxPagesInLog + first) * pageBytes;
     if (i % 2 === 0) pages.read(target, offset);
     else await pages.readLater(target, offset);
     const expected = pagesFrom(firstPage + 5 * run + first, count).map(({ content }) => content);

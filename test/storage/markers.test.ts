@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { readAppendNote } from '../../src/storage/directory/append-note.ts';
 import { readKnownArchive } from '../../src/storage/directory/known-archive.ts';
-import { asideFolders } from '../../src/storage/directory/set-aside.ts';
+import { asideDirectories } from '../../src/storage/directory/set-aside.ts';
 import { isUnadmitted } from '../../src/storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 
@@ -15,6 +15,6 @@ t.test(
     t.equal(await readKnownArchive(directory, '/mnt/backup/9854f950bd0a8815'), 1798621887396);
     t.equal(await isUnadmitted(new NodeDisk(), directory), true);
     t.same(await readAppendNote(new NodeDisk(), directory, ['appended']), { index: 42, term: 2 });
-    t.match(await asideFolders(directory), [{ server: '2', isDamaged: true }]);
+    t.match(await asideDirectories(directory), [{ server: '2', isDamaged: true }]);
   },
 );

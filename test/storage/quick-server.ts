@@ -70,7 +70,7 @@ export class Server {
   /**
    * @param readTurns the number of event loop turns that a background read of pages takes, or
    * undefined to read all pages at startup
-   * @param mostPages the maximum number of pages in memory
+   * @param maxPages the maximum number of pages in memory
    * @param logMemoryBytes the log size above which startup leaves the payloads of older entries on
    * disk
    */
@@ -78,7 +78,7 @@ export class Server {
     disk: MemoryDisk,
     readTurns?: number,
     checkpointFromBytes = 0,
-    mostPages = Number.POSITIVE_INFINITY,
+    maxPages = Number.POSITIVE_INFINITY,
     logMemoryBytes?: number,
   ) {
     this.disk = disk;
@@ -86,7 +86,7 @@ export class Server {
       trailingEntries: 4,
       spareSegments: 1,
       checkpointFromBytes,
-      nonResidentFromBytes: mostPages * pageBytes,
+      nonResidentFromBytes: maxPages * pageBytes,
       logMemoryBytes,
       pagesStay: true,
     });
@@ -106,7 +106,7 @@ export class Server {
       return { ...file, read };
     };
     const logAccess = { ...logOn(disk), failed: end };
-    this.pages = new PageStore({ allPages: mostPages }, { logAccess });
+    this.pages = new PageStore({ allPages: maxPages }, { logAccess });
     const isLater = readTurns !== undefined;
     const parts = { store: this.pages, openPageFile: isLater ? openLater : undefined };
     this.machine = machineFor(stopped, { ...parts, retryCheckpoint: () => this.retries++ });

@@ -39,9 +39,9 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
     const readTurns = [undefined, 0, 3, 50, 1000][random.int(0, 4)];
     // Pick a limit on the number of pages in memory. The store raises a limit of 1 to its minimum
     // of 256 pages.
-    const mostPages = [1, 512, Number.POSITIVE_INFINITY][random.int(0, 2)];
+    const maxPages = [1, 512, Number.POSITIVE_INFINITY][random.int(0, 2)];
     const logMemoryBytes = [0, 50_000, Number.POSITIVE_INFINITY][random.int(0, 2)];
-    const server = new Server(on, readTurns, 0, mostPages, logMemoryBytes);
+    const server = new Server(on, readTurns, 0, maxPages, logMemoryBytes);
     servers.push(server);
     void server.ended.then((error) => {
       if (!on.crashed) t.fail(`a whole checkpoint is called damaged: ${error}`);

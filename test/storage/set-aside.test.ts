@@ -4,7 +4,7 @@ import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import { CommitNote, readCommitNote } from '../../src/storage/directory/commit-note.ts';
-import { asideFolders, finishAside, markAside } from '../../src/storage/directory/set-aside.ts';
+import { asideDirectories, finishAside, markAside } from '../../src/storage/directory/set-aside.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 const segment = '0000000000000001-0000000000000042';
@@ -25,31 +25,31 @@ const stored = {
   record: '{"server":"7","cluster":"c1","at":"2026-12-26T15:54:16.479Z","why":"a test","term":3}\n',
   note: '0000000000000042 0000000000000002\n',
 };
-const folderName = 'aside-20261226T155416479Z';
+const directoryName = 'aside-20261226T155416479Z';
 
 t.test(
   'a start continues with files that a crash has left half moved, and loses none',
   async (t) => {
     const directory = await temporaryDirectory(t);
-    const folder = join(directory, folderName);
+    const dir = join(directory, directoryName);
     for (const name of [...moved, ...copied, 'only-tls'])
       await writeFile(join(directory, name), name);
     await markAside(directory, JSON.parse(stored.record));
     t.equal(await readFile(join(directory, 'aside.json'), 'utf8'), stored.record);
-    await mkdir(folder);
-    await rename(join(directory, segment), join(folder, segment));
-    await writeFile(join(folder, 'info.yaml.tmp'), 'inf');
-    t.strictSame(await asideFolders(directory), []);
+    await mkdir(dir);
+    await rename(join(directory, segment), join(dir, segment));
+    await writeFile(join(dir, 'info.yaml.tmp'), 'inf');
+    t.strictSame(await asideDirectories(directory), []);
 
     await finishAside(directory);
-    t.strictSame((await readdir(directory)).sort(), [folderName, ...copied, 'only-tls']);
+    t.strictSame((await readdir(directory)).sort(), [directoryName, ...copied, 'only-tls']);
     for (const name of [...moved, ...copied])
-      t.equal(await readFile(join(folder, name), 'utf8'), name);
-    t.strictSame(await asideFolders(directory), [{ ...JSON.parse(stored.record), path: folder }]);
+      t.equal(await readFile(join(dir, name), 'utf8'), name);
+    t.strictSame(await asideDirectories(directory), [{ ...JSON.parse(stored.record), path: dir }]);
 
     // Starting a server directly on the directory of set-aside data must leave its files in place.
-    await finishAside(folder);
-    t.strictSame((await readdir(folder)).sort(), [...moved, ...copied, 'why.json'].sort());
+    await finishAside(dir);
+    t.strictSame((await readdir(dir)).sort(), [...moved, ...copied, 'why.json'].sort());
   },
 );
 

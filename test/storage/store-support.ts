@@ -6,7 +6,7 @@ import type { Persist } from '../../src/raft/events.ts';
 import type { Configuration, Entry, SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
 import type { Disk } from '../../src/storage/disk/disk.ts';
 import { DiskRaftStore } from '../../src/storage/raft-store.ts';
-import { longestRestMs } from '../../src/storage/snapshot/snapshot-pace.ts';
+import { maxPauseMs } from '../../src/storage/snapshot/snapshot-pace.ts';
 import type { DiskRaftStoreOptions } from '../../src/storage/store-options.ts';
 
 /**
@@ -18,7 +18,7 @@ export function steppingClock(): Clock {
   return {
     now: () => ++now as Instant,
     after: (delayMs, run) => {
-      const rest = delayMs <= longestRestMs ? setImmediate(run) : undefined;
+      const rest = delayMs <= maxPauseMs ? setImmediate(run) : undefined;
       return { cancel: () => clearImmediate(rest) };
     },
     nextTurn: (run) => void setImmediate(run),

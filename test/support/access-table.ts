@@ -174,10 +174,10 @@ export const rows: Readonly<Record<string, Row>> = {
 };
 
 /** Returns whether a response, formatted as `failure CODE TEXT`, denies access. */
-export function isRefusal(answer: string): boolean {
+export function isRefusal(response: string): boolean {
   // "no database opened" also counts as a denial: the `server` role has no database permissions, so
   // it can never open one.
   return / may (not|only) | not authorized | has no entry | needs the permission |failure 12 no database opened/.test(
-    answer,
+    response,
   );
 }

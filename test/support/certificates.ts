@@ -20,15 +20,15 @@ export interface TestCertificate {
 /** A test CA that writes the certificates that it issues to a directory. */
 export class TestAuthority {
   readonly authority: Credentials;
-  readonly #folder: string;
+  readonly #directory: string;
 
-  private constructor(folder: string, authority: Credentials) {
-    this.#folder = folder;
+  private constructor(directory: string, authority: Credentials) {
+    this.#directory = directory;
     this.authority = authority;
   }
 
-  static async create(folder: string): Promise<TestAuthority> {
-    return new TestAuthority(folder, await createAuthority());
+  static async create(directory: string): Promise<TestAuthority> {
+    return new TestAuthority(directory, await createAuthority());
   }
 
   /**
@@ -56,7 +56,7 @@ export class TestAuthority {
     key: string,
     trusted: readonly TestAuthority[] = [this],
   ): TestCertificate {
-    const directory = join(this.#folder, name);
+    const directory = join(this.#directory, name);
     mkdirSync(directory, { recursive: true });
     const texts = { cert, key, ca: trusted.map((one) => one.authority.certificate).join('') };
     const files = {

@@ -12,20 +12,20 @@ const root = join(import.meta.dirname, '../..');
  * tarball, but with this checkout's dependencies. The directory is removed when the test ends.
  */
 export async function packedPackage(t: Test): Promise<string> {
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const run = (command: string, ...args: string[]): void => {
     execFileSync(...outside(command, args), { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] });
   };
-  run('npm', 'pack', '--loglevel=error', '--pack-destination', folder);
-  const [tarball = ''] = readdirSync(folder);
-  const target = join(folder, 'node_modules/dqlited');
+  run('npm', 'pack', '--loglevel=error', '--pack-destination', directory);
+  const [tarball = ''] = readdirSync(directory);
+  const target = join(directory, 'node_modules/dqlited');
   mkdirSync(target, { recursive: true });
-  run('tar', '-xzf', join(folder, tarball), '-C', target, '--strip-components=1');
+  run('tar', '-xzf', join(directory, tarball), '-C', target, '--strip-components=1');
   const { dependencies } = JSON.parse(readFileSync(join(target, 'package.json'), 'utf8'));
   for (const name of Object.keys(dependencies)) {
-    const link = join(folder, 'node_modules', name);
+    const link = join(directory, 'node_modules', name);
     mkdirSync(dirname(link), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), link);
   }
-  return folder;
+  return directory;
 }

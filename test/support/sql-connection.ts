@@ -16,8 +16,8 @@ export class WireFailure extends Error {
  * The connection closed or the request timed out. The server may or may not have executed the
  * request.
  */
-export class NoAnswer extends Error {
-  override readonly name = 'NoAnswer';
+export class NoResponse extends Error {
+  override readonly name = 'NoResponse';
 }
 
 /** A connection to one database. It sends one request at a time. */
@@ -30,7 +30,7 @@ export class SqlConnection {
     this.wire = wire;
   }
 
-  /** Connects and opens `database`. @throws WireFailure | NoAnswer */
+  /** Connects and opens `database`. @throws WireFailure | NoResponse */
   static async open(port: number, database: string): Promise<SqlConnection> {
     const connection = new SqlConnection(await WireConnection.connect(port));
     connection.wire.send(handshake);
@@ -49,7 +49,7 @@ export class SqlConnection {
     const received = await this.wire.receive(this.timeoutMs);
     if (received.kind !== 'message') {
       this.wire.destroy();
-      throw new NoAnswer(received.kind);
+      throw new NoResponse(received.kind);
     }
     const body = received.bytes.subarray(8);
     if (received.bytes[4] === 0) throw failureOf(body);

@@ -6,7 +6,7 @@ import { until } from './until.ts';
 
 /** A plain HTTP subscription that records every line. */
 export class Subscriber {
-  readonly answer: IncomingMessage;
+  readonly response: IncomingMessage;
   /** All lines received, including empty ones. */
   readonly all: string[] = [];
   isEnded = false;
@@ -19,16 +19,16 @@ export class Subscriber {
     const sent = request(url, { method: body ? 'POST' : 'GET', agent: false, ...options });
     t.teardown(() => sent.destroy());
     sent.end(typeof body === 'object' ? JSON.stringify(body) : body);
-    const [answer] = await once(sent, 'response');
+    const [response] = await once(sent, 'response');
     sent.on('error', () => {});
-    return new Subscriber(answer);
+    return new Subscriber(response);
   }
 
-  private constructor(answer: IncomingMessage) {
-    this.answer = answer;
-    const lines = createInterface({ input: answer });
+  private constructor(response: IncomingMessage) {
+    this.response = response;
+    const lines = createInterface({ input: response });
     lines.on('line', (line) => this.all.push(line)).on('error', () => {});
-    answer.on('close', () => {
+    response.on('close', () => {
       this.isEnded = true;
     });
   }

@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import { statement } from './libsql.ts';
 
 /** An HTTP response. */
-export interface WebAnswer {
+export interface WebResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -18,7 +18,7 @@ export interface WebAnswer {
 export async function ask(
   url: string,
   { body, token, ...options }: RequestOptions & { body?: unknown; token?: string | undefined } = {},
-): Promise<WebAnswer> {
+): Promise<WebResponse> {
   const headers = {
     // Like most clients. With `Connection: close`, a request would never take the fast path.
     connection: 'keep-alive',
@@ -28,10 +28,10 @@ export async function ask(
   const all = { method: body === undefined ? 'GET' : 'POST', agent: false, ...options, headers };
   const sent = (url.startsWith('https') ? secureRequest : request)(url, all);
   sent.end(typeof body === 'object' && !Buffer.isBuffer(body) ? JSON.stringify(body) : body);
-  const [answer] = await once(sent, 'response');
+  const [response] = await once(sent, 'response');
   let text = '';
-  for await (const chunk of answer.setEncoding('utf8')) text += chunk;
-  return { status: answer.statusCode, headers: answer.headers, body: text };
+  for await (const chunk of response.setEncoding('utf8')) text += chunk;
+  return { status: response.statusCode, headers: response.headers, body: text };
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: tests compare the responses with `match`
@@ -42,7 +42,7 @@ export class HranaSocket {
   readonly socket: WebSocket;
   /** Resolves to the close code and reason. */
   readonly closed: Promise<string>;
-  readonly #waiting = new Map<unknown, (answer: Json) => void>();
+  readonly #waiting = new Map<unknown, (response: Json) => void>();
   #lastId = 0;
 
   /** @throws Error with the HTTP status if the server rejects the upgrade */
@@ -90,8 +90,14 @@ export class HranaSocket {
 
   /** Runs a statement, and returns the first value of its result, or its error code. */
   async value(sql: string, stream = 1): Promise<Json> {
-    const answer = await this.request({ type: 'execute', stream_id: stream, stmt: statement(sql) });
-    return answer.result === undefined ? (answer.code ?? answer) : answer.result.rows[0]?.[0].value;
+    const response = await this.request({
+      type: 'execute',
+      stream_id: stream,
+      stmt: statement(sql),
+    });
+    return response.result === undefined
+      ? (response.code ?? response)
+      : response.result.rows[0]?.[0].value;
   }
 
   #send(message: object, id: unknown): Promise<Json> {

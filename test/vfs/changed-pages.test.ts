@@ -40,7 +40,7 @@ t.test('a copy that takes only changed pages stays equal to the database', (t) =
       }
       const listed = new Set(changedPages(store, version, since));
       for (let i = 0; i < 20; i++) {
-        const pages = [2, 31, 32, 255, 256, 300, 65_536].map((most) => random.int(2, most));
+        const pages = [2, 31, 32, 255, 256, 300, 65_536].map((max) => random.int(2, max));
         const touched = new TouchedPages();
         for (const page of [...pages, ...[...changed].filter(() => random.int(0, 9) === 0)]) {
           touched.add(page);

@@ -51,7 +51,7 @@ function filedPages(count: number, change: Partial<PageFile> = {}): Filed {
   const filed = memory.openCheckpoint(file, () => released.push('first'));
   const first = memory.slots.takeRow(count);
   for (let at = 0; at < count; at++) {
-    if (at % 3 === 2) memory.give(first + at);
+    if (at % 3 === 2) memory.free(first + at);
     else filed.add(first + at, at + 1, (at + 1) & 0xff);
   }
   return { filed, first, memory, reads, released };
@@ -86,7 +86,7 @@ t.test('the page of a slot that was given back is not read', async (t) => {
   const reading = filed.readAhead(always, () => setImmediate());
   // Yield once, so that the read of the first batch of pages is in flight.
   await Promise.resolve();
-  for (let at = 0; at < 20_000; at++) if (at % 3 !== 2) memory.give(first + at);
+  for (let at = 0; at < 20_000; at++) if (at % 3 !== 2) memory.free(first + at);
   t.equal(memory.reservedBytes, 0);
   const slot = memory.take();
   memory.page(slot).fill(0xee);
@@ -112,7 +112,7 @@ t.test('a damaged page is given to nobody', async (t) => {
 t.test('pages leave a full memory, but only those that are in the file', (t) => {
   const random = seededRandom(3);
   const { first, memory } = filedPages(30_000);
-  memory.mostFrames = 1024;
+  memory.maxFrames = 1024;
   const own: number[] = [];
   for (let step = 0; step < 50_000; step++) {
     if (random.int(0, 99) === 0) {
@@ -157,11 +157,11 @@ t.test('blocks that an old version needs stay in the file until it has ended', (
   // still uses the second page's old content.
   const next = [memory.take(), memory.take()];
   for (const [i, slot] of next.entries()) filed.add(slot, 20 + i, 20 + i);
-  memory.give(first);
+  memory.free(first);
   filed.follow([1, 2], () => released.push('second'));
   t.same(released, []);
   t.equal(memory.page(first + 1)[0], 2);
-  memory.give(first + 1);
+  memory.free(first + 1);
   t.same(released, ['first']);
   filed.follow([], () => released.push('third'));
   t.same(released, ['first', 'second']);
@@ -186,7 +186,7 @@ t.test('other threads read while pages leave the memory and come back', async (t
     descriptor,
     checksum: (page) => page[0] ?? 0,
   });
-  memory.mostFrames = 512;
+  memory.maxFrames = 512;
   const reader = new Int32Array(new SharedArrayBuffer(4));
   memory.eviction.readers.add(reader);
   for (let at = 0; at < 400; at++) if (at % 3 !== 2) memory.page(first + at);

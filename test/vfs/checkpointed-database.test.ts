@@ -46,17 +46,17 @@ const file: PageFile = {
 };
 
 /** Creates a database whose pages are all in the file, as after startup. */
-function started(): { database: Database; places: Uint32Array; store: PageStore } {
-  const places = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
+function started(): { database: Database; locations: Uint32Array; store: PageStore } {
+  const locations = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
   for (let page = 1; page <= pageCount; page++) {
-    places.set([blockOf(page), blockOf(page) % 1000], 2 * (page - 1));
+    locations.set([blockOf(page), blockOf(page) % 1000], 2 * (page - 1));
   }
   const store = new PageStore({ allPages: 2048 });
   const database = new Database(store, 'db');
   const filed = store.memory.openCheckpoint(file, () => {});
-  Array.from(publishCheckpointed(database, { name: 'db', pageCount, places }, filed));
+  Array.from(publishCheckpointed(database, { name: 'db', pageCount, locations }, filed));
   database.commitOldest();
-  return { database, places, store };
+  return { database, locations, store };
 }
 
 /**
@@ -119,8 +119,8 @@ t.test('each page of a large database is read from its block', (t) => {
 });
 
 t.test('changes leave the old version and the places in the checkpoint as they are', (t) => {
-  const { database, places, store } = started();
-  const placesBefore = Buffer.from(places.slice().buffer);
+  const { database, locations, store } = started();
+  const placesBefore = Buffer.from(locations.slice().buffer);
   const old = database.committed;
   database.pin(old);
   const changed = sample.filter((_, at) => at % 2 === 0);
@@ -145,7 +145,7 @@ t.test('changes leave the old version and the places in the checkpoint as they a
     slots.every((slot) => store.memory.isOnlyInMemory(slot)),
     'without their old blocks',
   );
-  t.ok(Buffer.from(places.buffer).equals(placesBefore));
+  t.ok(Buffer.from(locations.buffer).equals(placesBefore));
   t.end();
 });
 

@@ -34,7 +34,7 @@ t.test('pages come from slabs of 1 MiB and are recycled', (t) => {
   const pages = slots.map((slot) => slabs.page(slot));
   t.same([slabs.livePages, slabs.reservedBytes], [300, 2 * 1024 * 1024]);
   t.equal(new Set(pages.map((page) => `${page.byteOffset}`)).size, 256);
-  for (const slot of slots) slabs.give(slot);
+  for (const slot of slots) slabs.free(slot);
   for (let i = 0; i < 512; i++) slabs.take();
   t.same([slabs.livePages, slabs.reservedBytes], [512, 2 * 1024 * 1024]);
   t.end();
@@ -45,7 +45,7 @@ t.test('slabs without a page in use are given back, others stay', (t) => {
   const slots = Array.from({ length: 40 * 256 }, () => slabs.take());
   const kept = slots.filter((_, i) => i % 2560 === 0);
   const marks = kept.map((slot, i) => slabs.page(slot).fill(i));
-  for (const [i, slot] of slots.entries()) if (i % 2560 !== 0) slabs.give(slot);
+  for (const [i, slot] of slots.entries()) if (i % 2560 !== 0) slabs.free(slot);
   // Of the 40 MiB that were allocated, the pool keeps only the slabs that are still in use and a 16
   // MiB reserve of free memory, which together must not exceed 24 MiB.
   t.ok(slabs.reservedBytes <= 24 * 1024 * 1024, `${slabs.reservedBytes} bytes are left`);
@@ -69,7 +69,7 @@ t.test(
       known = memory.frames.changeCount;
       const last = slots.at(-1) ?? 0;
       t.equal(seen[Math.floor((memory.slots.frameOf(last) - 1) / 256)], memory.page(last).buffer);
-      for (const slot of slots) memory.give(slot);
+      for (const slot of slots) memory.free(slot);
     }
     const kept = memory.frames.changesSince(0).filter(({ slab }) => slab !== undefined);
     t.equal(kept.length * 1024 * 1024, memory.reservedBytes);

@@ -17,7 +17,7 @@ t.test('the engines of all threads share one limit', (t) => {
   endUse(second);
   t.equal(here.usedBytes, 3 * chunkBytes, 'a thread that has ended holds nothing');
   t.ok(here.take(7 * chunkBytes));
-  here.give(10 * chunkBytes);
+  here.release(10 * chunkBytes);
   t.equal(there.usedBytes, 0);
   t.end();
 });

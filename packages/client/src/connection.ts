@@ -44,7 +44,7 @@ export class Connection {
   readonly #framer: Framer;
   readonly #writer = new Writer();
   /** The number of requests in flight. */
-  #unanswered = 0;
+  #outstanding = 0;
   #failure: ClientError | undefined;
   /** The waiting calls, in request order. Only a shared connection has more than one. */
   #receivers: Receiver[] = [];
@@ -118,7 +118,7 @@ export class Connection {
     if ('filename' in request) refuseNul(request.filename);
     const isFirst = this.#writer.length === 0;
     requests.write(this.#writer, request);
-    this.#unanswered = Math.max(0, this.#unanswered) + 1;
+    this.#outstanding = Math.max(0, this.#outstanding) + 1;
     if (!this.#isShared) this.#flush();
     else if (isFirst) process.nextTick(() => this.#flush());
   }
@@ -138,16 +138,16 @@ export class Connection {
     const deadline = deadlineOf(limit);
     const caller = deadline?.caller;
     if (caller?.aborted === true) throw errorOfSignal(caller);
-    const answer = new Promise<Response>((resolve, reject) => {
+    const reply = new Promise<Response>((resolve, reject) => {
       this.#receivers.push({ resolve, reject });
     });
     this.#waitingSince = performance.now();
     if (this.#isPaused) this.#resume();
     this.#alarm.set(deadline?.endsAt ?? Number.POSITIVE_INFINITY);
-    if (caller === undefined) return answer;
+    if (caller === undefined) return reply;
     const abort = (): void => this.#rejectAll(errorOfSignal(caller));
     caller.addEventListener('abort', abort, { once: true });
-    return answer.finally(() => caller.removeEventListener('abort', abort));
+    return reply.finally(() => caller.removeEventListener('abort', abort));
   }
 
   /**
@@ -230,7 +230,7 @@ export class Connection {
       if (frame === undefined) return undefined;
       const response = decodeResponse(frame);
       if (response === undefined) throw new WireError(`unknown response type ${frame.type}`);
-      this.#unanswered--;
+      this.#outstanding--;
       if (this.#isEarlyRefusal(response)) this.#closedByServer();
       return response;
     } catch (error) {
@@ -244,7 +244,7 @@ export class Connection {
    * the connection without reading the rest.
    */
   #isEarlyRefusal(response: Response): boolean {
-    if (response.kind !== 'failure' || this.#unanswered > 0) return false;
+    if (response.kind !== 'failure' || this.#outstanding > 0) return false;
     // On a plain socket, unsent bytes prove that the server responded before it had the whole
     // request. A TLS socket may report bytes as unsent even after the server has read them and
     // responded, so with TLS, check for the "message too large" error instead.

@@ -32,7 +32,7 @@ import { inTransaction, type Outcome, orInDoubt, withoutWrites } from './run-tra
 import { SeparateCalls } from './separate-calls.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { Loan, Sharing } from './sharing.ts';
-import { SilenceWatch } from './silence-watch.ts';
+import { SilenceMonitor } from './silence-watch.ts';
 import { type Dial, dialWithLogin, dialWithNode } from './socket.ts';
 import type { Sql } from './sql.ts';
 import type { Statement } from './statement.ts';
@@ -76,7 +76,7 @@ export async function connect(
 export class Database extends Queries {
   readonly #pool: ConnectionPool;
   readonly #sharing: Sharing;
-  readonly #silence: SilenceWatch;
+  readonly #silence: SilenceMonitor;
   /**
    * The pool of read-only connections, which may be to any server in the cluster. Undefined if all
    * reads go to the leader.
@@ -111,7 +111,7 @@ export class Database extends Queries {
     const openConnection = onLeader(servers, database, { declaredTypes }, newLeader);
     this.#pool = new ConnectionPool(openConnection, connections);
     this.#sharing = connections === 1 ? new OneSession() : new SeparateCalls();
-    this.#silence = SilenceWatch.ofLeader(this.#pool, servers);
+    this.#silence = SilenceMonitor.ofLeader(this.#pool, servers);
     if (options.readFrom !== 'all') this.#sharedReads = new SharedReads(openConnection);
     else {
       const reads = { maxStalenessMs: options.maxStalenessMs ?? 0 };

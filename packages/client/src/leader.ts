@@ -96,7 +96,7 @@ export class NoServerError extends NoLeaderError {
 }
 
 /** Each server's response to the leader query, or the error, keyed by address. */
-type Answers = Map<string, string | Error>;
+type LeaderReplies = Map<string, string | Error>;
 
 /**
  * Finds the leader by querying all servers in parallel, and connects to it. Retries with
@@ -113,8 +113,8 @@ export async function connectToLeader(
   const startedAt = performance.now();
   let pauseMs = FIRST_PAUSE_MS;
   for (;;) {
-    const answers: Answers = new Map();
-    const leader = await askAll(servers, answers, signal);
+    const responses: LeaderReplies = new Map();
+    const leader = await askAll(servers, responses, signal);
     if (leader !== undefined) {
       try {
         const response = await leader.ask({ kind: 'cluster', format: 1n }, 'servers', signal);
@@ -125,15 +125,15 @@ export async function connectToLeader(
         throw error;
       }
     }
-    const errors = [...answers.values()].filter(isFinal);
-    if (errors.length === answers.size) throw errors[0] ?? new ClientError('misuse', NO_ADDRESS);
-    if (performance.now() - startedAt > refusedForMs && isRefusedByAll(answers)) {
-      throw noLeader(answers, undefined);
+    const errors = [...responses.values()].filter(isFinal);
+    if (errors.length === responses.size) throw errors[0] ?? new ClientError('misuse', NO_ADDRESS);
+    if (performance.now() - startedAt > refusedForMs && isRefusedByAll(responses)) {
+      throw noLeader(responses, undefined);
     }
     try {
       await pause(pauseMs, signal);
     } catch (error) {
-      throw noLeader(answers, error);
+      throw noLeader(responses, error);
     }
     pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
   }
@@ -145,15 +145,15 @@ export async function connectToLeader(
  */
 async function askAll(
   servers: ServerList,
-  answers: Answers,
+  responses: LeaderReplies,
   signal: AbortSignal | undefined,
 ): Promise<Connection | undefined> {
   const found = new AbortController();
   const attempt = AbortSignal.timeout(ATTEMPT_TIMEOUT_MS);
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
-  for (const address of addresses) answers.set(address, 'no response');
-  const attempts = addresses.map((address) => askOne(servers, address, answers, ended));
+  for (const address of addresses) responses.set(address, 'no response');
+  const attempts = addresses.map((address) => askOne(servers, address, responses, ended));
   let again: NodeJS.Timeout | undefined;
   const failed = (): void => {
     if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), ASK_AGAIN_MS);
@@ -163,7 +163,7 @@ async function askAll(
   try {
     winner = await untilAborted(Promise.any(attempts), signal);
   } catch (error) {
-    if (!(error instanceof AggregateError)) throw noLeader(answers, error);
+    if (!(error instanceof AggregateError)) throw noLeader(responses, error);
   } finally {
     found.abort();
     clearTimeout(again);
@@ -185,25 +185,25 @@ async function askAll(
 async function askOne(
   servers: ServerList,
   address: string,
-  answers: Answers,
+  responses: LeaderReplies,
   signal: AbortSignal,
   redirects = 0,
 ): Promise<Connection> {
   const noteFailure = (error: Error): never => {
-    if (!signal.aborted) answers.set(address, error);
+    if (!signal.aborted) responses.set(address, error);
     throw error;
   };
   const connection = await servers.connect(address, signal).catch(noteFailure);
   try {
     let named = await leaderNamedBy(connection, signal).catch(noteFailure);
     while (named !== address) {
-      answers.set(address, named === '' ? 'knows no leader' : `names ${named}`);
+      responses.set(address, named === '' ? 'knows no leader' : `names ${named}`);
       if (named === '' || redirects === MAX_REDIRECTS) {
         throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
       const next = named;
       const outcome = await followUnlessReplaced(connection, next, signal, (ended) =>
-        askOne(servers, next, answers, ended, redirects + 1),
+        askOne(servers, next, responses, ended, redirects + 1),
       );
       if (typeof outcome !== 'string') {
         connection.close();
@@ -268,22 +268,26 @@ async function leaderNamedBy(connection: Connection, signal: AbortSignal): Promi
  * Returns true if retrying cannot help, because the address is unusable or the server denies
  * access.
  */
-function isFinal(answer: string | Error): boolean {
-  return answer instanceof ClientError && (answer.code === 'misuse' || answer.code === 'refused');
+function isFinal(response: string | Error): boolean {
+  return (
+    response instanceof ClientError && (response.code === 'misuse' || response.code === 'refused')
+  );
 }
 
-function isRefusedByAll(answers: Answers): boolean {
-  return [...answers.values()].every((answer) => refusalOf(answer) !== undefined);
+function isRefusedByAll(responses: LeaderReplies): boolean {
+  return [...responses.values()].every((response) => refusalOf(response) !== undefined);
 }
 
-function noLeader(answers: Answers, cause: unknown): Error {
+function noLeader(responses: LeaderReplies, cause: unknown): Error {
   if (cause instanceof ClientError && cause.code === 'aborted') return cause;
-  if (isRefusedByAll(answers)) {
-    const refusals = [...answers].map(([address, answer]) => `${address} (${refusalOf(answer)})`);
+  if (isRefusedByAll(responses)) {
+    const refusals = [...responses].map(
+      ([address, response]) => `${address} (${refusalOf(response)})`,
+    );
     return new NoServerError(refusals);
   }
-  const details = [...answers].map(([address, answer]) => {
-    const text = answer instanceof Error ? (refusalOf(answer) ?? answer.message) : answer;
+  const details = [...responses].map(([address, response]) => {
+    const text = response instanceof Error ? (refusalOf(response) ?? response.message) : response;
     return `${address}: ${text}`;
   });
   return new ClientError('noLeader', `found no leader (${details.join('; ')})`, { cause });

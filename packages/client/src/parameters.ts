@@ -42,7 +42,7 @@ const MAX_PARAMETERS = 250_000;
  * @returns the name at each index, or undefined for an unnamed parameter
  */
 export function parameterNamesIn(sql: string): (string | undefined)[] {
-  const places: (string | undefined)[] = [];
+  const placeholders: (string | undefined)[] = [];
   const names = new Set<string>();
   const lexer = new SqlLexer(sql);
   while (lexer.next()) {
@@ -50,14 +50,14 @@ export function parameterNamesIn(sql: string): (string | undefined)[] {
     const text = lexer.text();
     if (text.startsWith('?')) {
       const last =
-        text === '?' ? places.length + 1 : Math.min(Number(text.slice(1)), MAX_PARAMETERS);
-      while (places.length < last) places.push(undefined);
+        text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), MAX_PARAMETERS);
+      while (placeholders.length < last) placeholders.push(undefined);
     } else if (!names.has(text)) {
       names.add(text);
-      places.push(text);
+      placeholders.push(text);
     }
   }
-  return places;
+  return placeholders;
 }
 
 function isList(parameters: Parameters): parameters is readonly Parameter[] {

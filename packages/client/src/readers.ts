@@ -3,7 +3,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import type { ServerList } from './leader.ts';
-import { SilenceWatch } from './silence-watch.ts';
+import { SilenceMonitor } from './silence-watch.ts';
 
 /** After a read-only connection fails, all reads go to the leader for this long. */
 const PAUSE_MS = 1000;
@@ -13,12 +13,12 @@ const PAUSE_MS = 1000;
  */
 export class Readers {
   readonly #pool: ConnectionPool;
-  readonly #silence: SilenceWatch;
+  readonly #silence: SilenceMonitor;
   #pausedUntil = 0;
 
   constructor(openConnection: OpenConnection, limit: number, servers: ServerList) {
     this.#pool = new ConnectionPool(openConnection, limit);
-    this.#silence = SilenceWatch.ofReaders(this.#pool, servers);
+    this.#silence = SilenceMonitor.ofReaders(this.#pool, servers);
   }
 
   /**

@@ -146,25 +146,25 @@ export class SessionState {
     const connection = this.#connection;
     if (connection === undefined) return error;
     this.mayHaveRun(statements);
-    const told = statements.length > 1 ? partlyExecuted(error, statements) : error;
+    const reported = statements.length > 1 ? partlyExecuted(error, statements) : error;
     if (isLeaderGone(error) || !connection.usable) {
       connection.close();
-      if (this.inTransaction && !this.isAborted) return this.#lostIn(statements, told);
-      return statements.every(endsWithConnection) ? notExecuted(told) : told;
+      if (this.inTransaction && !this.isAborted) return this.#lostIn(statements, reported);
+      return statements.every(endsWithConnection) ? notExecuted(reported) : reported;
     }
     if (this.#failed !== undefined) {
       // The request was meant to end the failed transaction or begin a new one, but it failed too.
       // Roll back, so that the session is in the same state however far the request got.
       await rollBack(connection);
-      return told;
+      return reported;
     }
     if (!this.inTransaction) {
       if (statements.length > 1 && statements.some((one) => one.control))
         await rollBack(connection);
-      return told;
+      return reported;
     }
     const fate = await fateOf(connection).catch(() => 'open');
-    if (fate === 'open') return told;
+    if (fate === 'open') return reported;
     const hasCommit = statements.some(({ control }) => commits(this.#savepoints, control));
     // Decide whether the server aborted the transaction from the original error as well as from
     // `fate`, the result of probing the connection. Servers before release 0.3.0 report an aborted
@@ -173,9 +173,9 @@ export class SessionState {
     else {
       this.#transactionEnded();
       if (hasCommit && (statements.length === 1 || isAbort(error)))
-        this.#failed = { kind: 'commitFailed', error: told };
+        this.#failed = { kind: 'commitFailed', error: reported };
     }
-    return told;
+    return reported;
   }
 
   /** Returns the error to report when the connection is lost inside a transaction. */
@@ -189,9 +189,9 @@ export class SessionState {
     const isRollback = statements.length === 1 && statements[0]?.control?.action === 'rollback';
     const mayBeCommitted =
       ends && !isRollback && !(error instanceof ClientError && error.code === 'notLeader');
-    const told = mayBeCommitted ? error : lostTransaction(error);
-    if (ends && !isRollback) this.#failed = { kind: 'commitFailed', error: told };
-    return told;
+    const reported = mayBeCommitted ? error : lostTransaction(error);
+    if (ends && !isRollback) this.#failed = { kind: 'commitFailed', error: reported };
+    return reported;
   }
 
   /**

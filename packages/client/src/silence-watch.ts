@@ -26,7 +26,7 @@ const PROBE_MS = 2000;
  * are not reset, and calls would wait until their deadline. The watch closes those connections, so
  * that the calls fail over as usual.
  */
-export class SilenceWatch {
+export class SilenceMonitor {
   readonly #pool: ConnectionPool;
   readonly #ask: () => Promise<unknown>;
   #timer: NodeJS.Timeout | undefined;
@@ -34,14 +34,14 @@ export class SilenceWatch {
   #isStopped = false;
 
   /** Watches connections to the leader, and closes them if another server has become leader. */
-  static ofLeader(pool: ConnectionPool, servers: ServerList): SilenceWatch {
-    return new SilenceWatch(pool, () => leaveOldLeader(pool, servers));
+  static ofLeader(pool: ConnectionPool, servers: ServerList): SilenceMonitor {
+    return new SilenceMonitor(pool, () => leaveOldLeader(pool, servers));
   }
 
   /** Watches connections to any server, and closes those to a server that fails a probe. */
-  static ofReaders(pool: ConnectionPool, servers: ServerList): SilenceWatch {
+  static ofReaders(pool: ConnectionPool, servers: ServerList): SilenceMonitor {
     const leave = (address: string) => leaveIfHung(pool, servers, address);
-    return new SilenceWatch(pool, () => Promise.all(pool.silentServers(SILENCE_MS).map(leave)));
+    return new SilenceMonitor(pool, () => Promise.all(pool.silentServers(SILENCE_MS).map(leave)));
   }
 
   private constructor(pool: ConnectionPool, ask: () => Promise<unknown>) {

@@ -52,9 +52,9 @@ sql.id = (...names: readonly string[]): Sql => {
 sql.values = (rows: readonly { readonly [column: string]: Parameter }[]): Sql => {
   const columns = Object.keys(rows[0] ?? {});
   if (columns.length === 0) throw new ClientError('misuse', 'sql.values needs a row with a column');
-  const places = `(${columns.map(() => '?').join(', ')})`;
+  const placeholders = `(${columns.map(() => '?').join(', ')})`;
   const names = columns.map((name) => sql.id(name).text).join(', ');
-  const text = `(${names}) VALUES ${rows.map(() => places).join(', ')}`;
+  const text = `(${names}) VALUES ${rows.map(() => placeholders).join(', ')}`;
   return new Sql(
     text,
     rows.flatMap((row) => columns.map((name) => row[name])),

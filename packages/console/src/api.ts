@@ -8,21 +8,21 @@ export type Json<T> = T extends bigint
     : T;
 
 /** The HTTP response body for a method of `Operations`. */
-type Answer<Q extends keyof Operations> = Json<Awaited<ReturnType<Operations[Q]>>>;
+type OperationResult<Q extends keyof Operations> = Json<Awaited<ReturnType<Operations[Q]>>>;
 
-export type Status = Answer<'status'>;
+export type Status = OperationResult<'status'>;
 export type Member = Status['servers'][number];
-export type ClusterOverview = Answer<'overview'>;
-export type ArchiveContents = Answer<'backups'>;
-export type SnapshotProgress = Answer<'backupSnapshot'>;
-export type Load = Answer<'load'>;
-export type Moment = Answer<'history'>[number];
-export type Database = Answer<'databases'>[number] & { readonly mayWrite: boolean };
-export type Session = Answer<'sessions'>[number];
-export type StatementReport = Answer<'statements'>;
+export type ClusterOverview = OperationResult<'overview'>;
+export type ArchiveContents = OperationResult<'backups'>;
+export type SnapshotProgress = OperationResult<'backupSnapshot'>;
+export type Load = OperationResult<'load'>;
+export type HistorySample = OperationResult<'history'>[number];
+export type Database = OperationResult<'databases'>[number] & { readonly mayWrite: boolean };
+export type Session = OperationResult<'sessions'>[number];
+export type StatementReport = OperationResult<'statements'>;
 export type StatementRow = StatementReport['statements'][number];
-export type LogEntry = Answer<'log'>[number];
-export type Setting = Answer<'settings'>[number];
+export type LogEntry = OperationResult<'log'>[number];
+export type Setting = OperationResult<'settings'>[number];
 
 /** The user of the console. */
 export interface Viewer {
@@ -44,22 +44,22 @@ export class RequestFailed extends Error {
   }
 }
 
-export function noAnswer(): RequestFailed {
+export function noResponse(): RequestFailed {
   return new RequestFailed('The server is not responding.');
 }
 
 /** Extracts the error from a response whose status is not OK. */
 export async function failureOf(response: Response): Promise<RequestFailed> {
-  const answer: unknown = await response.json().catch(() => undefined);
-  const { code, message } = (answer ?? {}) as { code?: string; message?: string };
+  const reply: unknown = await response.json().catch(() => undefined);
+  const { code, message } = (reply ?? {}) as { code?: string; message?: string };
   return new RequestFailed(message ?? `The server responded with status ${response.status}.`, code);
 }
 
 async function request(path: string, init: RequestInit): Promise<unknown> {
   const signal = init.signal ?? AbortSignal.timeout(20_000);
-  const response = await fetch(path, { ...init, signal }).catch(() => Promise.reject(noAnswer()));
+  const response = await fetch(path, { ...init, signal }).catch(() => Promise.reject(noResponse()));
   if (!response.ok) throw await failureOf(response);
-  return response.json().catch(() => Promise.reject(noAnswer()));
+  return response.json().catch(() => Promise.reject(noResponse()));
 }
 
 /**
@@ -89,11 +89,11 @@ export async function sendCommand<T>(
  * @throws RequestFailed
  */
 export async function upload(path: string, file: File, headers: HeadersInit): Promise<string[]> {
-  const answer = await request(path, {
+  const response = await request(path, {
     method: 'PUT',
     body: file,
     headers,
     signal: new AbortController().signal,
   });
-  return (answer as { warnings?: string[] }).warnings ?? [];
+  return (response as { warnings?: string[] }).warnings ?? [];
 }

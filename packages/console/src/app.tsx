@@ -35,8 +35,8 @@ function useViewer(): Viewer {
 }
 
 export function App() {
-  const answer = useLive();
-  const live = typeof answer === 'string' ? undefined : answer;
+  const response = useLive();
+  const live = typeof response === 'string' ? undefined : response;
   const viewer = useViewer();
   const { parts, parameters } = useAddress();
   const [name = '', ...rest] = parts;
@@ -70,7 +70,7 @@ export function App() {
         {live?.problem && (
           <Notice tone="bad">{live.problem} This page shows the last known state.</Notice>
         )}
-        {typeof answer === 'string' && <Notice tone="bad">{answer}</Notice>}
+        {typeof response === 'string' && <Notice tone="bad">{response}</Notice>}
         {live ? (
           <Page live={live} viewer={viewer} rest={rest} parameters={parameters} />
         ) : (

@@ -1,5 +1,5 @@
 import { applyPatch, type PatchPiece, patchFormatQuery } from '../../../src/base/row-patch.ts';
-import { failureOf, noAnswer, RequestFailed } from './api.ts';
+import { failureOf, noResponse, RequestFailed } from './api.ts';
 import type { Cell, Statement } from './sql.ts';
 
 interface Line {
@@ -38,7 +38,7 @@ export async function* liveRows(
       headers: { 'content-type': 'application/json' },
       body: `{"sql":${JSON.stringify(sql)},"args":[${args.map(jsonOf)}]}`,
       signal: AbortSignal.any([signal, ended.signal]),
-    }).catch(() => Promise.reject(noAnswer()));
+    }).catch(() => Promise.reject(noResponse()));
     if (!response.ok || response.body === null) throw await failureOf(response);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let rows: NonNullable<Line['rows']> = [];
@@ -46,7 +46,7 @@ export async function* liveRows(
       timer = setTimeout(() => ended.abort(), SILENCE_MS);
       const { value } = await reader.read().catch(() => ({ value: undefined }));
       clearTimeout(timer);
-      if (value === undefined) throw noAnswer();
+      if (value === undefined) throw noResponse();
       onHeard();
       const lines = (rest + value).split('\n');
       rest = lines.pop() ?? '';

@@ -1,6 +1,13 @@
 import { useEffect, useState } from 'preact/hooks';
 import { ratesBetween } from '../../../src/observe/load-rates.ts';
-import { getJson, type Load, type Moment, noAnswer, RequestFailed, type Status } from './api.ts';
+import {
+  getJson,
+  type HistorySample,
+  type Load,
+  noResponse,
+  RequestFailed,
+  type Status,
+} from './api.ts';
 import { knownConditions, withClusterView } from './follower-view.ts';
 
 /** The console's latest view of the server. */
@@ -9,7 +16,7 @@ export interface Live {
   readonly conditions: ReturnType<typeof knownConditions>;
   readonly load: Load;
   /** The load history, oldest first. */
-  readonly moments: readonly Moment[];
+  readonly moments: readonly HistorySample[];
   /** Why the last poll failed, if it did. The other fields are then stale. */
   readonly problem: string | undefined;
 }
@@ -36,12 +43,12 @@ export function useLive(): Live | string | undefined {
     const pollOnce = async (): Promise<void> => {
       if (!document.hidden) {
         const overdue = setTimeout(() => {
-          if (known !== undefined) setLive({ ...known, problem: noAnswer().message });
+          if (known !== undefined) setLive({ ...known, problem: noResponse().message });
         }, OVERDUE_MS);
-        const answer = await next(known);
+        const response = await next(known);
         clearTimeout(overdue);
-        if (typeof answer !== 'string') known = answer;
-        setLive(answer);
+        if (typeof response !== 'string') known = response;
+        setLive(response);
       }
       timer = setTimeout(pollOnce, INTERVAL_MS);
     };
@@ -62,7 +69,7 @@ async function next(before: Live | undefined): Promise<Live | string> {
     // server restart, which resets its counters.
     const pauseMs = before === undefined ? -1 : load.at - before.load.at;
     const isNext = before !== undefined && pauseMs > 0 && pauseMs < LONG_PAUSE_MS;
-    const earlier = isNext ? before.moments : await getJson<Moment[]>('/api/history');
+    const earlier = isNext ? before.moments : await getJson<HistorySample[]>('/api/history');
     const now = Date.now();
     const moments = earlier.filter(({ at }) => at > now - SHOWN_MS);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
@@ -89,12 +96,12 @@ export function usePolled<T>(
     let over = false;
     const pollOnce = async (): Promise<void> => {
       if (!document.hidden) {
-        const answer = await getJson<T>(path).then(
+        const response = await getJson<T>(path).then(
           (value) => ({ value }),
           (error: Error) => ({ problem: error.message }),
         );
         if (over) return;
-        setState((last) => ({ ...last, problem: undefined, ...answer }));
+        setState((last) => ({ ...last, problem: undefined, ...response }));
       }
       timer = setTimeout(pollOnce, everyMs);
     };

@@ -74,13 +74,13 @@ export async function runSql(
   ];
   const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
   const path = `/db/${encodeURIComponent(database)}/v3/pipeline`;
-  const answer = await sendCommand<{ results: readonly Reply[] }>(
+  const response = await sendCommand<{ results: readonly Reply[] }>(
     'POST',
     path,
     { requests },
     signal,
   );
-  const [reply] = answer.results;
+  const [reply] = response.results;
   if (reply?.type === 'error') throw new RequestFailed(reply.error.message);
   const { step_errors: errors = [], step_results: results = [] } = reply?.response.result ?? {};
   const wasOpen = Boolean(results[statements.length] ?? errors[statements.length]);

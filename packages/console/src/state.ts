@@ -16,7 +16,7 @@ export interface State {
 }
 
 /** Returns what is wrong with a member, or undefined if this server considers it healthy. */
-export function troubleOf({ connected, problem }: Member): string | undefined {
+export function problemOf({ connected, problem }: Member): string | undefined {
   if (connected === false) return 'not connected';
   return problem;
 }
@@ -80,7 +80,7 @@ function stateOfMembers({ problem, status }: Live): State {
     };
   }
   const voters = servers.filter(({ role }) => role === 'voter').length;
-  const missing = servers.filter((member) => troubleOf(member) !== undefined);
+  const missing = servers.filter((member) => problemOf(member) !== undefined);
   if (toleratedFailures === undefined) {
     const long = `${capital(nameOf(leader))} is the leader, but has no quorum, so writes cannot commit.`;
     return { tone: 'bad', short: 'No quorum', long };

@@ -9,7 +9,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { CheckpointData } from '../../storage/checkpoint/checkpoint-data.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
-import { changesFolderName } from '../../storage/directory/file-names.ts';
+import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { deltaMarkerName } from '../../storage/log/delta-marker.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
@@ -41,7 +41,7 @@ export async function convertToC(path: string): Promise<Identity | undefined> {
     }
     // Remove the stored change feeds, because C dqlite would neither append to them nor delete
     // their expired entries.
-    await rm(join(directory.path, changesFolderName), { recursive: true, force: true });
+    await rm(join(directory.path, changesDirectoryName), { recursive: true, force: true });
     return identity;
   } finally {
     await directory.close();
@@ -50,7 +50,7 @@ export async function convertToC(path: string): Promise<Identity | undefined> {
 
 /** Returns whether `convertToC` would delete any change feeds. */
 export async function hasChangeFeeds(path: string): Promise<boolean> {
-  return (await readdir(join(path, changesFolderName)).catch(() => [])).length > 0;
+  return (await readdir(join(path, changesDirectoryName)).catch(() => [])).length > 0;
 }
 
 /** Returns the snapshot's last index, and the entries after it with whole pages. */

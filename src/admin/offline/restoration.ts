@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { type DatabaseFiles, withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { textOf } from '../../archive/names.ts';
-import type { ArchivePlace } from '../../archive/place.ts';
+import type { ArchiveLocation } from '../../archive/place.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore-plan.ts';
 import { RestoreSpace } from '../../archive/restore-space.ts';
@@ -11,7 +11,7 @@ import { UsageError } from '../../base/errors.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import { createFolder } from '../../storage/disk/create-folder.ts';
+import { createDirectory } from '../../storage/disk/create-folder.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { isInternalDatabase } from './internal-database.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
@@ -22,7 +22,7 @@ const MAX_LISTED_NAMES = 20;
 
 /** Selects the archive and the point in time to restore. */
 export interface RestoreRequest extends Omit<RestoreTarget, 'nowMs'> {
-  readonly place: ArchivePlace;
+  readonly location: ArchiveLocation;
   /** The name of the cluster. May be undefined if the archive holds only one. */
   readonly cluster: string | undefined;
 }
@@ -88,7 +88,7 @@ export async function restoreToDirectory(
   address: string,
 ): Promise<Restored & { readonly databaseCount: number }> {
   const path = resolve(directory);
-  await createFolder(path);
+  await createDirectory(path);
   await mustBeFresh(path);
   const workspace = { parent: path, advice: 'name a directory on another disk' };
   return withRestored(workspace, request, async (files, restored) => {
@@ -110,22 +110,22 @@ interface Workspace {
 /** Restores databases to temporary files, which exist until `use` resolves. */
 async function withRestored<T>(
   { advice, database, parent }: Workspace,
-  { cluster, place, ...wish }: RestoreRequest,
+  { cluster, location, ...restoreOptions }: RestoreRequest,
   use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
 ): Promise<T> {
-  const { beforeMs } = wish;
+  const { beforeMs } = restoreOptions;
   if (beforeMs !== undefined && beforeMs > Date.now() + catchUpTimeoutMs) {
     throw new UsageError(
       `${textOf(beforeMs)} is in the future: choose an earlier time, or omit --at for the newest state`,
     );
   }
-  const archive = await findArchive(place, cluster);
+  const archive = await findArchive(location, cluster);
   // --force skips the check, because a file system that compresses can hold more than it reports.
   const space = new RestoreSpace(parent, advice, (directory) =>
-    wish.force ? undefined : freeSpaceOf(directory)?.freeBytes,
+    restoreOptions.force ? undefined : freeSpaceOf(directory)?.freeBytes,
   );
   const work = async (files: DatabaseFiles): Promise<T> =>
-    use(files, await restore(archive, { ...wish, nowMs: Date.now() }, files, nodeClock));
+    use(files, await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock));
   const only = database === undefined ? undefined : nameOfText(database);
   try {
     return await withDatabaseFiles(join(parent, '.restoring-'), work, { only, space });

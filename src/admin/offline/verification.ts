@@ -4,7 +4,7 @@ import { withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { numberOf } from '../../archive/names.ts';
 import { type Period, periodsOf } from '../../archive/periods.ts';
-import type { ArchivePlace } from '../../archive/place.ts';
+import type { ArchiveLocation } from '../../archive/place.ts';
 import { GapError, type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
@@ -15,7 +15,7 @@ import { isInternalDatabase } from './internal-database.ts';
 
 /** Selects the archive to verify, and how thoroughly. */
 export interface VerifyRequest {
-  readonly place: ArchivePlace;
+  readonly location: ArchiveLocation;
   readonly cluster: string | undefined;
   /** The number of the timeline to verify. Defaults to the newest. */
   readonly timeline: number | undefined;
@@ -52,7 +52,7 @@ export interface Verification extends Restored {
  * @throws Failure if anything is missing, corrupt or inconsistent
  */
 export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Verification> {
-  const archive = await findArchive(request.place, request.cluster);
+  const archive = await findArchive(request.location, request.cluster);
   const isEvery = request.all && request.timeline === undefined;
   const older = isEvery ? (await archive.timelines()).slice(0, -1).reverse() : [];
   for (const timeline of [request.timeline, ...older.map(({ name }) => numberOf(name))]) {

@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { BufferSizes } from '../../archive/buffer-sizes.ts';
 import type { Heartbeat } from '../../archive/heartbeat.ts';
-import type { ArchivePlace } from '../../archive/place.ts';
+import type { ArchiveLocation } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { ArchiveContents } from '../../observe/status.ts';
@@ -11,7 +11,7 @@ import { service } from '../../runtime/rpc/remote.ts';
 
 /** The startup data of the archive thread. */
 export interface ArchiveThreadData {
-  readonly place: ArchivePlace;
+  readonly location: ArchiveLocation;
   /** The name of the cluster. */
   readonly cluster: string;
   readonly self: ArchiveWriterDependencies['self'];
@@ -33,7 +33,7 @@ export interface ArchiveThreadData {
  * The queries that only the main thread can answer, because it owns the databases and the
  * connections to other servers.
  */
-export type Questions = Pick<
+export type MainThreadQueries = Pick<
   ArchiveWriterDependencies,
   | 'newestEntry'
   | 'membersKnowFormat'
@@ -44,7 +44,7 @@ export type Questions = Pick<
 >;
 
 /** The calls that the archive thread makes to the main thread. */
-interface MainThreadService extends Questions {
+interface MainThreadService extends MainThreadQueries {
   progress(progress: ArchiveProgress): void;
   damage(what: string): void;
   timeline(timeline: number, because: string, isAlarming: boolean): void;

@@ -7,7 +7,7 @@ import { lossConditions } from '../../observe/archive-conditions.ts';
 import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
-import { type ArchiveThreadData, type Questions, services } from './archive-messages.ts';
+import { type ArchiveThreadData, type MainThreadQueries, services } from './archive-messages.ts';
 
 /**
  * The worker's entry point: the TypeScript file when running from source, and the compiled file
@@ -52,7 +52,7 @@ export class ArchiveThread {
   #warned = false;
   #timer: Timer | undefined;
 
-  constructor(data: ArchiveThreadData, questions: Questions, clock: Clock, logger: Logger) {
+  constructor(data: ArchiveThreadData, questions: MainThreadQueries, clock: Clock, logger: Logger) {
     this.#data = data;
     this.#clock = clock;
     this.#startedAt = clock.now();
@@ -68,9 +68,9 @@ export class ArchiveThread {
       progress: (progress) => {
         this.#progress = progress;
       },
-      damage: (what) => logger.warn({ to: data.place.to, what }, 'the archive is damaged'),
+      damage: (what) => logger.warn({ to: data.location.to, what }, 'the archive is damaged'),
       timeline(timeline, because, isAlarming) {
-        const fields = { to: data.place.to, timeline, because };
+        const fields = { to: data.location.to, timeline, because };
         logger[isAlarming ? 'warn' : 'info'](fields, 'starting a new timeline in the archive');
       },
     });
@@ -90,7 +90,7 @@ export class ArchiveThread {
       completeAt === undefined || damage !== undefined ? undefined : Math.max(0, Math.ceil(since));
     const lags = since > Math.max(lagMs, 10 * this.#data.intervalMs);
     return {
-      to: this.#data.place.to,
+      to: this.#data.location.to,
       writer,
       ageMs,
       timeline,

@@ -2,7 +2,7 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Archive } from '../../archive/archive.ts';
 import { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { restorableRanges } from '../../archive/periods.ts';
-import { openPlace, readKey } from '../../archive/place.ts';
+import { openLocation, readKey } from '../../archive/place.ts';
 import { reasonFor } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/log-feed.ts';
@@ -27,10 +27,10 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   system.setThreadPriority(priority);
   collectWhenIdle();
   if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
-  const store = await openPlace(data.place);
+  const store = await openLocation(data.location);
   const channel = new Channel(port, nodeClock);
   const main = channel.remote(services.mainThread);
-  const archive = new Archive(store, data.cluster, readKey(data.place.keyFile));
+  const archive = new Archive(store, data.cluster, readKey(data.location.keyFile));
   const writer = new ArchiveWriter({
     ...data,
     newestEntry: () => main.call('newestEntry'),

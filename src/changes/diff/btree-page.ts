@@ -35,7 +35,7 @@ export class BtreePage {
   readonly #usableBytes: number;
   readonly #header: number;
   readonly #pointers: number;
-  readonly #mostLocalBytes: number;
+  readonly #maxLocalBytes: number;
 
   /** @throws DamagedDatabaseError */
   constructor(number: number, buffer: PageBuffer, usableBytes: number) {
@@ -48,7 +48,7 @@ export class BtreePage {
     this.hasRowids = type === pageType.leafTable || type === pageType.interiorTable;
     this.cellCount = buffer.view.getUint16(this.#header + pageField.cellCount);
     this.#pointers = cellPointersAt(this.#header, this.isLeaf);
-    this.#mostLocalBytes = this.hasRowids ? usableBytes - 35 : this.#share(64);
+    this.#maxLocalBytes = this.hasRowids ? usableBytes - 35 : this.#share(64);
     if (!pageTypes.includes(type) || this.#pointers + 2 * this.cellCount > usableBytes) {
       throw new DamagedDatabaseError(`page ${number} is not a b-tree page`);
     }
@@ -77,7 +77,7 @@ export class BtreePage {
       this.rowid = readRowid(bytes, at, length);
       at += length;
     }
-    const overflows = this.recordBytes > this.#mostLocalBytes;
+    const overflows = this.recordBytes > this.#maxLocalBytes;
     this.localStart = at;
     this.localEnd = at + (overflows ? this.#localBytes() : this.recordBytes);
     if (this.localEnd + (overflows ? 4 : 0) > this.#usableBytes) throw this.#damagedCell();
@@ -113,9 +113,9 @@ export class BtreePage {
    * remainder fits in the cell.
    */
   #localBytes(): number {
-    const least = this.#share(32);
-    const rest = least + ((this.recordBytes - least) % (this.#usableBytes - 4));
-    return rest <= this.#mostLocalBytes ? rest : least;
+    const min = this.#share(32);
+    const rest = min + ((this.recordBytes - min) % (this.#usableBytes - 4));
+    return rest <= this.#maxLocalBytes ? rest : min;
   }
 
   #share(of255: number): number {

@@ -4,7 +4,7 @@ import { type DatabaseFile, PageBuffer } from './database-file.ts';
 import { DamagedDatabaseError, type Wait } from './pages.ts';
 
 /** SQLite's limit on b-tree depth. A deeper tree must contain a cycle. */
-const mostLevels = 20;
+const maxLevels = 20;
 
 interface Level {
   readonly page: BtreePage;
@@ -58,7 +58,7 @@ export class Cursor {
 
   /** Descends to the first child or cell of the current subtree. */
   *enter(): Generator<Wait, BtreePage> {
-    if (this.depth >= mostLevels) throw new DamagedDatabaseError('a b-tree contains a cycle');
+    if (this.depth >= maxLevels) throw new DamagedDatabaseError('a b-tree contains a cycle');
     if (++this.#enteredPages > this.#file.pageCount) throw largerThanFile();
     const buffer = PageBuffer.take();
     yield this.#file.read(this.subtree, buffer);

@@ -25,7 +25,7 @@ type Row = readonly SqlValue[];
  * The maximum size of the inserts and updates that are buffered so that a table's deletes can be
  * emitted first. Beyond this size, the table is compared in two passes instead.
  */
-const mostHeldBytes = 256 * 1024;
+const maxHeldBytes = 256 * 1024;
 
 /** Yields the row changes of one table. */
 export function rowChanges(versions: Comparison, pair: TablePair): Generator<RowChange | Wait> {
@@ -46,12 +46,12 @@ function* deletesFirst(versions: Comparison, pair: TablePair): Generator<RowChan
   let heldBytes = 0;
   for (const step of inOrderOfTree(versions, pair)) {
     if (step === undefined || step instanceof Promise || step.op === 'delete') yield step;
-    else if (heldBytes <= mostHeldBytes) {
+    else if (heldBytes <= maxHeldBytes) {
       held.push(step);
       heldBytes += sizeOfRow(step.old) + sizeOfRow(step.new);
     }
   }
-  if (heldBytes <= mostHeldBytes) return yield* held;
+  if (heldBytes <= maxHeldBytes) return yield* held;
   for (const step of inOrderOfTree(versions, pair)) {
     if (step === undefined || step instanceof Promise || step.op !== 'delete') yield step;
   }

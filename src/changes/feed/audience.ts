@@ -8,7 +8,7 @@ const pauseForEachReaderMs = 0.1;
  * The maximum number of rendered batches of lines that are cached for other readers to reuse (see
  * `share`).
  */
-const mostShared = 32;
+const maxSharedBatches = 32;
 
 /**
  * The clients that are reading one change feed. New records are published to all of them together,
@@ -62,7 +62,7 @@ export class Audience<Shared> {
     if (this.size === 1) return make();
     let shared = this.#shared.get(key);
     if (shared === undefined) {
-      if (this.#shared.size >= mostShared) this.#shared.clear();
+      if (this.#shared.size >= maxSharedBatches) this.#shared.clear();
       shared = make();
       this.#shared.set(key, shared);
     }

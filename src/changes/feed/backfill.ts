@@ -4,7 +4,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { FeedLog, Range } from './feed-log.ts';
-import type { FeedFolder } from './folder.ts';
+import type { FeedDirectory } from './folder.ts';
 import { type Outcome, type Piece, requestFormats, supportOf } from './pieces.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
@@ -13,7 +13,7 @@ export interface BackfillDependencies {
   /** Returns the other members of the cluster. */
   readonly others: () => readonly Server[];
   readonly dial: Dial;
-  readonly folder: Pick<FeedFolder, 'newSegment'>;
+  readonly directory: Pick<FeedDirectory, 'newSegment'>;
   readonly historyOf: (database: string) => Promise<string>;
   /**
    * Called before storing a copied record that is in format 2, the newer record format, so that
@@ -25,12 +25,12 @@ export interface BackfillDependencies {
 }
 
 const connectWithinMs = 1000;
-const answerWithinMs = 10_000;
+const responseTimeoutMs = 10_000;
 /**
  * The size limit for a response. It is effectively unlimited, because a record holds at least one
  * whole row, however large.
  */
-const maxAnswerBytes = 2 ** 32;
+const maxResponseBytes = 2 ** 32;
 /** The delay before retrying gaps that no server could fill. */
 const retryAfterMs = 5000;
 
@@ -114,7 +114,7 @@ export class Backfill {
     let connection: Connection | undefined;
     try {
       const signal = this.#within(connectWithinMs);
-      connection = await Connection.open(address, signal, this.#deps.dial, maxAnswerBytes);
+      connection = await Connection.open(address, signal, this.#deps.dial, maxResponseBytes);
       const outcome = await this.#copy(connection, log, gap);
       this.#silent.delete(address);
       return outcome;
@@ -129,20 +129,20 @@ export class Backfill {
 
   /** Copies the newest part of the gap from another server, at most one segment at a time. */
   async #copy(connection: Connection, log: FeedLog, gap: Range): Promise<Outcome> {
-    const { folder, historyOf, onFormat2 } = this.#deps;
+    const { directory, historyOf, onFormat2 } = this.#deps;
     const history = await historyOf(log.database);
-    const support = await supportOf(connection, this.#within(answerWithinMs));
+    const support = await supportOf(connection, this.#within(responseTimeoutMs));
     if (support === 'none') return 'lacking';
     const format = requestFormats[support === 'older' ? 1 : 2];
     const ask = (segment: number, offset: number): Promise<Piece> => {
-      const place = { filename: log.database, history, index: gap.to, segment, offset };
-      const request = { kind: 'changes', format, ...place } as const;
-      return connection.ask(request, 'changes', this.#within(answerWithinMs));
+      const position = { filename: log.database, history, index: gap.to, segment, offset };
+      const request = { kind: 'changes', format, ...position } as const;
+      return connection.ask(request, 'changes', this.#within(responseTimeoutMs));
     };
     const first = await ask(0, 0);
     if (first.outcome !== 'found') return first.outcome as Outcome;
     const from = Math.max(first.from, gap.from);
-    const copy = folder.newSegment({ from, to: gap.to, mark: first.mark });
+    const copy = directory.newSegment({ from, to: gap.to, mark: first.mark });
     try {
       for (let piece = first, offset = 0; await copyPiece(piece, copy, onFormat2); ) {
         offset += piece.records.length;

@@ -11,7 +11,7 @@ export interface Retention {
 /**
  * Segments are kept small, because a resuming reader scans one from the start to find its position.
  */
-const largestSegmentBytes = 4 * 1024 * 1024;
+const maxSegmentBytes = 4 * 1024 * 1024;
 /**
  * A segment may hold at most this fraction of the feeds' size limit, and span at most this fraction
  * of their retention time. Segments expire as a whole, so a record may be kept too long by this
@@ -21,7 +21,7 @@ const largestSegmentBytes = 4 * 1024 * 1024;
 const segmentShare = 1 / 16;
 
 export function segmentLimits({ keepMs, maxBytes }: Retention): SegmentLimits {
-  const bytes = Math.min(largestSegmentBytes, maxBytes * segmentShare);
+  const bytes = Math.min(maxSegmentBytes, maxBytes * segmentShare);
   return { bytes, spanMs: keepMs * segmentShare };
 }
 

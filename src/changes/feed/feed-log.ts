@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import type { FeedFolder, OpenFeed } from './folder.ts';
+import type { FeedDirectory, OpenFeed } from './folder.ts';
 import { decodeRecords, type FeedRecord, sizeOf } from './record.ts';
 import type { Segment } from './segment.ts';
 
@@ -17,7 +17,7 @@ export interface Range {
 }
 
 /** A position in a segment: a byte offset, together with the commit that precedes it. */
-export interface Place extends Pick<FeedRecord, 'index' | 'mark' | 'timeMs'> {
+export interface SegmentPosition extends Pick<FeedRecord, 'index' | 'mark' | 'timeMs'> {
   readonly offset: number;
 }
 
@@ -30,15 +30,15 @@ export class FeedLog implements OpenFeed {
   floor: number;
   wasDropped: boolean;
   isRemoved = false;
-  readonly #folder: FeedFolder;
+  readonly #directory: FeedDirectory;
   readonly #limits: SegmentLimits;
   /** New records are appended to the last segment. */
   #segments: Segment[];
   /** The segment that is receiving the records of the unfinished transaction. */
   #receivingSegment: Segment | undefined;
 
-  constructor(folder: FeedFolder, limits: SegmentLimits, stored: OpenFeed) {
-    this.#folder = folder;
+  constructor(directory: FeedDirectory, limits: SegmentLimits, stored: OpenFeed) {
+    this.#directory = directory;
     this.#limits = limits;
     this.database = stored.database;
     this.floor = stored.floor;
@@ -75,15 +75,16 @@ export class FeedLog implements OpenFeed {
    */
   async resumeAt(index: number): Promise<void> {
     const last = this.segments.findLast(({ from }) => from <= index);
-    const place = last !== undefined && last.to >= index ? await placeIn(last, index) : undefined;
+    const position =
+      last !== undefined && last.to >= index ? await positionIn(last, index) : undefined;
     for (const segment of this.#segments) if (segment.from > index) void segment.remove();
     this.#segments = this.#segments.filter(({ isRemoved }) => !isRemoved);
     this.floor = Math.min(this.floor, index);
-    if (last === undefined || place === undefined || last.isRemoved) {
+    if (last === undefined || position === undefined || last.isRemoved) {
       this.skipTo(index, 0);
       return;
     }
-    last.endWith(place, place.offset);
+    last.endWith(position, position.offset);
     last.to = index;
     this.#splitOffRest(last);
   }
@@ -205,7 +206,7 @@ export class FeedLog implements OpenFeed {
   }
 
   #newSegment(from: number, to: number, mark: number): Segment {
-    const segment = this.#folder.newSegment({ from, to, mark });
+    const segment = this.#directory.newSegment({ from, to, mark });
     if (this.isRemoved) void segment.remove();
     return segment;
   }
@@ -215,20 +216,23 @@ export class FeedLog implements OpenFeed {
  * Returns the offset in a segment of the first commit after `index`, together with the preceding
  * commit. Returns undefined if the segment has been removed.
  */
-export async function placeIn(segment: Segment, index: number): Promise<Place | undefined> {
+export async function positionIn(
+  segment: Segment,
+  index: number,
+): Promise<SegmentPosition | undefined> {
   const { bytes, lastIndex, lastMark, lastTimeMs } = segment;
   if (index >= lastIndex) {
     return { offset: bytes, index: lastIndex, mark: lastMark, timeMs: lastTimeMs };
   }
-  let place: Place = { offset: 0, index: segment.from, mark: segment.mark, timeMs: 0 };
+  let position: SegmentPosition = { offset: 0, index: segment.from, mark: segment.mark, timeMs: 0 };
   for (;;) {
-    const records = await segment.read(place.offset, decodeRecords);
+    const records = await segment.read(position.offset, decodeRecords);
     if (records === undefined) return undefined;
     assert(records.length > 0, 'a segment has the record that it names as its last');
     for (const record of records) {
-      if (record.index > index) return place;
+      if (record.index > index) return position;
       const { mark, timeMs } = record;
-      place = { offset: place.offset + sizeOf(record), index: record.index, mark, timeMs };
+      position = { offset: position.offset + sizeOf(record), index: record.index, mark, timeMs };
     }
   }
 }

@@ -13,7 +13,7 @@ import { historyOf } from './cursor.ts';
 import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
 import { Feed } from './feed.ts';
 import { FeedLog } from './feed-log.ts';
-import { FeedFolder, type OpenFeed } from './folder.ts';
+import { FeedDirectory, type OpenFeed } from './folder.ts';
 import { FormatChoice } from './format-choice.ts';
 import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
 
@@ -42,7 +42,7 @@ export class Feeds implements CommitSubscriber {
   readonly backfill: Backfill;
   readonly choice: FormatChoice;
   readonly #deps: FeedsDependencies;
-  readonly #folder: FeedFolder;
+  readonly #directory: FeedDirectory;
   readonly #feeds = new Map<string, Feed>();
   #cluster: string | undefined;
   #upkeep: NodeJS.Timeout | undefined;
@@ -52,30 +52,30 @@ export class Feeds implements CommitSubscriber {
     const onFailure = rateLimited((path: string, err: unknown) =>
       deps.logger.warn({ err, path }, 'cannot read or write a change feed file'),
     );
-    const folder = new FeedFolder(deps.directory, onFailure);
-    const storedFeeds = await folder.load();
-    const feeds = new Feeds(deps, folder);
+    const directory = new FeedDirectory(deps.directory, onFailure);
+    const storedFeeds = await directory.load();
+    const feeds = new Feeds(deps, directory);
     for (const stored of storedFeeds) feeds.#add(stored);
     deps.machine.commits.subscribe(feeds);
     deps.machine.listen({ followingEnded: () => feeds.#pause() });
     return feeds;
   }
 
-  private constructor(deps: FeedsDependencies, folder: FeedFolder) {
+  private constructor(deps: FeedsDependencies, directory: FeedDirectory) {
     this.#deps = deps;
-    this.#folder = folder;
+    this.#directory = directory;
     const onUpgrade = (): void => {
-      folder.format = 2;
+      directory.format = 2;
       void this.#save();
     };
     this.choice = new FormatChoice(
       { dial: deps.dial, others: deps.others, onUpgrade },
-      folder.format,
+      directory.format,
     );
     this.backfill = new Backfill({
       dial: deps.dial,
       others: deps.others,
-      folder: this.#folder,
+      directory: this.#directory,
       historyOf: (database) => this.historyOf(database),
       onFormat2: () => this.choice.upgrade(),
       onFilled: () => void this.#save(),
@@ -136,8 +136,8 @@ export class Feeds implements CommitSubscriber {
     for (const [name, { database }] of replicas) {
       if (!settings.of(name).changes) continue;
       const known = this.#feeds.get(name);
-      const goesOn = known !== undefined && (known.isOn || known.state === 'stored');
-      (goesOn ? known : this.#addEmpty(name)).resume(index, database);
+      const continues = known !== undefined && (known.isOn || known.state === 'stored');
+      (continues ? known : this.#addEmpty(name)).resume(index, database);
     }
   }
 
@@ -188,7 +188,7 @@ export class Feeds implements CommitSubscriber {
     const { logger, machine, retention, schemaQueries } = this.#deps;
     const database = textOfName(stored.database);
     const feed = new Feed({
-      log: new FeedLog(this.#folder, segmentLimits(retention), stored),
+      log: new FeedLog(this.#directory, segmentLimits(retention), stored),
       machine,
       schemaQueries,
       choice: this.choice,
@@ -232,6 +232,6 @@ export class Feeds implements CommitSubscriber {
   }
 
   #save(): Promise<void> {
-    return this.#folder.save(() => Array.from(this.#feeds.values(), ({ log }) => log));
+    return this.#directory.save(() => Array.from(this.#feeds.values(), ({ log }) => log));
   }
 }

@@ -33,7 +33,7 @@ export interface StoredFeed {
 }
 
 /** The contents of index.json. */
-export interface FolderIndex {
+export interface DirectoryIndex {
   readonly format: StoredFormat;
   readonly feeds: readonly StoredFeed[];
 }
@@ -42,8 +42,8 @@ export interface FolderIndex {
  * Reads the index.json of the feed directory. Returns undefined if there is none.
  * @throws DamagedFeedError
  */
-export async function readIndex(folder: string): Promise<FolderIndex | undefined> {
-  const text = await readOptional(join(folder, indexName));
+export async function readIndex(directory: string): Promise<DirectoryIndex | undefined> {
+  const text = await readOptional(join(directory, indexName));
   if (text === undefined) return undefined;
   let index: { format?: unknown; checksum?: unknown; feeds?: StoredFeed[] } | null;
   try {
@@ -60,8 +60,11 @@ export async function readIndex(folder: string): Promise<FolderIndex | undefined
 }
 
 /** Replaces the index, and resolves once it is durable. */
-export async function writeIndex(folder: string, { feeds, format }: FolderIndex): Promise<void> {
+export async function writeIndex(
+  directory: string,
+  { feeds, format }: DirectoryIndex,
+): Promise<void> {
   const checksum = crc32(JSON.stringify(feeds));
-  await replace(join(folder, indexName), `${JSON.stringify({ format, checksum, feeds })}\n`);
-  await new NodeDisk().syncDirectory(folder);
+  await replace(join(directory, indexName), `${JSON.stringify({ format, checksum, feeds })}\n`);
+  await new NodeDisk().syncDirectory(directory);
 }

@@ -1,11 +1,11 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { changesFolderName } from '../../storage/directory/file-names.ts';
-import { createFolder } from '../../storage/disk/create-folder.ts';
+import { changesDirectoryName } from '../../storage/directory/file-names.ts';
+import { createDirectory } from '../../storage/disk/create-folder.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { indexName, readIndex, type StoredFeed, writeIndex } from './folder-index.ts';
 import { DamagedFeedError, type StoredFormat } from './record.ts';
-import { Segment, type SegmentFolder, type SegmentState } from './segment.ts';
+import { Segment, type SegmentDirectory, type SegmentState } from './segment.ts';
 
 /** A feed whose segments are open. */
 export interface OpenFeed extends StoredFeed {
@@ -22,8 +22,8 @@ const queueCount = 3;
  * The directory that holds a server's feeds (see folder-index.ts). It does not exist until a
  * database has had a feed.
  */
-export class FeedFolder implements SegmentFolder {
-  readonly onFailure: SegmentFolder['onFailure'];
+export class FeedDirectory implements SegmentDirectory {
+  readonly onFailure: SegmentDirectory['onFailure'];
   /**
    * The record format that index.json declares. Undefined while the directory has no feeds and no
    * format has been chosen.
@@ -37,9 +37,9 @@ export class FeedFolder implements SegmentFolder {
   #saved: Promise<void> = Promise.resolve();
 
   /** @param directory the data directory */
-  constructor(directory: string, onFailure: SegmentFolder['onFailure']) {
+  constructor(directory: string, onFailure: SegmentDirectory['onFailure']) {
     this.#directory = directory;
-    this.#path = join(directory, changesFolderName);
+    this.#path = join(directory, changesDirectoryName);
     this.onFailure = onFailure;
   }
 
@@ -48,7 +48,7 @@ export class FeedFolder implements SegmentFolder {
   }
 
   create(): Promise<void> {
-    return createFolder(this.#path, 0o700);
+    return createDirectory(this.#path, 0o700);
   }
 
   inOrder(file: number, work: () => Promise<void>): Promise<void> {

@@ -13,7 +13,7 @@ export interface FormatChoiceDependencies {
   readonly onUpgrade: () => void;
 }
 
-const answerWithinMs = 1000;
+const responseTimeoutMs = 1000;
 /** The interval between background polls of the members. */
 const askAgainMs = 1000;
 
@@ -73,21 +73,21 @@ export class FormatChoice {
   }
 
   async #askAll(): Promise<StoredFormat> {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       this.#deps.others().map(({ address }) => this.#askOne(address)),
     );
     // If a member does not respond, assume that it runs an older release only if this server
     // already writes format 1. Always assuming so would hold a new cluster with one server down at
     // format 1, which does not preserve the types of values.
     const mayBeOlder =
-      answers.includes('older') || (this.#format === 1 && answers.includes('silent'));
-    if (answers.includes('upgraded') || !mayBeOlder) this.upgrade();
+      responses.includes('older') || (this.#format === 1 && responses.includes('silent'));
+    if (responses.includes('upgraded') || !mayBeOlder) this.upgrade();
     this.#format ??= 1;
     return this.#format;
   }
 
   async #askOne(address: string): Promise<Support | 'silent'> {
-    const signal = AbortSignal.timeout(answerWithinMs);
+    const signal = AbortSignal.timeout(responseTimeoutMs);
     let connection: Connection | undefined;
     try {
       connection = await Connection.open(address, signal, this.#deps.dial);

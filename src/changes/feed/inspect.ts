@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { textOfName } from '../../protocol/kinds.ts';
-import { changesFolderName } from '../../storage/directory/file-names.ts';
+import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import type { Finding } from '../../storage/recovery/findings.ts';
 import { indexName, readIndex } from './folder-index.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
@@ -25,7 +25,7 @@ const nextStep =
 export async function inspectFeeds(
   directory: string,
 ): Promise<{ feeds: FeedReport[]; findings: Finding[] }> {
-  const folder = join(directory, changesFolderName);
+  const dir = join(directory, changesDirectoryName);
   const findings: Finding[] = [];
   const note = (error: unknown, path: string, offset?: number): undefined => {
     // A missing file is not an error, because it may have expired. An expired file remains listed
@@ -34,12 +34,12 @@ export async function inspectFeeds(
     if (!(error instanceof DamagedFeedError)) throw error;
     findings.push({ severity: 'warning', path, offset, what: error.message, nextStep });
   };
-  const stored = await readIndex(folder).catch((error) => note(error, join(folder, indexName)));
+  const stored = await readIndex(dir).catch((error) => note(error, join(dir, indexName)));
   const feeds: FeedReport[] = [];
   for (const { database, floor, segments } of stored?.feeds ?? []) {
     let bytes = 0;
     for (const segment of segments) {
-      const path = join(folder, String(segment.file));
+      const path = join(dir, String(segment.file));
       let offset = 0;
       try {
         while (offset < segment.bytes) {

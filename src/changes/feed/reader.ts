@@ -5,7 +5,7 @@ import { contentOf } from '../diff/change-finder.ts';
 import type { Backfill } from './backfill.ts';
 import type { Cursor } from './cursor.ts';
 import type { Feed } from './feed.ts';
-import { placeIn } from './feed-log.ts';
+import { positionIn } from './feed-log.ts';
 import { type Batch, batchOf, type LineFormat, type Lines, lineOf } from './lines.ts';
 import { payloadsOf, type Shortfall } from './payload.ts';
 import { decodeRecords } from './record.ts';
@@ -70,7 +70,7 @@ export class FeedReader {
    * The position of the first record after the cursor. Undefined until the feed has been recorded
    * up to the cursor.
    */
-  #place: { readonly segment: Segment; offset: number } | undefined;
+  #position: { readonly segment: Segment; offset: number } | undefined;
   /**
    * Whether the client has received the first lines of a transaction, but not yet the last line,
    * which carries the cursor.
@@ -130,26 +130,26 @@ export class FeedReader {
    * status.
    */
   async #refuseUntyped(): Promise<void> {
-    const place = this.#deps.format.values === 'typed' ? this.#place : undefined;
-    const records = await place?.segment.read(place.offset, decodeRecords);
+    const position = this.#deps.format.values === 'typed' ? this.#position : undefined;
+    const records = await position?.segment.read(position.offset, decodeRecords);
     if (records?.[0]?.format === 1) throw new FeedEnd('untyped');
   }
 
   /** Sends the next batch or moves to the next segment. Returns false if there is nothing to do. */
   async #advance(): Promise<boolean> {
     const { feed } = this.#deps;
-    const place = this.#place;
-    if (place === undefined || place.segment.isRemoved) return this.#seek();
-    const { segment } = place;
-    if (place.offset < segment.bytes) {
+    const position = this.#position;
+    if (position === undefined || position.segment.isRemoved) return this.#seek();
+    const { segment } = position;
+    if (position.offset < segment.bytes) {
       if (this.#cursor.index >= feed.audience.publishedIndex) return false;
-      const batch = await this.#read(segment, place.offset);
+      const batch = await this.#read(segment, position.offset);
       if (batch === undefined) return true;
       if (batch.recordBytes === 0) {
         if (batch.shortfall !== undefined) throw new FeedEnd(batch.shortfall);
         return false;
       }
-      place.offset += batch.recordBytes;
+      position.offset += batch.recordBytes;
       this.#cursor = batch.cursor ?? this.#cursor;
       this.#isMidTransaction = batch.isUnfinished;
       await (batch.count > 0 ? this.#send(batch) : yieldIfSliceExpired(batch.recordBytes));
@@ -182,7 +182,7 @@ export class FeedReader {
     const { feed } = this.#deps;
     const { log } = feed;
     const { index, mark } = this.#cursor;
-    this.#place = undefined;
+    this.#position = undefined;
     for (;;) {
       feed.advance();
       if (feed.state === 'resuming') return false;
@@ -198,11 +198,11 @@ export class FeedReader {
       }
       const segment = log.segments.findLast(({ from }) => from <= index);
       if (segment === undefined) throw new FeedEnd('expired');
-      const place = await placeIn(segment, index);
-      if (place === undefined) continue;
-      if (mark !== 0 && place.mark !== 0 && mark !== place.mark) throw new FeedEnd('foreign');
-      this.#cursor = { ...this.#cursor, mark: place.mark || mark };
-      this.#place = { segment, offset: place.offset };
+      const position = await positionIn(segment, index);
+      if (position === undefined) continue;
+      if (mark !== 0 && position.mark !== 0 && mark !== position.mark) throw new FeedEnd('foreign');
+      this.#cursor = { ...this.#cursor, mark: position.mark || mark };
+      this.#position = { segment, offset: position.offset };
       return true;
     }
   }

@@ -26,7 +26,7 @@ export interface SegmentState {
 }
 
 /** The directory that holds the segment files. */
-export interface SegmentFolder {
+export interface SegmentDirectory {
   pathOf(file: number): string;
   /** Creates the directory if it does not exist. */
   create(): Promise<void>;
@@ -39,9 +39,9 @@ export interface SegmentFolder {
 /** Buffered records are flushed when they reach this size, or when `write` is called. */
 const writeBytes = 256 * 1024;
 /** Above this many unwritten bytes, the writer must wait for the disk. */
-const mostUnwrittenBytes = 8 * writeBytes;
+const maxUnwrittenBytes = 8 * writeBytes;
 /** While the disk is full, a segment keeps up to this many unwritten bytes before it gives up. */
-const mostRefusedBytes = 32 * writeBytes;
+const maxRefusedBytes = 32 * writeBytes;
 
 /**
  * A file that holds one database's change records for a range of the Raft log. The file is
@@ -66,7 +66,7 @@ export class Segment implements SegmentState {
   length: number;
   /** Whether the segment has expired or its file has failed. */
   isRemoved = false;
-  readonly #folder: SegmentFolder;
+  readonly #directory: SegmentDirectory;
   /**
    * The most recent records. This includes the unwritten records and, as a cache for readers, those
    * of the last write.
@@ -83,8 +83,8 @@ export class Segment implements SegmentState {
   /** Resolves when all queued work on the file is done. */
   #work: Promise<void> = Promise.resolve();
 
-  constructor(folder: SegmentFolder, state: SegmentState) {
-    this.#folder = folder;
+  constructor(directory: SegmentDirectory, state: SegmentState) {
+    this.#directory = directory;
     this.file = state.file;
     this.from = state.from;
     this.to = state.to;
@@ -121,7 +121,7 @@ export class Segment implements SegmentState {
       this.to = Math.max(this.to, record.index);
     }
     if (this.length - this.#takenBytes >= writeBytes) this.write();
-    return this.length - this.#writtenBytes > mostUnwrittenBytes ? this.#work : undefined;
+    return this.length - this.#writtenBytes > maxUnwrittenBytes ? this.#work : undefined;
   }
 
   /** Makes `last` the segment's last transaction, ending at offset `bytes`. */
@@ -154,7 +154,7 @@ export class Segment implements SegmentState {
     const refused = this.#refused;
     const records = refused?.records.concat(added) ?? added;
     try {
-      if (this.#writtenBytes === 0) await this.#folder.create();
+      if (this.#writtenBytes === 0) await this.#directory.create();
       const file = await open(path, 'a', 0o600);
       try {
         if (refused !== undefined) await file.truncate(this.#writtenBytes);
@@ -167,7 +167,7 @@ export class Segment implements SegmentState {
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-      if (!isFull || end - this.#writtenBytes > mostRefusedBytes) throw error;
+      if (!isFull || end - this.#writtenBytes > maxRefusedBytes) throw error;
       this.#refused = { records, error };
     }
   }
@@ -195,7 +195,7 @@ export class Segment implements SegmentState {
       if (offset >= this.bytes) return decode(Buffer.alloc(0));
       if (offset >= this.#recentStart) return decode(this.#recentFrom(offset));
       const end = Math.min(this.bytes, this.#recentStart);
-      return decode(await readRecords(this.#folder.pathOf(this.file), offset, end));
+      return decode(await readRecords(this.#directory.pathOf(this.file), offset, end));
     } catch (error) {
       // Discard the segment only if its file is corrupt, missing or unreadable. Rethrow other
       // errors, such as running out of file descriptors or memory, which say nothing about the
@@ -216,8 +216,8 @@ export class Segment implements SegmentState {
     this.#unwritten = [];
     if (this.length === 0) return this.#work;
     // If this fails, the file is deleted on the next startup.
-    const path = this.#folder.pathOf(this.file);
-    this.#work = this.#folder.inOrder(this.file, () => rm(path).catch(() => {}));
+    const path = this.#directory.pathOf(this.file);
+    this.#work = this.#directory.inOrder(this.file, () => rm(path).catch(() => {}));
     return this.#work;
   }
 
@@ -248,9 +248,9 @@ export class Segment implements SegmentState {
   }
 
   #inOrder(work: (path: string) => Promise<void>): Promise<void> {
-    this.#work = this.#folder.inOrder(this.file, async () => {
+    this.#work = this.#directory.inOrder(this.file, async () => {
       if (this.isRemoved) return;
-      await work(this.#folder.pathOf(this.file)).catch((error: unknown) => this.#fail(error));
+      await work(this.#directory.pathOf(this.file)).catch((error: unknown) => this.#fail(error));
     });
     return this.#work;
   }
@@ -258,7 +258,7 @@ export class Segment implements SegmentState {
   #fail(error: unknown): void {
     if (this.isRemoved) return;
     void this.remove();
-    this.#folder.onFailure(this.#folder.pathOf(this.file), error);
+    this.#directory.onFailure(this.#directory.pathOf(this.file), error);
   }
 }
 

@@ -24,7 +24,7 @@ const SLACK_SHARE = 1 / 32;
  * Returns the size of the largest allocation that fits within the limit when no other memory is in
  * use.
  */
-export function largestShareBytes(limitBytes: number): number {
+export function maxShareBytes(limitBytes: number): number {
   return Math.floor(limitBytes * (1 - RESERVED_SHARE));
 }
 
@@ -64,7 +64,7 @@ export class LiveMemory {
     const counts = this.#counts;
     const moreBytes = toBytes - fromBytes;
     const limitBytes =
-      toBytes > SMALL_SHARE_BYTES ? largestShareBytes(this.#limitBytes) : this.#limitBytes;
+      toBytes > SMALL_SHARE_BYTES ? maxShareBytes(this.#limitBytes) : this.#limitBytes;
     if (moreBytes > 0 && counts.memoryBytes + moreBytes > limitBytes) {
       if (toBytes > limitBytes) return false;
       this.#evictDownTo(limitBytes * (1 - SLACK_SHARE) - moreBytes);

@@ -5,7 +5,7 @@ import { ClusterContact } from './cluster-contact.ts';
 import { LiveMemory } from './live-memory.ts';
 import { LiveQuery, type LiveQueryDependencies, type LiveSelect } from './live-query.ts';
 import { Pacer } from './pacer.ts';
-import { PageWatch } from './page-watch.ts';
+import { PageWatcher } from './page-watch.ts';
 import { QueryRunner, type QueryRunnerDependencies } from './query-runner.ts';
 import { type RunCounts, RunQueue } from './run-queue.ts';
 
@@ -22,7 +22,7 @@ export interface LiveQueriesDependencies
 }
 
 interface LiveDatabase {
-  readonly watch: PageWatch;
+  readonly watch: PageWatcher;
   readonly queries: Map<string, LiveQuery>;
 }
 
@@ -88,7 +88,7 @@ export class LiveQueries {
         for (const { watch } of databases.values()) watch.invalidateAll();
       });
     }
-    const database = { watch: new PageWatch(name, machine, clock), queries: new Map() };
+    const database = { watch: new PageWatcher(name, machine, clock), queries: new Map() };
     databases.set(name, database);
     return database;
   }

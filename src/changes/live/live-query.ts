@@ -5,9 +5,9 @@ import type { RowsReader } from '../../frontends/forwarding/wire-session.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { clockPage } from '../../vfs/versions/touched-pages.ts';
 import { type ClusterContact, STALE_AFTER_MS } from './cluster-contact.ts';
-import { type LiveMemory, LiveMemoryFull, LiveShare, largestShareBytes } from './live-memory.ts';
+import { type LiveMemory, LiveMemoryFull, LiveShare, maxShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
-import type { Mark, PageWatch, ReadPages } from './page-watch.ts';
+import type { Mark, PageWatcher, ReadPages } from './page-watch.ts';
 import type { QueryRunner, Select } from './query-runner.ts';
 import { type Recipient, ResultCache, type Update } from './result-cache.ts';
 import { type ResultFormat, ResultLine } from './result-line.ts';
@@ -50,8 +50,8 @@ export interface LiveQueryDependencies {
 const COPIES_WHILE_RUNNING = 2;
 
 /** The largest result that a query can produce under this value of --max-live-memory. */
-export function largestResultBytes(maxMemoryBytes: number): number {
-  return Math.floor(largestShareBytes(maxMemoryBytes) / COPIES_WHILE_RUNNING);
+export function maxResultBytes(maxMemoryBytes: number): number {
+  return Math.floor(maxShareBytes(maxMemoryBytes) / COPIES_WHILE_RUNNING);
 }
 
 /**
@@ -104,7 +104,7 @@ export class LiveQuery {
   /** Aborted when the last client leaves or the query fails. */
   readonly ended: AbortSignal;
   readonly #select: LiveSelect;
-  readonly #watch: PageWatch;
+  readonly #watch: PageWatcher;
   readonly #deps: LiveQueryDependencies;
   readonly #subscribers = new Set<Subscriber>();
   readonly #cache: ResultCache;
@@ -123,7 +123,7 @@ export class LiveQuery {
    */
   #invalidate: (() => void) | undefined;
 
-  constructor(select: LiveSelect, watch: PageWatch, deps: LiveQueryDependencies) {
+  constructor(select: LiveSelect, watch: PageWatcher, deps: LiveQueryDependencies) {
     this.#select = select;
     this.#watch = watch;
     this.#deps = deps;

@@ -94,12 +94,12 @@ export class Pacer {
     return owedMs;
   }
 
-  async #pause(leastMs: number): Promise<void> {
+  async #pause(minMs: number): Promise<void> {
     const loop = this.#loop;
     const start = loop.times();
     const sliceMs = start.active - this.#sliceStart.active;
     const usualMs = Math.min(sliceMs * LONGEST_PAUSE_RATIO, MAX_PAUSE_MS);
-    await loop.pause(Math.min(Math.ceil(leastMs), MAX_PAUSE_MS));
+    await loop.pause(Math.min(Math.ceil(minMs), MAX_PAUSE_MS));
     let now = loop.times();
     const busyMs = (): number => now.active - start.active;
     while (now.idle === start.idle && busyMs() < usualMs + this.#burstAllowanceMs) {

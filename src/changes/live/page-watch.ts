@@ -40,7 +40,7 @@ const CHECK_INTERVAL_MS = 5;
 const STEP_PAGES = 256;
 
 /** Notifies the live queries of one database when a page that they read changes. */
-export class PageWatch {
+export class PageWatcher {
   readonly #name: string;
   readonly #machine: Pick<SqlStateMachine, 'replicas' | 'restoring'>;
   readonly #clock: Clock;

@@ -82,9 +82,9 @@ function longestMatch(
 ): { from: number; count: number } {
   const best = { from: 0, count: 0 };
   const consider = (from: number): void => {
-    const most = from < 0 ? 0 : Math.min(STEP_ROWS, old.count - from, rows.count - row);
+    const max = from < 0 ? 0 : Math.min(STEP_ROWS, old.count - from, rows.count - row);
     let count = 0;
-    while (count < most && old.hashes[from + count] === rows.hashes[row + count]) count++;
+    while (count < max && old.hashes[from + count] === rows.hashes[row + count]) count++;
     if (count <= best.count) return;
     best.from = from;
     best.count = count;

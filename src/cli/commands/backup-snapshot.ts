@@ -64,7 +64,7 @@ async function takeSnapshot(
   const bar = new ProgressBar(terminal, 'snapshot');
   const poll = await pollerFor(options);
   let healthyAt = performance.now();
-  let said: string | undefined;
+  let lastReported: string | undefined;
   try {
     for (; ; await sleep(POLL_MS)) {
       const progress = await poll();
@@ -75,11 +75,11 @@ async function takeSnapshot(
         throw new Failure(`the snapshot is not in the archive: ${problem}`);
       }
       const step = problem === undefined ? 'uploading a snapshot' : `waiting: ${problem}`;
-      if (step !== said) {
+      if (step !== lastReported) {
         bar.end();
         say(terminal, step);
       }
-      said = step;
+      lastReported = step;
       if (doneBytes !== undefined) bar.show(doneBytes, totalBytes);
     }
   } finally {

@@ -8,7 +8,12 @@ import { reasonFor } from '../../archive/timeline.ts';
 import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
+import {
+  type ArchiveOptions,
+  archiveLocationOf,
+  timelineOption,
+  withArchive,
+} from '../archive-options.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
@@ -49,9 +54,9 @@ Example:
     const { verifyArchive } = await import('../../admin/offline/verification.ts');
     const { findDamage } = await import('../../sqlite-file/find-damage.ts');
     const { all = false, cluster, timeline } = options;
-    const place = placeOf(options, terminal);
+    const location = archiveLocationOf(options, terminal);
     let problem: string | undefined;
-    for await (const found of verifyArchive({ place, cluster, timeline, all, findDamage })) {
+    for await (const found of verifyArchive({ location, cluster, timeline, all, findDamage })) {
       for (const line of verificationLines(found)) say(terminal, line);
       problem ??= problemAtEnd(found);
     }
@@ -65,7 +70,7 @@ async function printPeriods(
   options: ArchiveOptions & { readonly json?: boolean },
   terminal: Terminal,
 ): Promise<void> {
-  const archives = (await findArchives(placeOf(options, terminal))).filter(
+  const archives = (await findArchives(archiveLocationOf(options, terminal))).filter(
     ({ cluster }) => options.cluster === undefined || cluster === options.cluster,
   );
   if (archives.length === 0) throw new UsageError(`there is no archive in ${options.from}`);

@@ -18,11 +18,11 @@ import { fieldList } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, withJson } from '../shared-options.ts';
 
-interface FolderOptions {
+interface DirectoryOptions {
   readonly dir: string;
 }
 
-interface RenewOptions extends FolderOptions {
+interface RenewOptions extends DirectoryOptions {
   readonly join?: string;
 }
 
@@ -30,7 +30,7 @@ interface RenewOptions extends FolderOptions {
 const operatorName = 'ops';
 
 /** The directory that `dqlited cert init` creates, unless --dir overrides it. */
-export const defaultFolder = 'dqlited-certs';
+export const defaultDirectory = 'dqlited-certs';
 const DAY_MS = 86_400_000;
 
 /** Describes the syntax of a server argument, for help and error messages. */
@@ -47,28 +47,28 @@ export function addCertCommands(program: Command, terminal: Terminal): void {
   addShow(cert, terminal);
 }
 
-function withFolder(command: Command): Command {
+function withDirectory(command: Command): Command {
   return command.option(
     '--dir <DIR>',
     'the directory with the CA and its certificates',
     parsePath,
-    defaultFolder,
+    defaultDirectory,
   );
 }
 
 function addInit(cert: Command, terminal: Terminal): void {
-  withFolder(cert.command('init'))
+  withDirectory(cert.command('init'))
     .description('create a CA, a certificate for each server, and one for you')
     .argument('<host...>', `the servers, each as ${hostForm}`, addServer)
     .addHelpText(
       'after',
       '\nExample:\n  dqlited cert init 10.0.0.1 10.0.0.2 db3.example.com,10.0.0.3',
     )
-    .action(async (servers: readonly (readonly string[])[], { dir }: FolderOptions) => {
-      const { AUTHORITY_KEY, createFolder, issue } = await import(
+    .action(async (servers: readonly (readonly string[])[], { dir }: DirectoryOptions) => {
+      const { AUTHORITY_KEY, createDirectory, issue } = await import(
         '../../security/certificates/folder.ts'
       );
-      const authority = await createFolder(dir);
+      const authority = await createDirectory(dir);
       // Servers on different ports of the same host share a certificate.
       const different = [...new Map(servers.map((hosts) => [hosts[0] ?? '', hosts]))];
       const made: { host: string; directory: string }[] = [];
@@ -107,11 +107,11 @@ function nextSteps(
 }
 
 function addIssue(cert: Command, terminal: Terminal): void {
-  withFolder(cert.command('issue'))
+  withDirectory(cert.command('issue'))
     .description('issue a certificate for a user, a program or an additional server')
     .argument('<name>', `the name of the user; with --server: ${hostForm}`)
     .option('--server', 'issue a server certificate')
-    .action(async (name: string, { dir, server }: FolderOptions & { server?: boolean }) => {
+    .action(async (name: string, { dir, server }: DirectoryOptions & { server?: boolean }) => {
       const { issue, readValidAuthority } = await import('../../security/certificates/folder.ts');
       const holder = server ? serverOn(parseHosts(name)) : clientNamed(parseName(name));
       await print(terminal, `${await issue(dir, await readValidAuthority(dir), holder)}\n`);
@@ -119,7 +119,7 @@ function addIssue(cert: Command, terminal: Terminal): void {
 }
 
 function addRenew(cert: Command, terminal: Terminal): void {
-  withFolder(cert.command('renew'))
+  withDirectory(cert.command('renew'))
     .description('renew certificates, keeping their keys and names')
     .argument('[directory...]', 'the certificate directories (default: all in --dir)')
     .option(
@@ -164,39 +164,46 @@ Copy each tls.crt and ca.crt to its server or user. On a server that joined with
 };
 
 function addRotate(cert: Command, terminal: Terminal): void {
-  withFolder(cert.command('rotate'))
+  withDirectory(cert.command('rotate'))
     .description('replace the CA in three steps, without downtime')
-    .action(async ({ dir }: FolderOptions) => {
+    .action(async ({ dir }: DirectoryOptions) => {
       const { rotateAuthority } = await import('../../security/certificates/rotation.ts');
       say(terminal, rotationSteps[await rotateAuthority(dir)]);
     });
 }
 
 function addShow(cert: Command, terminal: Terminal): void {
-  withJson(withFolder(cert.command('show')))
+  withJson(withDirectory(cert.command('show')))
     .description('show the holder, expiry date and issuer of certificates')
     .argument('[path...]', 'files, or directories with tls.crt (default: all in --dir)')
-    .action(async (given: readonly string[], { dir, json }: FolderOptions & { json?: boolean }) => {
-      const { fileNames } = await import('../../security/certificates/files.ts');
-      const { directoriesOf, readAuthority, readCertificates } = await import(
-        '../../security/certificates/folder.ts'
-      );
-      if (given.length === 0) await readAuthority(dir);
-      const paths =
-        given.length > 0 ? given : [join(dir, fileNames.authority), ...(await directoriesOf(dir))];
-      const shown = await Promise.all(
-        paths.map(async (path) => {
-          const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-          const file = isDirectory ? join(path, fileNames.certificate) : path;
-          const certificates = await readCertificates(file);
-          // In a leaf certificate's file, the CA chain follows the leaf. Show only the leaf.
-          const isOwn = certificates[0]?.isAuthority === false;
-          return (isOwn ? certificates.slice(0, 1) : certificates).map((one) => ({ file, ...one }));
-        }),
-      );
-      const text = json ? certificatesJson(shown.flat()) : shown.flat().map(textOf).join('\n');
-      await print(terminal, text);
-    });
+    .action(
+      async (given: readonly string[], { dir, json }: DirectoryOptions & { json?: boolean }) => {
+        const { fileNames } = await import('../../security/certificates/files.ts');
+        const { directoriesOf, readAuthority, readCertificates } = await import(
+          '../../security/certificates/folder.ts'
+        );
+        if (given.length === 0) await readAuthority(dir);
+        const paths =
+          given.length > 0
+            ? given
+            : [join(dir, fileNames.authority), ...(await directoriesOf(dir))];
+        const shown = await Promise.all(
+          paths.map(async (path) => {
+            const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+            const file = isDirectory ? join(path, fileNames.certificate) : path;
+            const certificates = await readCertificates(file);
+            // In a leaf certificate's file, the CA chain follows the leaf. Show only the leaf.
+            const isOwn = certificates[0]?.isAuthority === false;
+            return (isOwn ? certificates.slice(0, 1) : certificates).map((one) => ({
+              file,
+              ...one,
+            }));
+          }),
+        );
+        const text = json ? certificatesJson(shown.flat()) : shown.flat().map(textOf).join('\n');
+        await print(terminal, text);
+      },
+    );
 }
 
 type Shown = CertificateDescription & { readonly file: string };

@@ -1,10 +1,15 @@
 import type { Command } from 'commander';
-import { openPlace, readKey } from '../../archive/place.ts';
+import { openLocation, readKey } from '../../archive/place.ts';
 import { checkStore } from '../../archive/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { backupSettings } from '../../settings/backup-settings.ts';
-import { type AccessOptions, placeOf, placeOption, withAccess } from '../archive-options.ts';
+import {
+  type AccessOptions,
+  archiveLocationOf,
+  locationOption,
+  withAccess,
+} from '../archive-options.ts';
 import { fieldList } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf, withJson } from '../shared-options.ts';
@@ -17,13 +22,13 @@ interface CheckBackupOptions extends AccessOptions {
 
 /** Adds `dqlited check backup`, which tests every storage operation that an archive needs. */
 export function addCheckBackupCommand(check: Command, terminal: Terminal): void {
-  const parsePlace = parserOf(backupSettings.backupTo.kind);
+  const parseLocation = parserOf(backupSettings.backupTo.kind);
   const command = check
     .command('backup')
     .description('test an archive location by writing, listing, reading and deleting an object')
-    .argument('[place]', 'a directory, or s3://BUCKET/PATH', parsePlace)
-    .addOption(placeOption('--backup-to <DIR|URL>', 'the location, as given to the server'))
-    .option('--from <DIR|URL>', 'the location, as given to `dqlited restore`', parsePlace)
+    .argument('[place]', 'a directory, or s3://BUCKET/PATH', parseLocation)
+    .addOption(locationOption('--backup-to <DIR|URL>', 'the location, as given to the server'))
+    .option('--from <DIR|URL>', 'the location, as given to `dqlited restore`', parseLocation)
     .addHelpText(
       'after',
       `
@@ -37,9 +42,9 @@ Example:
       const from = given ?? options.from ?? options.backupTo;
       if (from === undefined) throw new UsageError('name a directory, or s3://BUCKET/PATH');
       readKey(options.backupKeyFile);
-      const store = await openPlace({
-        ...placeOf({ ...options, from }, terminal),
-        patience: undefined,
+      const store = await openLocation({
+        ...archiveLocationOf({ ...options, from }, terminal),
+        busyRetry: undefined,
       });
       const findings = await checkStore(store);
       const lines = findings.map(

@@ -101,13 +101,13 @@ function histogramText({ backends }: DiskReport): string {
   const best = measured[0];
   if (best === undefined) return '';
   const bounds = [...new Set(measured.flatMap(({ counts }) => [...counts.keys()]))];
-  const most = Math.max(...best.counts.values());
+  const max = Math.max(...best.counts.values());
   const rows = bounds
     .sort((a, b) => a - b)
     .map((upToUs) => [
       `<= ${upToUs} us`,
       ...measured.map(({ counts }) => String(counts.get(upToUs) ?? 0)),
-      '#'.repeat(Math.ceil(((best.counts.get(upToUs) ?? 0) * BAR_WIDTH) / most)),
+      '#'.repeat(Math.ceil(((best.counts.get(upToUs) ?? 0) * BAR_WIDTH) / max)),
     ]);
   const names = measured.map(({ backend }) => backend);
   return textTable(['4 KiB', ...names, `of ${best.backend}`], rows);

@@ -67,8 +67,8 @@ function addReading(cluster: Command, terminal: Terminal): void {
           : await askLocalServer(options, terminal.environment, 'status');
       const cluster = new Cluster(options.servers, options.dial);
       const { leader, members } = await cluster.members(signal);
-      const told = await cluster.logs(signal);
-      const logs = told.length > 0 || local === undefined ? told : logsInStatus(local);
+      const reported = await cluster.logs(signal);
+      const logs = reported.length > 0 || local === undefined ? reported : logsInStatus(local);
       const details = await Promise.all(
         members.map(async ({ id, address }) => ({
           ...(await probe(address, options.dial)),

@@ -104,8 +104,8 @@ function findingsText({ findings }: DirectoryReport): string {
   if (findings.length === 0) return 'no problems found\n';
   return findings
     .map(({ severity, path, offset, what, nextStep }) => {
-      const place = offset === undefined ? path : `${path} at byte ${offset}`;
-      return `${severity}: ${escaped(place)}: ${escaped(what)}\n  ${escaped(nextStep)}\n`;
+      const location = offset === undefined ? path : `${path} at byte ${offset}`;
+      return `${severity}: ${escaped(location)}: ${escaped(what)}\n  ${escaped(nextStep)}\n`;
     })
     .join('');
 }

@@ -12,7 +12,7 @@ import {
   withRunningServer,
 } from '../running-server.ts';
 import { parsePath } from '../shared-options.ts';
-import { addServer, defaultFolder, hostForm } from './cert.ts';
+import { addServer, defaultDirectory, hostForm } from './cert.ts';
 
 interface InviteOptions extends RunningServerOptions {
   readonly dir?: string;
@@ -32,7 +32,7 @@ export function addInviteCommand(cluster: Command, terminal: Terminal): void {
       `print one token per server, valid only for that server; each is ${hostForm}`,
       addServer,
     )
-    .option('--dir <DIR>', `the directory with the CA (default: "${defaultFolder}")`, parsePath)
+    .option('--dir <DIR>', `the directory with the CA (default: "${defaultDirectory}")`, parsePath)
     .addHelpText(
       'after',
       `
@@ -55,9 +55,10 @@ Example:
           `the server at ${address} has no TLS, so a new server needs no token: start it with --join ${address}`,
         );
       }
-      const folder =
-        options.dir ?? (server.address === undefined ? folderOf(tls.files.cert) : defaultFolder);
-      const signing = await authorityFor(address, folder);
+      const directory =
+        options.dir ??
+        (server.address === undefined ? directoryOf(tls.files.cert) : defaultDirectory);
+      const signing = await authorityFor(address, directory);
       for (const hosts of servers.length === 0 ? [undefined] : servers) {
         const request = { authority: signing.authority, hosts };
         const made = await server.ask('invite', request);
@@ -91,13 +92,13 @@ function serviceCommand(token: string, environment: Terminal['environment']): st
  * Reads the CA from a directory, and finds the fingerprint of the CA certificate that the server
  * presents.
  */
-async function authorityFor(address: string, folder: string) {
+async function authorityFor(address: string, directory: string) {
   const { authorityOf } = await import('../../security/certificates/accept-invitation.ts');
   const { fingerprintOf, splitCertificates } = await import(
     '../../security/certificates/description.ts'
   );
   const { readValidAuthority } = await import('../../security/certificates/folder.ts');
-  const authority = await readValidAuthority(folder);
+  const authority = await readValidAuthority(directory);
   const fingerprints = splitCertificates(authority.certificate).map(fingerprintOf);
   const endpoint = parseAddress(address);
   const shown =
@@ -107,7 +108,7 @@ async function authorityFor(address: string, folder: string) {
     }));
   if (shown !== undefined) return { authority, fingerprint: fingerprintOf(shown) };
   throw new UsageError(
-    `the certificate of the server at ${address} is not from the CA in ${folder}: name the right directory with --dir`,
+    `the certificate of the server at ${address} is not from the CA in ${directory}: name the right directory with --dir`,
   );
 }
 
@@ -115,6 +116,6 @@ async function authorityFor(address: string, folder: string) {
  * Locates the directory that holds the CA. This is `dqlited-certs` in the working directory if it
  * exists, and otherwise the parent of the directory that holds the server's certificate.
  */
-function folderOf(certificate: string): string {
-  return existsSync(defaultFolder) ? defaultFolder : dirname(dirname(certificate));
+function directoryOf(certificate: string): string {
+  return existsSync(defaultDirectory) ? defaultDirectory : dirname(dirname(certificate));
 }

@@ -6,10 +6,15 @@ import { isLocal } from '../../base/address.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { settings, variableOf } from '../../settings/options.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
-import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
+import {
+  type ArchiveOptions,
+  archiveLocationOf,
+  timelineOption,
+  withArchive,
+} from '../archive-options.ts';
 import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
-import { parseMoment } from '../moment.ts';
+import { parsePointInTime } from '../moment.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { warnOfSchema } from '../schema-warnings.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
@@ -34,7 +39,7 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     .option(
       '--at <TIME>',
       'the point in time, such as "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
-      (text) => parseMoment(text, Date.now()),
+      (text) => parsePointInTime(text, Date.now()),
     )
     .addOption(timelineOption('the newest, or the one that was current at --at'))
     .option(
@@ -190,7 +195,7 @@ function newestIn({ timeline, timeMs }: Restored): string {
 
 function requestOf(options: RestoreOptions, terminal: Terminal): RestoreRequest {
   const { at: beforeMs, cluster, force, timeline } = options;
-  return { place: placeOf(options, terminal), cluster, beforeMs, timeline, force };
+  return { location: archiveLocationOf(options, terminal), cluster, beforeMs, timeline, force };
 }
 
 /** Turns Ctrl-C into a normal exit, so that the exit handlers remove the temporary files. */

@@ -6,7 +6,7 @@ import {
   type StatementReport,
   type StatementRow,
   statementSorts,
-  type Unanswered,
+  type UnreachableMember,
 } from '../../protocol/statement-statistics.ts';
 import { integer } from '../../settings/setting-kinds.ts';
 import { duration } from '../duration.ts';
@@ -89,8 +89,8 @@ async function printReport(
   database: string | undefined,
 ): Promise<void> {
   if (count === 0) {
-    const place = database === undefined ? '' : ` for the database ${database}`;
-    say(terminal, `no statements have been recorded${place}`);
+    const scope = database === undefined ? '' : ` for the database ${database}`;
+    say(terminal, `no statements have been recorded${scope}`);
     return;
   }
   await print(terminal, statementsTable(statements, database === undefined));
@@ -129,7 +129,7 @@ async function checkKnown(server: RunningServer, database: string): Promise<void
   if (count === 0) throw new Failure(`there is no database "${database}"`);
 }
 
-function describe({ address, reason }: Unanswered): string {
+function describe({ address, reason }: UnreachableMember): string {
   return `${address} did not respond (${reason})`;
 }
 

@@ -84,18 +84,18 @@ function statusText(status: AnyStatus): string {
  * a new name, so that the real cluster won't talk to it.
  */
 function asideText({ at, isDamaged, path, server, why }: AsideStatus): string {
-  const folder = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
+  const directory = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
   if (isDamaged) {
     return `
 DAMAGED FILES set aside at ${at}: ${escaped(why)}
-Once this server has caught up with the leader, you can delete ${folder}
+Once this server has caught up with the leader, you can delete ${directory}
 `;
   }
   return `
 SET ASIDE at ${at}, because ${escaped(why)}
 These files may be the only copy of acknowledged writes. To read them as SQLite files, with a free port:
-  dqlited recover ${folder} --member ${server}=${READING_ADDRESS}
-  dqlited start --data-dir ${folder} &
+  dqlited recover ${directory} --member ${server}=${READING_ADDRESS}
+  dqlited start --data-dir ${directory} &
   dqlited dump --all --servers ${READING_ADDRESS} recovered
 Then stop that server, and move that directory out of the data directory. No server deletes it.
 `;

@@ -32,12 +32,12 @@ function valueCases(commands: readonly CompletedCommand[]): string[] {
   for (const { options, path } of commands) {
     for (const { flags, values } of options) {
       if (values === undefined) continue;
-      const answer = offer(values);
-      const same = patterns.get(answer) ?? [];
-      patterns.set(answer, [...same, ...flags.map((flag) => `'${path} ${flag}'`)]);
+      const response = offer(values);
+      const same = patterns.get(response) ?? [];
+      patterns.set(response, [...same, ...flags.map((flag) => `'${path} ${flag}'`)]);
     }
   }
-  return [...patterns].map(([answer, same]) => `    ${same.join(' | ')}) ${answer}return ;;`);
+  return [...patterns].map(([response, same]) => `    ${same.join(' | ')}) ${response}return ;;`);
 }
 
 function offer(values: Values): string {

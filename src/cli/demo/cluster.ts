@@ -27,14 +27,14 @@ const POLL_MS = 50;
 /** A three-server cluster on 127.0.0.1, with its data in a temporary directory. */
 export class DemoCluster {
   readonly servers: readonly DemoServer[];
-  readonly #folder: string;
+  readonly #directory: string;
 
-  private constructor(folder: string, ports: readonly number[], environment: Environment) {
+  private constructor(directory: string, ports: readonly number[], environment: Environment) {
     const addresses = ports.map((port) => `127.0.0.1:${port}`);
-    this.#folder = folder;
+    this.#directory = directory;
     this.servers = addresses.map((address, i) => {
       const flags = i === 0 ? FLAGS : [...FLAGS, '--join', String(addresses[0])];
-      return new DemoServer({ id: i + 1, address, folder }, flags, environment);
+      return new DemoServer({ id: i + 1, address, directory }, flags, environment);
     });
   }
 
@@ -44,12 +44,12 @@ export class DemoCluster {
    */
   static async start(environment: Environment, signal: AbortSignal): Promise<DemoCluster> {
     const ports = await claimPorts();
-    const folder = await mkdtemp(join(tmpdir(), 'dqlited-demo-')).catch((error: Error) => {
+    const directory = await mkdtemp(join(tmpdir(), 'dqlited-demo-')).catch((error: Error) => {
       throw new Failure(
         `the demo cannot create its directory; choose another location with TMPDIR: ${error.message}`,
       );
     });
-    const cluster = new DemoCluster(folder, ports, environment);
+    const cluster = new DemoCluster(directory, ports, environment);
     try {
       for (const server of cluster.servers) server.start();
       await cluster.#untilVoters(anySignal([signal, AbortSignal.timeout(START_TIMEOUT_MS)]));
@@ -85,7 +85,7 @@ export class DemoCluster {
   /** Kills all servers and removes their data. */
   async close(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.kill()));
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
   }
 
   async #untilVoters(signal: AbortSignal): Promise<void> {

@@ -46,7 +46,7 @@ export class DemoLoad {
   readonly #database: Database;
   readonly #ending = new AbortController();
   /** The ids of rows that were sent but not acknowledged. */
-  readonly #unanswered = new Set<number>();
+  readonly #unacknowledged = new Set<number>();
   #lastId = 0;
   #newestAcknowledged = 0;
   #acknowledged = 0;
@@ -96,11 +96,11 @@ export class DemoLoad {
    * @throws Failure if the rows cannot be counted
    */
   async check(): Promise<Outcome> {
-    const unanswered = [...this.#unanswered];
-    const places = unanswered.map(() => '?').join(', ');
+    const unacknowledged = [...this.#unacknowledged];
+    const placeholders = unacknowledged.map(() => '?').join(', ');
     try {
       const row = await this.#database
-        .query(`${COUNT} (${places})`, [this.#lastId, ...unanswered], {
+        .query(`${COUNT} (${placeholders})`, [this.#lastId, ...unacknowledged], {
           timeoutMs: TIMEOUT_MS,
         })
         .first();
@@ -127,9 +127,9 @@ export class DemoLoad {
 
   async #write(): Promise<void> {
     const id = ++this.#lastId;
-    this.#unanswered.add(id);
-    if (!(await this.#untilAnswered(() => this.#exec(id)))) return;
-    this.#unanswered.delete(id);
+    this.#unacknowledged.add(id);
+    if (!(await this.#untilResponded(() => this.#exec(id)))) return;
+    this.#unacknowledged.delete(id);
     const now = performance.now();
     this.#acknowledged += 1;
     this.#newestAcknowledged = Math.max(this.#newestAcknowledged, id);
@@ -143,14 +143,14 @@ export class DemoLoad {
 
   async #read(): Promise<void> {
     const newest = this.#newestAcknowledged;
-    await this.#untilAnswered(async () => {
+    await this.#untilResponded(async () => {
       const row = await this.#database.query(NEWEST, [], { signal: this.#ending.signal }).first();
       if (Number(row?.id) < newest) this.#staleReads += 1;
     });
   }
 
   /** Retries a request until it succeeds. Returns false if the workload is stopped first. */
-  async #untilAnswered(request: () => Promise<void>): Promise<boolean> {
+  async #untilResponded(request: () => Promise<void>): Promise<boolean> {
     const { signal } = this.#ending;
     while (!signal.aborted) {
       try {

@@ -12,13 +12,13 @@ import { rmSync } from 'node:fs';
 import process from 'node:process';
 import { main } from '../main.ts';
 
-const [folder = '', ...args] = process.argv.slice(2);
+const [directory = '', ...args] = process.argv.slice(2);
 
 function endWithDemo(): void {
   try {
     // Retry, because another demo server may be writing to the directory or removing the same
     // files.
-    rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 10 });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 10 });
   } finally {
     process.kill(process.pid, 'SIGKILL');
   }

@@ -13,28 +13,28 @@ const ENTRY = join(import.meta.dirname, 'server-worker.js');
 const STATUS_TIMEOUT_MS = 400;
 
 /** Where a demo server runs. */
-export interface Place {
+export interface ServerLocation {
   readonly id: number;
   readonly address: string;
   /** The demo's temporary directory, which holds the data of all its servers. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** One demo server, across all its restarts. */
 export class DemoServer {
   readonly id: number;
   readonly address: string;
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #flags: readonly string[];
   readonly #environment: Environment;
   #process: ChildProcess | undefined;
   /** Whether the server has responded since it was last started. */
-  #hasAnswered = false;
+  #hasResponded = false;
 
-  constructor(place: Place, flags: readonly string[], environment: Environment) {
-    this.id = place.id;
-    this.address = place.address;
-    this.#folder = place.folder;
+  constructor(location: ServerLocation, flags: readonly string[], environment: Environment) {
+    this.id = location.id;
+    this.address = location.address;
+    this.#dir = location.directory;
     this.#flags = flags;
     this.#environment = environment;
   }
@@ -49,7 +49,7 @@ export class DemoServer {
     const { id, address } = this;
     const name = ['--id', String(id), '--address', address, '--data-dir', this.#directory()];
     const log = openSync(this.#log(), 'a');
-    const args = [ENTRY, this.#folder, 'start', ...name, ...this.#flags];
+    const args = [ENTRY, this.#dir, 'start', ...name, ...this.#flags];
     const child = spawn(process.execPath, args, {
       stdio: ['pipe', log, log],
       env: withoutSettings(this.#environment),
@@ -59,7 +59,7 @@ export class DemoServer {
     });
     closeSync(log);
     this.#process = child;
-    this.#hasAnswered = false;
+    this.#hasResponded = false;
     const forget = (): void => {
       if (this.#process === child) this.#process = undefined;
     };
@@ -79,10 +79,10 @@ export class DemoServer {
 
   /** Returns the server's current state. */
   async state(): Promise<ServerState> {
-    const state = await this.#stateByItself();
+    const state = await this.#queryState();
     if (this.#process === undefined) return 'dead';
-    if (state === undefined) return this.#hasAnswered ? 'hangs' : 'starting';
-    this.#hasAnswered = true;
+    if (state === undefined) return this.#hasResponded ? 'hangs' : 'starting';
+    this.#hasResponded = true;
     return state === 'preCandidate' ? 'candidate' : (state as ServerState);
   }
 
@@ -94,7 +94,7 @@ export class DemoServer {
   }
 
   /** Asks the server for its state. Returns undefined if it doesn't respond in time. */
-  async #stateByItself(): Promise<string | undefined> {
+  async #queryState(): Promise<string | undefined> {
     try {
       return (await askControl(this.#directory(), 'status', STATUS_TIMEOUT_MS)).state;
     } catch (error) {
@@ -104,7 +104,7 @@ export class DemoServer {
   }
 
   #directory(): string {
-    return join(this.#folder, String(this.id));
+    return join(this.#dir, String(this.id));
   }
 
   #log(): string {

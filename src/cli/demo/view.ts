@@ -94,9 +94,9 @@ function sentenceOf(servers: readonly ServerView[]): string {
 }
 
 function barsOf(rates: readonly number[]): string {
-  const most = Math.max(...rates);
+  const max = Math.max(...rates);
   return rates
-    .map((rate) => (rate === 0 ? ' ' : bars[Math.ceil((rate / most) * bars.length) - 1]))
+    .map((rate) => (rate === 0 ? ' ' : bars[Math.ceil((rate / max) * bars.length) - 1]))
     .join('');
 }
 

@@ -74,8 +74,8 @@ function problemLines(
 
 function logCells(log: MemberLog | undefined, isLeader: boolean): string[] {
   if (log === undefined) return ['-', '-', '-', '-'];
-  const answered = isLeader ? '-' : `${duration(log.answeredMs)} ago`;
-  return [log.problem === '' ? 'yes' : 'no', String(log.lastIndex), String(log.lag), answered];
+  const lastResponse = isLeader ? '-' : `${duration(log.answeredMs)} ago`;
+  return [log.problem === '' ? 'yes' : 'no', String(log.lastIndex), String(log.lag), lastResponse];
 }
 
 function shown(value: bigint | number | undefined): string {

@@ -35,8 +35,8 @@ export function clusterText({
 }
 
 function conditionText({ address, cause, name, severity }: Condition): string {
-  const place = address === undefined ? '' : ` on ${address}`;
-  return `${escaped(`${severity.toUpperCase()} ${name}${place}: ${cause}`)}\n`;
+  const location = address === undefined ? '' : ` on ${address}`;
+  return `${escaped(`${severity.toUpperCase()} ${name}${location}: ${cause}`)}\n`;
 }
 
 /**

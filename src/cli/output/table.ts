@@ -8,7 +8,7 @@ import { textWidth } from '../../formats/text-width.ts';
 export function textTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const all = [header, ...rows.map((row) => row.map(escaped))];
   const widths = header.map((_, i) =>
-    all.reduce((most, row) => Math.max(most, textWidth(row[i] ?? '')), 0),
+    all.reduce((max, row) => Math.max(max, textWidth(row[i] ?? '')), 0),
   );
   const lines = all.map((row) =>
     row

@@ -23,7 +23,7 @@ export class Script {
   readonly #file: string | undefined;
   /** Whether the open transaction began before this script. */
   #isInOuterTransaction: boolean;
-  #hasToldOfEncoding = false;
+  #hasWarnedOfEncoding = false;
 
   constructor(session: ShellSession, runCommand: (line: string) => Promise<void>, file?: string) {
     this.#runCommand = runCommand;
@@ -66,7 +66,7 @@ export class Script {
     let held: Statement[] = [];
     let bytes = 0;
     for (const item of items) {
-      const mayWait = 'sql' in item && this.#mayGoWithOthers(item);
+      const mayWait = 'sql' in item && this.#canBeBatched(item);
       if (!mayWait || bytes + item.sql.length > MAX_REQUEST_BYTES) {
         await this.#runTogether(held);
         held = [];
@@ -82,7 +82,7 @@ export class Script {
     await this.#runTogether(held);
   }
 
-  #mayGoWithOthers({ effects }: Statement): boolean {
+  #canBeBatched({ effects }: Statement): boolean {
     const isPlain = effects.returns === 'none' && effects.control === undefined;
     return isPlain && !this.#session.hasTimer;
   }
@@ -93,11 +93,11 @@ export class Script {
         'the statement has a zero byte: the script is not text, or is partly in UTF-16';
       throw this.#located(new UsageError(problem), line, line);
     }
-    if (this.#hasToldOfEncoding || isUtf8(sql)) return;
-    this.#hasToldOfEncoding = true;
+    if (this.#hasWarnedOfEncoding || isUtf8(sql)) return;
+    this.#hasWarnedOfEncoding = true;
     say(
       this.#session.terminal,
-      `warning: ${this.#placeOf(line, line)} has bytes that are not UTF-8, and they are stored as they are. If the script has another encoding, convert it, for example with \`iconv -f windows-1252 -t utf-8\``,
+      `warning: ${this.#describeLines(line, line)} has bytes that are not UTF-8, and they are stored as they are. If the script has another encoding, convert it, for example with \`iconv -f windows-1252 -t utf-8\``,
     );
   }
 
@@ -141,12 +141,12 @@ export class Script {
     if (!isExpected(error)) return error;
     if (error instanceof ClientError) error.message += hintOfForeignKeys(error, to > 1);
     if (to > 1 || this.#file !== undefined) {
-      error.message = `${this.#placeOf(from, to)}: ${error.message}`;
+      error.message = `${this.#describeLines(from, to)}: ${error.message}`;
     }
     return error;
   }
 
-  #placeOf(from: number, to: number): string {
+  #describeLines(from: number, to: number): string {
     const lines = from === to ? `line ${to}` : `lines ${from} to ${to}`;
     return this.#file === undefined ? lines : `${this.#file}, ${lines}`;
   }

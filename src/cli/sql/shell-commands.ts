@@ -202,8 +202,8 @@ export async function runShellCommand(
   const name = commandNamed(word);
   const command = name === undefined ? undefined : shellCommands[name];
   if (command === undefined) throw new UsageError(`no command ${word}: .help lists them`);
-  const [least, most] = command.counts;
-  if (args.length < least || args.length > most) {
+  const [min, max] = command.counts;
+  if (args.length < min || args.length > max) {
     throw new UsageError(`write: .${name} ${command.usage}`.trimEnd());
   }
   try {

@@ -39,11 +39,11 @@ export class ShellOutput {
 
   /** Returns a printer for the rows of one query. */
   printer(): RowPrinter {
-    const place: RowTarget =
+    const location: RowTarget =
       this.#file === undefined
         ? rowsTo(this.#terminal)
         : { write: (text) => this.write(text), isTerminal: false, dim: (text) => text };
-    const target = { ...place, omitsHeader: !(this.hasHeaders ?? this.modeHasHeaders) };
+    const target = { ...location, omitsHeader: !(this.hasHeaders ?? this.modeHasHeaders) };
     const { insertInto, mode } = this;
     return isLineMode(mode) ? linePrinter(mode, target, insertInto) : rowPrinter(mode, target);
   }

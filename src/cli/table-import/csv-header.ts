@@ -256,7 +256,7 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced:
   // Spreadsheets pad title lines with empty cells to the width of the table, so tell titles from
   // rows by their content rather than their width.
   if (role === 'row' && several.length > 0) return 'row';
-  const reachAbove = above.reduce((most, one) => Math.max(most, filledWidthOf(one)), 0);
+  const reachAbove = above.reduce((max, one) => Math.max(max, filledWidthOf(one)), 0);
   const areRowsWider =
     2 * rows.filter((row) => filledWidthOf(row) > reachAbove).length > rows.length;
   const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;

@@ -254,8 +254,8 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
     ({ dialect }) => dialect.delimiter === '\t',
   ];
   for (const merit of merits) {
-    const most = Math.max(...best.map((reading) => Number(merit(reading))));
-    best = best.filter((reading) => Number(merit(reading)) === most);
+    const max = Math.max(...best.map((reading) => Number(merit(reading))));
+    best = best.filter((reading) => Number(merit(reading)) === max);
   }
   // If the winning delimiter leaves tabs in the header and skips title lines, the file may really
   // be a TSV file whose stray quotes made it parse badly. Keep tabs as a candidate, so that the

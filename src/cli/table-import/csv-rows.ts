@@ -79,7 +79,7 @@ export class CsvRows {
   }
 
   /** The file name and line of the header, for messages. */
-  get place(): string {
+  get location(): string {
     return `${this.source.name}, line ${this.first.line}`;
   }
 

@@ -76,7 +76,8 @@ export async function csvTable(
     const isUnused =
       targets?.[i]?.isGenerated ??
       (file.header !== undefined && type === 'empty' && !names[i]?.trim());
-    if (existing && !targets?.[i] && !isUnused) throw existing.lacks(file.place, newNames[i] ?? '');
+    if (existing && !targets?.[i] && !isUnused)
+      throw existing.lacks(file.location, newNames[i] ?? '');
     const name = targets?.[i]?.name ?? newNames[i] ?? '';
     const { declared } = column;
     return {
@@ -113,7 +114,7 @@ export async function csvTable(
  * Maps each cell of a row to a column of the table, or to undefined where the header has no name.
  */
 function targetsOf(
-  { header: record, place, width }: CsvRows,
+  { header: record, location, width }: CsvRows,
   table: ExistingTable,
 ): readonly (ExistingColumn | undefined)[] {
   const header = record?.cells;
@@ -121,7 +122,7 @@ function targetsOf(
     if (width === table.columns.length) return table.columns;
     if (width === table.allColumns.length) return table.allColumns;
     throw new UsageError(
-      `${place}: ${width} cells, and ${table.name} has ${table.columns.length} columns (see --delimiter and --skip)`,
+      `${location}: ${width} cells, and ${table.name} has ${table.columns.length} columns (see --delimiter and --skip)`,
     );
   }
   const targets = header.map((name) => table.find(name));
@@ -129,7 +130,7 @@ function targetsOf(
     const target = targets[i];
     if (target === undefined && name.trim() !== '') {
       throw table.lacks(
-        place,
+        location,
         name,
         targets.some(Boolean)
           ? ''
@@ -137,7 +138,7 @@ function targetsOf(
       );
     }
     if (target !== undefined && targets.indexOf(target) < i) {
-      throw new UsageError(`${place}: the column ${shown(name)} appears twice`);
+      throw new UsageError(`${location}: the column ${shown(name)} appears twice`);
     }
   }
   return targets;
@@ -168,7 +169,7 @@ async function scan(
  * numbers, dates and amounts are checked instead.
  */
 function refuseRowAsHeader(
-  { first: { cells }, place, second }: CsvRows,
+  { first: { cells }, location, second }: CsvRows,
   columns: readonly CsvColumn[],
   mark: DecimalMark,
 ): void {
@@ -179,7 +180,7 @@ function refuseRowAsHeader(
   const signs = isNumber.length > 0 ? isNumber : overFigures.map(isFigure);
   if (signs.length === 0 || signs.includes(false)) return;
   throw new UsageError(
-    `${place}: this may be a header or a row: say which with --header or --no-header`,
+    `${location}: this may be a header or a row: say which with --header or --no-header`,
   );
 }
 
@@ -189,7 +190,7 @@ function refuseRowAsHeader(
  * second line may be the real header.
  */
 function refuseSecondHeader(
-  { header, place, second }: CsvRows,
+  { header, location, second }: CsvRows,
   columns: readonly CsvColumn[],
 ): void {
   if (header === undefined || second === undefined) return;
@@ -201,7 +202,7 @@ function refuseSecondHeader(
   );
   if (!hasGaps || strays.length === 0 || strays.includes(false)) return;
   throw new UsageError(
-    `${place}: the header may be this line or the next: say which with --skip ${header.line - 1} or --skip ${second.line - 1}`,
+    `${location}: the header may be this line or the next: say which with --skip ${header.line - 1} or --skip ${second.line - 1}`,
   );
 }
 

@@ -88,10 +88,10 @@ export class ExistingTable {
   }
 
   /** Returns the error for a column in the file that the table doesn't have. */
-  lacks(place: string, name: string, advice = ''): UsageError {
+  lacks(location: string, name: string, advice = ''): UsageError {
     const names = this.columns.map((column) => column.name).join(', ');
     return new UsageError(
-      `${place}: ${this.name} has no column ${shown(name)}, only ${names}${advice}`,
+      `${location}: ${this.name} has no column ${shown(name)}, only ${names}${advice}`,
     );
   }
 }

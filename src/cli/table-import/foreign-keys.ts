@@ -64,10 +64,12 @@ export class ForeignKeys {
     for await (const { lineOf, rows } of table.chunks()) {
       let first: { row: number; cause: string } | undefined;
       for (const key of this.#keys) {
-        const places = key.columns.map(({ from }) => names.indexOf(from));
-        const row = places.includes(-1) ? undefined : await this.#firstOrphan(key, places, rows);
+        const positions = key.columns.map(({ from }) => names.indexOf(from));
+        const row = positions.includes(-1)
+          ? undefined
+          : await this.#firstOrphan(key, positions, rows);
         if (row === undefined || (first !== undefined && first.row <= row)) continue;
-        const values = places.map(
+        const values = positions.map(
           (i) => `${shown(names[i] ?? '')} is ${shownValue(rows[row]?.[i])}`,
         );
         const cause = `FOREIGN KEY constraint failed (${values.join(', ')}, and ${key.parent} has no such row)`;
@@ -79,18 +81,18 @@ export class ForeignKeys {
 
   async #firstOrphan(
     { columns, parent }: ForeignKey,
-    places: readonly number[],
+    positions: readonly number[],
     rows: readonly Row[],
   ): Promise<number | undefined> {
     // Skip keys that contain NULL, since they need no parent row.
     const children = rows
       .map((row, at): Value[] => [
         { type: 'integer', value: BigInt(at) },
-        ...places.map((i): Value => row[i] ?? { type: 'null' }),
+        ...positions.map((i): Value => row[i] ?? { type: 'null' }),
       ])
       .filter((values) => values.every(({ type }) => type !== 'null'));
     const matches = columns.map(({ to }, i) => `parent.${quotedName(to)} = child.column${i + 2}`);
-    const size = Math.ceil(batchValues / (places.length + 1));
+    const size = Math.ceil(batchValues / (positions.length + 1));
     for (let at = 0; at < children.length; at += size) {
       const batch = children.slice(at, at + size);
       const tuples = batch.map((values) => `(${values.map(() => '?').join()})`);

@@ -87,12 +87,12 @@ const transitions = {
   end: {},
 } as const;
 
-type Place = keyof typeof transitions;
+type ParserState = keyof typeof transitions;
 
 /** Finds the boundaries of the objects in a stream, so that they can be parsed one at a time. */
 class ObjectCutter {
   readonly #file: string;
-  #place: Place = 'start';
+  #state: ParserState = 'start';
   #line = 1;
   /** The part of the current object that came in earlier chunks. */
   #begun = '';
@@ -106,7 +106,7 @@ class ObjectCutter {
    */
   constructor(file: string, head: string) {
     this.#file = file;
-    if (head !== '') this.#place = 'rowsStart';
+    if (head !== '') this.#state = 'rowsStart';
   }
 
   /** Returns the objects that end in this chunk. */
@@ -135,7 +135,7 @@ class ObjectCutter {
 
   end(): void {
     if (this.#depth > 0) throw badLine(this.#file, this.#firstLine, 'an object is never closed');
-    if (['start', 'lines', 'afterArray', 'end'].includes(this.#place)) return;
+    if (['start', 'lines', 'afterArray', 'end'].includes(this.#state)) return;
     throw badLine(this.#file, this.#line, 'the file ends before the "]" of its array');
   }
 
@@ -159,7 +159,7 @@ class ObjectCutter {
   #takeBetween(text: string, at: number): void {
     const character = text.charAt(at);
     if (character.trim() === '') return;
-    const allowed: Readonly<Record<string, Place>> = transitions[this.#place];
+    const allowed: Readonly<Record<string, ParserState>> = transitions[this.#state];
     const next = allowed[character];
     if (next === undefined) {
       const found = shown(
@@ -175,7 +175,7 @@ class ObjectCutter {
         `${found} where ${expected} must come: each row is a JSON object (if this is not JSON, add --format csv)`,
       );
     }
-    this.#place = next;
+    this.#state = next;
     this.#firstLine = this.#line;
     if (character === '{' || next === 'afterRow') this.#depth = 1;
   }

@@ -40,7 +40,7 @@ const declaredTypes: Readonly<Record<ColumnType, string>> = {
 };
 
 /** The target column for the values of one key. */
-interface Place {
+interface TargetColumn {
   /** The column index, or -1 for a generated column. */
   readonly column: number;
   readonly type: ColumnType;
@@ -99,7 +99,7 @@ export async function jsonTable(
   const columns =
     existing && loaded.length === 0 ? existing.columns.map(({ name }) => name) : loaded;
   const types = [...kinds.values()].map(({ type }) => (existing ? 'mixed' : type));
-  const places = new Map(
+  const targets = new Map(
     keys.map((key, i) => [
       key,
       {
@@ -117,12 +117,12 @@ export async function jsonTable(
     report: () => [
       ...(existing?.generatedWarnings(names) ?? renameWarnings(keys, names)),
       ...[...declared.values()].flatMap((column) => column.warnings),
-      ...[...places].flatMap(([key, { rounded }]) => roundingWarnings(key, rounded)),
+      ...[...targets].flatMap(([key, { rounded }]) => roundingWarnings(key, rounded)),
     ],
     async *chunks() {
       for (const column of declared.values()) column.reset();
-      for (const { rounded } of places.values()) rounded.reset();
-      for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, places, source.name);
+      for (const { rounded } of targets.values()) rounded.reset();
+      for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, targets, source.name);
     },
   };
 }
@@ -139,18 +139,18 @@ function refuseWrapper(file: string, record: JsonRecord): void {
 
 function valuesOf(
   { lineOf, rows }: Chunk<JsonRecord>,
-  places: ReadonlyMap<string, Place>,
+  targets: ReadonlyMap<string, TargetColumn>,
   file: string,
 ): Chunk<Row> {
   const valuesIn = (record: JsonRecord, row: number): Row => {
     const values: (Value | undefined)[] = [];
     for (const [key, member] of record) {
-      const place = places.get(key);
-      if (place?.column === -1) continue;
+      const target = targets.get(key);
+      if (target?.column === -1) continue;
       // When a JSON number goes into a text column, pass its original digits as a string. If SQLite
       // converted the number to text, it might round it.
-      const isDigits = member instanceof LosslessNumber && place?.declared?.kind === 'text';
-      const expectation = place?.declared?.expectation ?? 'nothing';
+      const isDigits = member instanceof LosslessNumber && target?.declared?.kind === 'text';
+      const expectation = target?.declared?.expectation ?? 'nothing';
       const value = isDigits ? textValue(member.value) : valueOfMember(member, expectation);
       if (value === undefined) {
         throw badLine(
@@ -159,15 +159,15 @@ function valuesOf(
           `${shown(key)} has the value ${written(member)}, ${typeof member === 'string' ? 'which contains half a character' : 'a number that is too large'}`,
         );
       }
-      if (place === undefined || !fits(place.type, value)) throw new MisleadingSample();
-      if (values[place.column] !== undefined)
+      if (target === undefined || !fits(target.type, value)) throw new MisleadingSample();
+      if (values[target.column] !== undefined)
         throw badLine(
           file,
           lineOf(row),
           `the column ${shown(key)} appears twice, the second time with ${written(member)}`,
         );
-      if ('isRounded' in value) place.rounded.add(written(member), lineOf(row));
-      values[place.column] = place.declared?.fit(value, lineOf(row)) ?? value;
+      if ('isRounded' in value) target.rounded.add(written(member), lineOf(row));
+      values[target.column] = target.declared?.fit(value, lineOf(row)) ?? value;
     }
     return values;
   };

@@ -6,7 +6,7 @@ import { shown } from './table.ts';
  * section numbers.
  */
 export class TrailingZeros {
-  #fewestDecimals = Number.POSITIVE_INFINITY;
+  #minDecimals = Number.POSITIVE_INFINITY;
   #hasNegative = false;
   /**
    * The cell that ends with a zero and has the most decimal places. If several tie, this is the
@@ -18,7 +18,7 @@ export class TrailingZeros {
   add(cell: string, line: number): void {
     const decimals = cell.length - cell.search(/[.,]/) - 1;
     this.#hasNegative ||= cell.startsWith('-');
-    this.#fewestDecimals = Math.min(this.#fewestDecimals, decimals);
+    this.#minDecimals = Math.min(this.#minDecimals, decimals);
     if (cell.endsWith('0') && decimals > (this.#padded?.decimals ?? 1)) {
       this.#padded = { cell, line, decimals };
     }
@@ -27,7 +27,7 @@ export class TrailingZeros {
   warnings(column: string): string[] {
     if (this.#padded === undefined || this.#hasNegative) return [];
     const { cell, decimals, line } = this.#padded;
-    if (decimals === this.#fewestDecimals) return [];
+    if (decimals === this.#minDecimals) return [];
     return [
       `${column} may hold versions or codes: ${shown(cell)} in line ${line} was loaded as the number ${Number(cell.replace(',', '.'))} (a TEXT column keeps trailing zeros)`,
     ];

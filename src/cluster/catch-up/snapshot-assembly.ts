@@ -37,7 +37,7 @@ interface FoundChunk {
  * The maximum number of 256 KiB chunks queued for the disk. Beyond that, responses to the leader
  * are held back as backpressure.
  */
-const mostFound = 16;
+const maxQueuedChunks = 16;
 
 /**
  * Assembles a snapshot from pages on the local disk and the missing pages sent by the leader. A
@@ -49,7 +49,7 @@ export class SnapshotAssembly {
   /** The number of pages received from the leader. */
   receivedPages = 0;
   readonly #offer: OfferSnapshot;
-  readonly #answer: (answer: LackingPages) => void;
+  readonly #respond: (response: LackingPages) => void;
   readonly #use: OwnPagesUse;
   readonly #hashes = new Inbox<PageHashes>();
   readonly #found = new Inbox<FoundChunk>();
@@ -60,11 +60,11 @@ export class SnapshotAssembly {
   /** @param answer sends a response to the leader */
   constructor(
     offer: OfferSnapshot,
-    answer: (answer: LackingPages) => void,
+    response: (response: LackingPages) => void,
     use: OwnPagesUse = { allowed: true },
   ) {
     this.#offer = offer;
-    this.#answer = answer;
+    this.#respond = response;
     this.#use = use;
   }
 
@@ -102,7 +102,7 @@ export class SnapshotAssembly {
   async *content(own: readonly OwnPages[]): AsyncGenerator<Uint8Array> {
     const isWhole = own.length === 0 || !this.#use.allowed;
     const { offer, term } = this.#offer;
-    this.#answer({ kind: 'lackingPages', term, offer, chunk: 0, lacking: isWhole ? 1n : 0n });
+    this.#respond({ kind: 'lackingPages', term, offer, chunk: 0, lacking: isWhole ? 1n : 0n });
     if (isWhole) {
       const whole = await this.#whole.next();
       if (whole !== undefined) yield* whole;
@@ -142,8 +142,8 @@ export class SnapshotAssembly {
         const hashes = await this.#hashes.next();
         if (hashes === undefined) break;
         const found = await this.#lookFor(hashes, own);
-        await this.#found.shorterThan(mostFound);
-        if (found.pages.length > 0) this.#answerFor(found);
+        await this.#found.shorterThan(maxQueuedChunks);
+        if (found.pages.length > 0) this.#respondTo(found);
         this.#found.push(found);
       }
       this.#found.end();
@@ -159,9 +159,9 @@ export class SnapshotAssembly {
       throw new WireError('a malformed list of page hashes');
     const pages = Buffer.allocUnsafe(count * pageBytes);
     let lacking = Array.from({ length: count }, (_, i) => i);
-    for (const place of own) {
+    for (const location of own) {
       if (lacking.length === 0) break;
-      const contents = await place.read(
+      const contents = await location.read(
         database,
         lacking.map((i) => first + i),
       );
@@ -176,11 +176,11 @@ export class SnapshotAssembly {
     return { chunk, before, pages, lacking };
   }
 
-  #answerFor({ lacking, chunk }: FoundChunk): void {
+  #respondTo({ lacking, chunk }: FoundChunk): void {
     let bits = 0n;
     for (const i of lacking) bits |= 1n << BigInt(i);
     const { offer, term } = this.#offer;
-    this.#answer({ kind: 'lackingPages', term, offer, chunk, lacking: bits });
+    this.#respond({ kind: 'lackingPages', term, offer, chunk, lacking: bits });
   }
 
   /** Waits for a chunk's missing pages and fills them in. */

@@ -26,7 +26,7 @@ export interface SnapshotChunk {
 }
 
 /** The maximum number of non-page bytes in one chunk. */
-const longestBefore = pagesInChunk * pageBytes;
+const maxBytesBefore = pagesInChunk * pageBytes;
 
 /**
  * Splits a snapshot's contents (see protocol/snapshot-content.ts) into chunks, each with its own
@@ -37,7 +37,7 @@ export async function* chunksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerat
   try {
     let before: Buffer = Buffer.from(await stream.takeUpTo(2 * wordBytes));
     if (before.length < 2 * wordBytes || before.readBigUInt64LE(0) !== BigInt(snapshotFormat)) {
-      for (; before.length > 0; before = Buffer.from(await stream.takeUpTo(longestBefore))) {
+      for (; before.length > 0; before = Buffer.from(await stream.takeUpTo(maxBytesBefore))) {
         yield withoutPages(before);
       }
       return;
@@ -54,7 +54,7 @@ export async function* chunksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerat
         before = Buffer.alloc(0);
       }
       for (let left = walBytes; left > 0; ) {
-        const taken = Buffer.from(await stream.take(Math.min(left, longestBefore)));
+        const taken = Buffer.from(await stream.take(Math.min(left, maxBytesBefore)));
         yield withoutPages(Buffer.concat([before, taken]));
         before = Buffer.alloc(0);
         left -= taken.length;

@@ -19,7 +19,7 @@ export interface SnapshotOfferDependencies {
   readonly data: SnapshotData;
   readonly clock: Clock;
   /** The timeout for each response from the follower. */
-  readonly answerTimeoutMs: number;
+  readonly responseTimeoutMs: number;
   /** Sends a message, and resolves once it has been written. */
   readonly write: (message: SnapshotMessage) => Promise<void>;
 }
@@ -28,7 +28,7 @@ export interface SnapshotOfferDependencies {
  * The maximum number of 256 KiB chunks that the leader buffers while it waits for the follower's
  * responses. A larger window would only help if responses were very slow.
  */
-const mostWaiting = 64;
+const maxBufferedChunks = 64;
 
 /**
  * Sends a follower only those pages of a snapshot that it is missing. The leader sends the hashes
@@ -39,7 +39,7 @@ export class SnapshotOffer {
   /** The total size of the pages that the follower was missing. */
   lackedBytes = 0;
   readonly #deps: SnapshotOfferDependencies;
-  readonly #answers = new Inbox<LackingPages>();
+  readonly #responses = new Inbox<LackingPages>();
   /** The pages awaiting the follower's response, keyed by chunk number. */
   readonly #waiting = new Map<number, Buffer>();
 
@@ -48,13 +48,13 @@ export class SnapshotOffer {
   }
 
   /** Handles a response from the follower. */
-  answered(answer: LackingPages): void {
-    if (answer.offer === this.#deps.offer) this.#answers.push(answer);
+  responded(response: LackingPages): void {
+    if (response.offer === this.#deps.offer) this.#responses.push(response);
   }
 
   /** Aborts the transfer because the connection has closed. */
   fail(error: Error): void {
-    this.#answers.fail(error);
+    this.#responses.fail(error);
   }
 
   /**
@@ -66,12 +66,13 @@ export class SnapshotOffer {
     const { data, header, offer, write } = this.#deps;
     const { term } = header;
     await write({ ...header, kind: 'offerSnapshot', offer });
-    const { lacking } = await this.#nextAnswer();
+    const { lacking } = await this.#nextResponse();
     if (lacking !== 0n) return false;
     const checksum = await startChecksum();
     let chunk = 0;
     for await (const next of chunksOf(data.chunks())) {
-      while (this.#answers.length > 0 || this.#waiting.size >= mostWaiting) await this.#serve();
+      while (this.#responses.length > 0 || this.#waiting.size >= maxBufferedChunks)
+        await this.#serve();
       checksum.update(next.before);
       checksum.update(next.pages);
       if (next.pages.length > 0) this.#waiting.set(chunk, next.pages);
@@ -89,7 +90,7 @@ export class SnapshotOffer {
 
   /** Waits for the next response, and sends the pages that it requests. */
   async #serve(): Promise<void> {
-    const { chunk, lacking } = await this.#nextAnswer();
+    const { chunk, lacking } = await this.#nextResponse();
     const pages = this.#waiting.get(chunk);
     if (pages === undefined)
       throw new WireError('received a response about pages that were not offered');
@@ -109,15 +110,15 @@ export class SnapshotOffer {
     });
   }
 
-  async #nextAnswer(): Promise<LackingPages> {
-    const { answerTimeoutMs, clock } = this.#deps;
-    const timer = clock.after(answerTimeoutMs, () => {
-      this.fail(new Error(`no response about the pages of a snapshot for ${answerTimeoutMs} ms`));
+  async #nextResponse(): Promise<LackingPages> {
+    const { responseTimeoutMs, clock } = this.#deps;
+    const timer = clock.after(responseTimeoutMs, () => {
+      this.fail(new Error(`no response about the pages of a snapshot for ${responseTimeoutMs} ms`));
     });
     try {
-      const answer = await this.#answers.next();
-      if (answer === undefined) throw new Error('no response');
-      return answer;
+      const response = await this.#responses.next();
+      if (response === undefined) throw new Error('no response');
+      return response;
     } finally {
       timer.cancel();
     }

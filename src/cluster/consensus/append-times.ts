@@ -7,7 +7,7 @@ import type { Instant } from '../../base/ids.ts';
  */
 export class AppendTimes {
   /** The start times of the appends in flight. */
-  readonly #underWay: Instant[] = [];
+  readonly #inFlight: Instant[] = [];
   readonly #measured: (ms: number) => void;
   #smoothedMs: number | undefined;
 
@@ -17,11 +17,11 @@ export class AppendTimes {
   }
 
   began(now: Instant): void {
-    this.#underWay.push(now);
+    this.#inFlight.push(now);
   }
 
   ended(now: Instant): void {
-    const beganAt = this.#underWay.shift();
+    const beganAt = this.#inFlight.shift();
     if (beganAt === undefined) return;
     const sample = now - beganAt;
     this.#measured(sample);
@@ -34,7 +34,7 @@ export class AppendTimes {
    * greater. Returns undefined before the first append.
    */
   milliseconds(now: Instant): number | undefined {
-    const oldest = this.#underWay[0];
+    const oldest = this.#inFlight[0];
     if (oldest === undefined) return this.#smoothedMs;
     return Math.max(this.#smoothedMs ?? 0, now - oldest);
   }

@@ -8,7 +8,7 @@ import type { Proposer } from '../../replica/proposer.ts';
 import type { CheckpointedMachine, HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 
 /** A request to Raft other than a proposal. */
-export type RaftQuestion =
+export type RaftRequest =
   | { readonly type: 'read' }
   | { readonly type: 'committed'; readonly entry: EntryName }
   | { readonly type: 'change'; readonly change: Change }
@@ -22,7 +22,7 @@ export interface RaftRequests extends Proposer {
    * Submits a request and returns a ticket that identifies it. The outcome is later reported to
    * `RaftConsensus.settle` with the same ticket.
    */
-  ask(question: RaftQuestion): Ticket;
+  ask(request: RaftRequest): Ticket;
   /**
    * Returns whether this server holds the leader lease for `term`. A lease for a later term does
    * not count, because another leader may have committed entries in between that the caller has not
@@ -101,8 +101,8 @@ export class RaftConsensus implements Consensus, StateMachine {
       change.kind === 'move' ||
       (change.kind === 'assign' && change.role === 'voter');
     const endsLeadership = change.id === this.#deps.self && !votes;
-    const question = { type: 'change', change } as const;
-    return endsLeadership ? this.#askToStepDown(question) : this.#ask(question);
+    const request = { type: 'change', change } as const;
+    return endsLeadership ? this.#askToStepDown(request) : this.#ask(request);
   }
 
   transfer(to: ServerId | undefined): Promise<void> {
@@ -139,7 +139,7 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   /**
-   * Reports the outcome of a `RaftQuestion`. Proposals are not reported here: the state machine
+   * Reports the outcome of a `RaftRequest`. Proposals are not reported here: the state machine
    * learns their outcome through `apply` or a state transition.
    */
   settle(settlement: Settlement): void {
@@ -166,11 +166,11 @@ export class RaftConsensus implements Consensus, StateMachine {
    * stops proposing until the outcome is known, because a proposal submitted after this request
    * would be lost along with the leadership.
    */
-  async #askToStepDown(question: RaftQuestion): Promise<void> {
+  async #askToStepDown(request: RaftRequest): Promise<void> {
     this.#handovers++;
     if (this.#latest.state === 'leader') this.#announce();
     try {
-      await this.#ask(question);
+      await this.#ask(request);
     } finally {
       this.#handovers--;
       if (this.#latest.state === 'leader') this.#announce();
@@ -184,10 +184,10 @@ export class RaftConsensus implements Consensus, StateMachine {
     onTransition?.(latest);
   }
 
-  #ask(question: RaftQuestion): Promise<void> {
+  #ask(request: RaftRequest): Promise<void> {
     if (this.#stopped) return Promise.reject(DqliteError.of('notLeader'));
     return new Promise((resolve, reject) => {
-      this.#waiting.set(this.#deps.requests.ask(question), { resolve, reject });
+      this.#waiting.set(this.#deps.requests.ask(request), { resolve, reject });
     });
   }
 

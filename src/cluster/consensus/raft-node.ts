@@ -20,7 +20,7 @@ import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { Dial } from '../peers/peer-dial.ts';
 import type { PeerLimits } from '../peers/peer-limits.ts';
-import type { PeerQuestions } from '../peers/peer-questions.ts';
+import type { PeerQueries } from '../peers/peer-questions.ts';
 import { type PeerStatus, Peers } from '../peers/peers.ts';
 import { AppendTimes } from './append-times.ts';
 import { Backlog } from './raft-backlog.ts';
@@ -54,7 +54,7 @@ export interface RaftNodeDependencies
   readonly dial?: Dial;
   readonly trace?: Trace;
   /** Queries other servers about their cluster. Tests substitute a fake for the client library. */
-  readonly questions?: PeerQuestions;
+  readonly queries?: PeerQueries;
 }
 
 /** Raft's view of this server and its peers. */
@@ -88,7 +88,7 @@ export class RaftNode {
   readonly #appendTimes = new AppendTimes((ms) => this.#counter.appends.add(ms));
 
   constructor(options: RaftNodeOptions, deps: RaftNodeDependencies) {
-    const { clock, random, logger, dial, questions, trace = noTrace } = deps;
+    const { clock, random, logger, dial, queries, trace = noTrace } = deps;
     const store = tracedStore(deps.store, trace, clock);
     this.#deps = { ...deps, store };
     this.#backlog = new Backlog(
@@ -122,7 +122,7 @@ export class RaftNode {
         trace,
       ),
       ...(dial === undefined ? {} : { dial }),
-      ...(questions === undefined ? {} : { questions }),
+      ...(queries === undefined ? {} : { queries }),
     });
     const { machine, onSettle, onLease, onApplied, fatal } = deps;
     this.driver = new Driver({
@@ -206,7 +206,7 @@ export class RaftNode {
 
   #changed(transition: Transition): void {
     this.#counter.changed(transition);
-    this.#peers.placeChanged(transition);
+    this.#peers.raftStateChanged(transition);
     if (transition.state !== 'leader') this.#peers.abandonSnapshots();
   }
 

@@ -77,7 +77,7 @@ export class ClusterSearch {
 
   /** Responds to another server's query while this one has no cluster yet. */
   report(proposal: Founding | undefined): Report {
-    return this.#formation.answer(proposal);
+    return this.#formation.respond(proposal);
   }
 
   /** Resolves once the data directory belongs to a cluster. Rejects if `signal` is aborted. */

@@ -40,7 +40,7 @@ const LONGEST_PAUSE_MS = 250;
  * empty at the same moment. To establish this, it queries all of them twice: first for their
  * identity, then for their agreement. A server that was empty both times was also empty in between,
  * so all of them were empty between the two rounds. In addition, the proposer must not have agreed
- * to another server's proposal in the meantime (see `answer`). See docs/design/membership.md for
+ * to another server's proposal in the meantime (see `respond`). See docs/design/membership.md for
  * the proof.
  */
 export class Formation {
@@ -64,7 +64,7 @@ export class Formation {
    * Responds to another server's query. By agreeing to a proposal, this server abandons its own,
    * and discards the responses to all queries that it has already sent.
    */
-  answer(proposal: Founding | undefined): Report {
+  respond(proposal: Founding | undefined): Report {
     const { self } = this.#deps;
     const report: Report = { ...self, state: this.#isDecided ? 'founding' : 'empty' };
     if (proposal === undefined || this.#isDecided) return report;
@@ -115,14 +115,14 @@ export class Formation {
   async #allAgree(founding: Founding): Promise<boolean> {
     const { ask, self } = this.#deps;
     const others = founding.founders.filter(({ id }) => id !== self.id);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       others.map(async ({ address, id }) => {
         const report = await ask(address, founding);
         const agrees = report?.state === 'empty' && report.refuses === undefined;
         return agrees && report.id === id && report.list?.join() === self.list?.join();
       }),
     );
-    return answers.every(Boolean);
+    return responses.every(Boolean);
   }
 
   /**

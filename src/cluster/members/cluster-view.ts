@@ -14,7 +14,7 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataAge } from './data-age.ts';
 import { logsOfMembers } from './follower-watch.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
-import { NewestEntryQuestions } from './newest-entry.ts';
+import { NewestEntryQueries } from './newest-entry.ts';
 
 /** The timeout for asking a server to identify itself. */
 const REPORT_TIMEOUT_MS = 2000;
@@ -36,7 +36,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const { config, dial, raft, report, self, signal } = deps;
   const { consensus } = raft;
   const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
-  const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });
+  const newestEntry = new NewestEntryQueries({ consensus, dial, signal });
   const stopListening = deps.machine.listen({ transition: () => newestEntry.leaveSilentLeader() });
   signal.addEventListener('abort', stopListening);
   const age = watchDataAge(deps);
@@ -73,8 +73,8 @@ function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies):
   const { consensus } = raft;
   // Poll the leader over a dedicated connection. Each new request cancels the one pending on the
   // same connection, so sharing a connection would cancel other callers' requests.
-  const questions = new NewestEntryQuestions({ consensus, dial, signal });
-  const newestEntry = () => questions.ask();
+  const queries = new NewestEntryQueries({ consensus, dial, signal });
+  const newestEntry = () => queries.ask();
   const age = new DataAge({ clock: nodeClock, consensus, machine, newestEntry });
   const stopListening = machine.listen({ transition: () => age.refresh() });
   signal.addEventListener('abort', () => {

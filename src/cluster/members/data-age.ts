@@ -36,7 +36,7 @@ export class DataAge {
    * index.
    */
   #unapplied: { readonly at: Instant; readonly index: Index } | undefined;
-  #question: { readonly at: Instant; readonly leader: ServerId } | undefined;
+  #request: { readonly at: Instant; readonly leader: ServerId } | undefined;
   #timer: Timer | undefined;
 
   constructor(deps: DataAgeDependencies) {
@@ -81,12 +81,12 @@ export class DataAge {
   }
 
   #ask(leader: ServerId, at: Instant): void {
-    if (this.#question?.leader === leader && at < this.#question.at + RETRY_AFTER_MS) return;
-    const question = { at, leader };
-    this.#question = question;
+    if (this.#request?.leader === leader && at < this.#request.at + RETRY_AFTER_MS) return;
+    const request = { at, leader };
+    this.#request = request;
     const ended = (entry?: EntryName): void => {
-      if (this.#question !== question) return;
-      this.#question = undefined;
+      if (this.#request !== request) return;
+      this.#request = undefined;
       if (entry !== undefined) this.#unapplied = { at, index: entry.index };
     };
     // Ignore a failed request. The reported age of the data keeps growing until a later one

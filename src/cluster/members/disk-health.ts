@@ -45,12 +45,12 @@ export interface DiskHealthDependencies {
 }
 
 /**
- * A voter whose disk is much faster than this server's. `answerMs` is its acknowledgement latency.
+ * A voter whose disk is much faster than this server's. `responseMs` is its acknowledgement latency.
  */
 export interface QuickerVoter {
   readonly id: ServerId;
   readonly address: string;
-  readonly answerMs: number;
+  readonly responseMs: number;
 }
 
 /**
@@ -68,11 +68,11 @@ export function quickerVoter(
 ): QuickerVoter | undefined {
   if (appendMs === undefined || appendMs < SLOW_AT_LEAST_MS) return undefined;
   const voters = raft.peers.flatMap((peer): QuickerVoter[] => {
-    const { id, address, answerMs } = peer;
-    const isFit = canLead(peer, raft, now - electionTimeoutMs) && answerMs !== undefined;
-    return isFit && answerMs * SLOW_FACTOR <= appendMs ? [{ id, address, answerMs }] : [];
+    const { id, address, responseMs } = peer;
+    const isFit = canLead(peer, raft, now - electionTimeoutMs) && responseMs !== undefined;
+    return isFit && responseMs * SLOW_FACTOR <= appendMs ? [{ id, address, responseMs }] : [];
   });
-  return voters.sort((a, b) => a.answerMs - b.answerMs)[0];
+  return voters.sort((a, b) => a.responseMs - b.responseMs)[0];
 }
 
 function canLead(peer: PeerStatus, { commitIndex }: RaftStatus, heardSince: number): boolean {
@@ -136,14 +136,14 @@ export class DiskHealth {
     }
   }
 
-  async #handOver({ id, address, answerMs }: QuickerVoter, appendMs?: number): Promise<void> {
+  async #handOver({ id, address, responseMs }: QuickerVoter, appendMs?: number): Promise<void> {
     const { clock, consensus, logger } = this.#deps;
     this.#pausedUntil = clock.now() + PAUSE_MS;
     const fields = {
       appendMs: rounded(appendMs),
       successor: id,
       address,
-      answerMs: rounded(answerMs),
+      answerMs: rounded(responseMs),
     };
     logger.warn(
       fields,

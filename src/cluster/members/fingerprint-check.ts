@@ -59,23 +59,23 @@ export class FingerprintCheck {
     const holders = members().filter(({ role }) => role !== 'spare');
     const others = holders.filter(({ id }) => id !== self);
     const sums = new Map<string, string[]>([[own.sum, ['this server']]]);
-    const answers = others.map(async ({ address }) => {
+    const responses = others.map(async ({ address }) => {
       const fingerprint = (await report(address).catch(() => undefined))?.member?.fingerprint;
       if (fingerprint?.index !== own.index) return false;
       sums.set(fingerprint.sum, [...(sums.get(fingerprint.sum) ?? []), address]);
       return true;
     });
-    const isComplete = (await Promise.all(answers)).every((answered) => answered);
+    const isComplete = (await Promise.all(responses)).every((responded) => responded);
     const groups = [...sums.values()];
-    const most = groups.find((group) => group.length >= majority(holders.length));
+    const largestGroup = groups.find((group) => group.length >= majority(holders.length));
     const isLast = attempt === ASK_AFTER_MS.length - 1;
-    if (!isComplete && !isLast && (sums.size === 1 || most === undefined)) {
+    if (!isComplete && !isLast && (sums.size === 1 || largestGroup === undefined)) {
       this.compare(own, attempt + 1);
       return;
     }
     if (sums.size === 1) return;
     logger.error({ index: own.index, groups }, 'the databases of these servers differ');
-    if (most === undefined || most.includes('this server')) return;
-    onWrong(most);
+    if (largestGroup === undefined || largestGroup.includes('this server')) return;
+    onWrong(largestGroup);
   }
 }

@@ -49,7 +49,7 @@ function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): s
   return 'it responds, but is not appending to its log';
 }
 
-export interface FollowerWatchDependencies {
+export interface FollowerMonitorDependencies {
   readonly electionTimeoutMs: number;
   /** Returns the local Raft status. Rejects if Raft has stopped. */
   readonly status: () => Promise<RaftStatus | undefined>;
@@ -62,16 +62,16 @@ export interface FollowerWatchDependencies {
  * a notice when it recovers. Operators need to know, because a lagging voter does not help commit
  * writes.
  */
-export class FollowerWatch {
-  readonly #deps: FollowerWatchDependencies;
+export class FollowerMonitor {
+  readonly #deps: FollowerMonitorDependencies;
   /** The problem most recently reported for each member. */
   readonly #warned = new Map<bigint, string>();
   /** The members for which a warning about lost log entries has already been logged. */
-  #wentBack = new Set<bigint>();
+  #lostEntries = new Set<bigint>();
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(deps: FollowerWatchDependencies) {
+  constructor(deps: FollowerMonitorDependencies) {
     this.#deps = deps;
   }
 
@@ -102,14 +102,14 @@ export class FollowerWatch {
   }
 
   #reportLosses(peers: readonly PeerStatus[]): void {
-    const ids = peers.filter(({ wentBack }) => wentBack).map(({ id }) => id);
-    for (const server of ids.filter((id) => !this.#wentBack.has(id))) {
+    const ids = peers.filter(({ lostEntries }) => lostEntries).map(({ id }) => id);
+    for (const server of ids.filter((id) => !this.#lostEntries.has(id))) {
       this.#deps.logger.warn(
         { server },
         'a member has lost entries that it had acknowledged: resending them',
       );
     }
-    this.#wentBack = new Set(ids);
+    this.#lostEntries = new Set(ids);
   }
 
   #report({ id: server, followedMs, lag, problem }: MemberLog): void {

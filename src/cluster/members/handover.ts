@@ -5,7 +5,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Config } from '../../settings/config.ts';
-import type { PlaceInCluster } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './place-in-cluster.ts';
 import { handOverVote } from './role-handover.ts';
 
 /**
@@ -18,7 +18,7 @@ export interface HandoverDependencies {
   readonly config: Config;
   readonly self: ServerId;
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
-  readonly place: Pick<PlaceInCluster, 'until'>;
+  readonly raftState: Pick<RaftStateTracker, 'until'>;
   /** Connects to other servers. */
   readonly dial: Dial;
   readonly logger: Logger;
@@ -44,7 +44,7 @@ export async function handOver(deps: HandoverDependencies): Promise<boolean> {
 
 /** Transfers leadership, and resolves once this server knows the new leader. */
 async function handOverLeadership(
-  { consensus, logger, place }: HandoverDependencies,
+  { consensus, logger, raftState }: HandoverDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   try {
@@ -56,7 +56,7 @@ async function handOverLeadership(
       throw error;
     });
     await untilAborted(
-      place.until(({ leader }) => leader !== undefined),
+      raftState.until(({ leader }) => leader !== undefined),
       signal,
     );
   } catch (error) {

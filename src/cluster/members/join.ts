@@ -6,7 +6,7 @@ import type { Logger } from '../../base/logger.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
-import type { PlaceInCluster } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './place-in-cluster.ts';
 
 const ATTEMPT_TIMEOUT_MS = 15_000;
 /**
@@ -21,7 +21,7 @@ export interface JoinDependencies {
   /** Connects to those servers. */
   readonly dial: Dial;
   readonly consensus: Pick<Consensus, 'change'>;
-  readonly place: Pick<PlaceInCluster, 'until'>;
+  readonly raftState: Pick<RaftStateTracker, 'until'>;
   readonly logger: Logger;
   /** Called when the leader rejects this server. */
   readonly refused: (because: string) => void;
@@ -45,9 +45,9 @@ export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): 
  * other leader to notify.
  */
 async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
-  const { consensus, identity, logger, place } = deps;
+  const { consensus, identity, logger, raftState } = deps;
   for (;;) {
-    await place.until(({ ready }) => ready || signal.aborted);
+    await raftState.until(({ ready }) => ready || signal.aborted);
     if (signal.aborted) return;
     try {
       await consensus.change({ kind: 'move', ...identity });

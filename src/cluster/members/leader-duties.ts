@@ -9,9 +9,9 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
 import { DiskHealth } from './disk-health.ts';
 import { ExpiredLeader } from './expired-leader.ts';
-import { FollowerWatch } from './follower-watch.ts';
+import { FollowerMonitor } from './follower-watch.ts';
 import { MemberFormats } from './member-formats.ts';
-import type { PlaceInCluster } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './place-in-cluster.ts';
 import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
 
@@ -22,7 +22,7 @@ export interface LeaderDutiesDependencies {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
-  readonly place: PlaceInCluster;
+  readonly raftState: RaftStateTracker;
   readonly describeSelf: () => MemberDescription;
   /** Connects to other servers. */
   readonly dial: Dial;
@@ -55,14 +55,14 @@ export class LeaderDuties {
   readonly #diskHealth: DiskHealth;
   readonly #unfitLeader: UnfitLeader;
   readonly #expiredLeader: ExpiredLeader;
-  readonly #followers: FollowerWatch;
+  readonly #followers: FollowerMonitor;
   readonly #formats: MemberFormats;
   readonly comparison: DataComparison;
-  readonly #place: PlaceInCluster;
+  readonly #raftState: RaftStateTracker;
 
   constructor(deps: LeaderDutiesDependencies) {
     const { config, self, raft, describeSelf, dial, logger, machine, store } = deps;
-    this.#place = deps.place;
+    this.#raftState = deps.raftState;
     const timeoutMs = electionTimeoutMs(config);
     const common = {
       clock: nodeClock,
@@ -102,26 +102,26 @@ export class LeaderDuties {
       report: (address) =>
         reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
       leaseSupport: store.leaseSupport,
-      onAnswer: (all, withoutPageAccess) => {
+      onFormatsKnown: (all, withoutPageAccess) => {
         store.memberWithoutPageAccess = withoutPageAccess;
         store.takesParts = all;
       },
     });
     this.comparison = new DataComparison({
       ...deps,
-      onStopped: () => this.#unfitLeader.placeChanged(),
+      onStopped: () => this.#unfitLeader.raftStateChanged(),
     });
-    this.#followers = new FollowerWatch({ ...common, status: raftStatus });
+    this.#followers = new FollowerMonitor({ ...common, status: raftStatus });
   }
 
   start(): void {
-    this.#place.changes.add(() => this.#placeChanged());
+    this.#raftState.changes.add(() => this.#raftStateChanged());
     void this.#roles?.run();
     void this.#diskHealth.run();
     this.#followers.start();
     this.#formats.start();
     this.#expiredLeader.start();
-    this.#unfitLeader.placeChanged();
+    this.#unfitLeader.raftStateChanged();
   }
 
   stop(): void {
@@ -134,9 +134,9 @@ export class LeaderDuties {
     this.comparison.stop();
   }
 
-  #placeChanged(): void {
-    this.#unfitLeader.placeChanged();
-    this.#formats.placeChanged();
+  #raftStateChanged(): void {
+    this.#unfitLeader.raftStateChanged();
+    this.#formats.raftStateChanged();
     this.#roles?.wake();
   }
 }

@@ -59,8 +59,8 @@ export class LeaderInquiry {
     const found = new AbortController();
     const ended = anySignal([signal, found.signal, AbortSignal.timeout(LONGEST_SEARCH_MS)]);
     while (voters.length > 0 && !ended.aborted) {
-      const answers = voters.map(({ address }) => anotherLeader(address, self, ended, dial));
-      const leader = await Promise.any(answers).catch(() => undefined);
+      const responses = voters.map(({ address }) => anotherLeader(address, self, ended, dial));
+      const leader = await Promise.any(responses).catch(() => undefined);
       if (leader !== undefined) {
         found.abort();
         return leader;

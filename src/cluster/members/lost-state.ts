@@ -9,7 +9,7 @@ import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted
 import type { Disk } from '../../storage/disk/disk.ts';
 import { StorageError } from '../../storage/errors.ts';
 import { onlyCopyAdvice } from '../../storage/recovery/findings.ts';
-import { leastLastTerm } from './renew.ts';
+import { minLastTerm } from './renew.ts';
 
 /** Returns whether the last known members include a voter other than this server. */
 export async function hasOtherVoters(directory: DataDirectory, self: Identity): Promise<boolean> {
@@ -48,7 +48,7 @@ export async function requireAdmissionIfEmpty(
   if (hasLog(names) || (await isUnadmitted(disk, path))) return;
   const isNewId = config.id !== self.id && (await directory.joining());
   // A server that has set a diverged log aside keeps its vote, under a rule of its own.
-  if (isNewId || (await leastLastTerm(directory))) return;
+  if (isNewId || (await minLastTerm(directory))) return;
   const { vote } = await loadMetadata(disk, path, names);
   if (vote.votedFor === self.id && !(await hasOtherVoters(directory, self))) {
     throw new StorageError(path, undefined, 'the log is missing', onlyCopyAdvice);

@@ -25,7 +25,7 @@ export interface MemberFormatsDependencies {
    * @param withoutPageAccess the address of a member that has shown that it cannot serve `dqlited
    * run`. An unreachable member does not count, or one failed server would stop all applications
    */
-  readonly onAnswer: (all: boolean, withoutPageAccess: string | undefined) => void;
+  readonly onFormatsKnown: (all: boolean, withoutPageAccess: string | undefined) => void;
 }
 
 /**
@@ -52,7 +52,7 @@ export class MemberFormats {
 
   /** Polls the members until `stop` is called. */
   start(): void {
-    this.placeChanged();
+    this.raftStateChanged();
     this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.start());
   }
 
@@ -62,7 +62,7 @@ export class MemberFormats {
   }
 
   /** Call this whenever the membership may have changed. */
-  placeChanged(): void {
+  raftStateChanged(): void {
     if (this.#stopped) return;
     this.#publish();
     for (const { address, id } of this.#deps.configuration().servers) {
@@ -77,7 +77,10 @@ export class MemberFormats {
   #publish(): void {
     const { servers } = this.#deps.configuration();
     const all = servers.length > 0 && servers.every(({ id }) => this.#able.has(id));
-    this.#deps.onAnswer(all, servers.find(({ id }) => this.#pageAccess.get(id) === false)?.address);
+    this.#deps.onFormatsKnown(
+      all,
+      servers.find(({ id }) => this.#pageAccess.get(id) === false)?.address,
+    );
   }
 
   async #ask(id: ServerId, address: string): Promise<void> {

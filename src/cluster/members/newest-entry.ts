@@ -27,7 +27,7 @@ const REFUSED_MS = 10_000;
 const MAX_ANSWER_BYTES = 4096;
 
 /** Asks the leader for its latest entry, over a persistent connection. */
-export class NewestEntryQuestions {
+export class NewestEntryQueries {
   readonly #deps: NewestEntryDependencies;
   #link: { readonly leader: ServerId; readonly connection: Connection; busy: boolean } | undefined;
 
@@ -51,9 +51,9 @@ export class NewestEntryQuestions {
     try {
       const link = await this.#linkTo(leader);
       link.busy = true;
-      const answer = await link.connection.ask({ kind: 'newestEntry', after }, 'entry');
+      const response = await link.connection.ask({ kind: 'newestEntry', after }, 'entry');
       link.busy = false;
-      return { index: answer.index as Index, term: answer.term as Term };
+      return { index: response.index as Index, term: response.term as Term };
     } catch (error) {
       this.#link?.connection.close();
       this.#link = undefined;

@@ -10,7 +10,7 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
  * members are. It logs changes, stores the member list in the data directory, and lets callers wait
  * for a condition.
  */
-export class PlaceInCluster {
+export class RaftStateTracker {
   readonly #identity: Identity;
   readonly #directory: DataDirectory;
   readonly #logger: Logger;

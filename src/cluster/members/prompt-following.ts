@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DqliteError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
-import { type NewestEntryDependencies, NewestEntryQuestions } from './newest-entry.ts';
+import { type NewestEntryDependencies, NewestEntryQueries } from './newest-entry.ts';
 
 export interface PromptFollowingDependencies extends NewestEntryDependencies {
   readonly consensus: Pick<Consensus, 'latest' | 'untilApplied'>;
@@ -25,11 +25,11 @@ const intervalsMs = {
    * The interval when there is no leader to poll: this server is the leader itself, knows of no
    * leader, or follows a C dqlite server.
    */
-  withoutAnswer: 100,
+  withoutResponse: 100,
 };
 
 /** The timeout for a poll. The leader holds a poll open for at most one second. */
-const answerWithinMs = 2000;
+const responseTimeoutMs = 2000;
 
 /**
  * Makes a follower apply each commit promptly, by long-polling the leader for the next entry.
@@ -39,13 +39,13 @@ const answerWithinMs = 2000;
  */
 export class PromptFollowing {
   readonly #deps: PromptFollowingDependencies;
-  readonly #questions: NewestEntryQuestions;
+  readonly #queries: NewestEntryQueries;
   #isWanted = false;
   #isRunning = false;
 
   constructor(deps: PromptFollowingDependencies) {
     this.#deps = deps;
-    this.#questions = new NewestEntryQuestions(deps);
+    this.#queries = new NewestEntryQueries(deps);
   }
 
   want(isWanted: boolean): void {
@@ -58,7 +58,7 @@ export class PromptFollowing {
     this.#isRunning = true;
     while (this.#isWanted && !signal.aborted) {
       const askedAt = performance.now();
-      const intervalMs = machine.follows ? await this.#askInTime() : intervalsMs.withoutAnswer;
+      const intervalMs = machine.follows ? await this.#askInTime() : intervalsMs.withoutResponse;
       const restMs = askedAt + intervalMs - performance.now();
       if (restMs > 0) await sleep(restMs, undefined, { ref: false });
     }
@@ -68,7 +68,7 @@ export class PromptFollowing {
   /** Polls once, and resolves to the interval until the next poll. */
   #askInTime(): Promise<number> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(resolve, answerWithinMs, 0).unref();
+      const timer = setTimeout(resolve, responseTimeoutMs, 0).unref();
       this.#ask()
         .then(resolve, reject)
         .finally(() => clearTimeout(timer));
@@ -79,12 +79,12 @@ export class PromptFollowing {
     const { consensus, machine } = this.#deps;
     const after = machine.appliedIndex;
     try {
-      const entry = await this.#questions.ask(after);
+      const entry = await this.#queries.ask(after);
       await consensus.untilApplied(entry);
       return entry.index > after ? intervalsMs.afterNews : intervalsMs.withoutNews;
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
-      return intervalsMs.withoutAnswer;
+      return intervalsMs.withoutResponse;
     }
   }
 }

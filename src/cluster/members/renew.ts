@@ -2,7 +2,7 @@ import type { Term } from '../../base/ids.ts';
 import type { Contradiction } from '../../raft/events.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import {
-  asideFolders,
+  asideDirectories,
   finishAside,
   hasFilesToSetAside,
   markAside,
@@ -59,13 +59,15 @@ export async function setWrongDataAside(directory: DataDirectory, disk: Disk): P
 /**
  * If this server has set aside logs that conflicted with a leader's, returns the highest term of
  * those leaders. The server then votes only for candidates whose last entry is from that term or
- * later (see `RaftOptions.leastLastTerm`). Returns undefined if nothing has been set aside.
+ * later (see `RaftOptions.minLastTerm`). Returns undefined if nothing has been set aside.
  */
-export async function leastLastTerm(directory: DataDirectory): Promise<Term | undefined> {
-  const folders = await asideFolders(directory.path);
-  if (folders.length === 0) return undefined;
+export async function minLastTerm(directory: DataDirectory): Promise<Term | undefined> {
+  const directories = await asideDirectories(directory.path);
+  if (directories.length === 0) return undefined;
   const { cluster, server } = await ownerOf(directory);
-  const own = folders.filter((folder) => folder.server === server && folder.cluster === cluster);
+  const own = directories.filter(
+    (directory) => directory.server === server && directory.cluster === cluster,
+  );
   return Math.max(0, ...own.map(({ term = 0 }) => term)) as Term;
 }
 

@@ -8,7 +8,7 @@ export interface MemberView extends Server {
    * Whether the member can be considered for promotion. This requires that it responded to the
    * leader's last poll, and that no recent attempt to change its role has failed.
    */
-  readonly answers: boolean;
+  readonly responds: boolean;
   /**
    * Whether the member has acknowledged the leader's replication messages within the last election
    * timeout. Always false for spares, which do not receive the log.
@@ -69,7 +69,7 @@ export function memberToForget(
   );
 }
 
-interface Situation {
+interface ClusterState {
   readonly leader: ServerId;
   readonly members: readonly MemberView[];
   readonly voters: readonly MemberView[];
@@ -77,9 +77,9 @@ interface Situation {
    * The voters, excluding those that have been unresponsive for so long that they should be
    * replaced.
    */
-  readonly livingVoters: readonly MemberView[];
+  readonly liveVoters: readonly MemberView[];
   /** The target number of voters, capped by the number of members. Always odd. */
-  readonly mostVoters: number;
+  readonly targetVoters: number;
   /** The target number of standbys. */
   readonly standbys: number;
 }
@@ -108,91 +108,91 @@ export function nextRoleChange(
   targets: RoleTargets,
 ): RoleChange | undefined {
   const voters = members.filter(({ role }) => role === 'voter');
-  const situation: Situation = {
+  const state: ClusterState = {
     leader,
     members,
     voters,
-    livingVoters: voters.filter(({ lost }) => !lost),
-    mostVoters: Math.min(targets.voters, oddUpTo(members.length)),
+    liveVoters: voters.filter(({ lost }) => !lost),
+    targetVoters: Math.min(targets.voters, oddUpTo(members.length)),
     standbys: targets.standbys,
   };
   const change =
-    addServingVoter(situation) ??
-    dropLostVoter(situation) ??
-    addVoter(situation) ??
-    spreadVoters(situation) ??
-    dropSurplusVoter(situation) ??
-    balanceStandbys(situation);
-  return change && { ...change, ...quorumAfter(situation, change) };
+    addServingVoter(state) ??
+    dropLostVoter(state) ??
+    addVoter(state) ??
+    spreadVoters(state) ??
+    dropSurplusVoter(state) ??
+    balanceStandbys(state);
+  return change && { ...change, ...quorumAfter(state, change) };
 }
 
 type Wanted = Pick<RoleChange, 'member' | 'role' | 'because'>;
 
-function addServingVoter(situation: Situation): Wanted | undefined {
-  const { livingVoters } = situation;
-  if (livingVoters.length === 0 || livingVoters.some(serves)) return undefined;
-  const member = replacements(situation).find(serves);
+function addServingVoter(state: ClusterState): Wanted | undefined {
+  const { liveVoters } = state;
+  if (liveVoters.length === 0 || liveVoters.some(serves)) return undefined;
+  const member = replacements(state).find(serves);
   return member && { member, role: 'voter', because: 'all other voters are witnesses' };
 }
 
-function dropLostVoter({ voters, livingVoters, mostVoters }: Situation): Wanted | undefined {
+function dropLostVoter({ voters, liveVoters, targetVoters }: ClusterState): Wanted | undefined {
   const member = voters.find(({ lost }) => lost);
-  if (member === undefined || !livingVoters.some(serves)) return undefined;
-  const helps = voters.length % 2 === 0 || voters.length > mostVoters;
+  if (member === undefined || !liveVoters.some(serves)) return undefined;
+  const helps = voters.length % 2 === 0 || voters.length > targetVoters;
   return helps ? { member, role: 'spare', because: 'the voter is lost' } : undefined;
 }
 
-function addVoter(situation: Situation): Wanted | undefined {
-  const { livingVoters, mostVoters } = situation;
-  const candidates = replacements(situation);
-  const possible = oddUpTo(Math.min(mostVoters, livingVoters.length + candidates.length));
-  if (livingVoters.length >= possible) return undefined;
+function addVoter(state: ClusterState): Wanted | undefined {
+  const { liveVoters, targetVoters } = state;
+  const candidates = replacements(state);
+  const possible = oddUpTo(Math.min(targetVoters, liveVoters.length + candidates.length));
+  if (liveVoters.length >= possible) return undefined;
   const [member] = candidates;
   return member && { member, role: 'voter', because: 'voters are missing' };
 }
 
-function spreadVoters(situation: Situation): Wanted | undefined {
-  const { livingVoters } = situation;
-  const domains = new Set(livingVoters.map(({ failureDomain }) => failureDomain));
-  if (domains.size === livingVoters.length) return undefined;
-  const member = replacements(situation).find(({ failureDomain }) => !domains.has(failureDomain));
-  if (livingVoters.length !== situation.mostVoters) return undefined;
+function spreadVoters(state: ClusterState): Wanted | undefined {
+  const { liveVoters } = state;
+  const domains = new Set(liveVoters.map(({ failureDomain }) => failureDomain));
+  if (domains.size === liveVoters.length) return undefined;
+  const member = replacements(state).find(({ failureDomain }) => !domains.has(failureDomain));
+  if (liveVoters.length !== state.targetVoters) return undefined;
   return member && { member, role: 'voter', because: 'its failure domain has no voter' };
 }
 
-function dropSurplusVoter(situation: Situation): Wanted | undefined {
-  const { leader, livingVoters, mostVoters } = situation;
-  if (livingVoters.length <= mostVoters) return undefined;
+function dropSurplusVoter(state: ClusterState): Wanted | undefined {
+  const { leader, liveVoters, targetVoters } = state;
+  if (liveVoters.length <= targetVoters) return undefined;
   const isNeeded = (voter: MemberView): boolean =>
-    serves(voter) && livingVoters.filter(serves).length === 1;
-  const [member] = livingVoters
+    serves(voter) && liveVoters.filter(serves).length === 1;
+  const [member] = liveVoters
     .filter((voter) => voter.id !== leader && !isNeeded(voter))
     .sort(
       (a, b) =>
-        Number(a.answers) - Number(b.answers) ||
-        inDomainOf(livingVoters, b) - inDomainOf(livingVoters, a) ||
+        Number(a.responds) - Number(b.responds) ||
+        inDomainOf(liveVoters, b) - inDomainOf(liveVoters, a) ||
         Number(b.isWitness) - Number(a.isWitness) ||
         compare(b.weight, a.weight),
     );
   if (member === undefined) return undefined;
-  const standbys = living(situation, 'standby').length;
-  const role = standbys < situation.standbys ? 'standby' : 'spare';
+  const standbys = living(state, 'standby').length;
+  const role = standbys < state.standbys ? 'standby' : 'spare';
   return { member, role, because: 'there are more voters than the target' };
 }
 
-function balanceStandbys(situation: Situation): Wanted | undefined {
-  const { members } = situation;
+function balanceStandbys(state: ClusterState): Wanted | undefined {
+  const { members } = state;
   const all = members.filter(({ role }) => role === 'standby');
-  const alive = living(situation, 'standby');
-  if (alive.length < situation.standbys) {
-    const [member] = preferred(living(situation, 'spare').filter(isAnswering), alive);
+  const alive = living(state, 'standby');
+  if (alive.length < state.standbys) {
+    const [member] = preferred(living(state, 'spare').filter(isResponding), alive);
     return member && { member, role: 'standby', because: 'standbys are missing' };
   }
-  if (all.length <= situation.standbys) return undefined;
+  if (all.length <= state.standbys) return undefined;
   const [member] = [...all].sort(
     (a, b) =>
       Number(b.lost) - Number(a.lost) ||
-      Number(a.answers) - Number(b.answers) ||
+      Number(a.responds) - Number(b.responds) ||
       inDomainOf(alive, b) - inDomainOf(alive, a) ||
       compare(b.weight, a.weight),
   );
@@ -204,9 +204,9 @@ function balanceStandbys(situation: Situation): Wanted | undefined {
  * members in a failure domain without a voter, non-witnesses, members with a low weight, and
  * standbys.
  */
-function replacements(situation: Situation): MemberView[] {
-  const others = situation.members.filter((member) => member.role !== 'voter' && !member.lost);
-  return preferred(others.filter(isAnswering), situation.livingVoters);
+function replacements(state: ClusterState): MemberView[] {
+  const others = state.members.filter((member) => member.role !== 'voter' && !member.lost);
+  return preferred(others.filter(isResponding), state.liveVoters);
 }
 
 function preferred(
@@ -227,7 +227,7 @@ function preferred(
  * quorum even to commit the change.
  */
 function quorumAfter(
-  { leader, voters }: Situation,
+  { leader, voters }: ClusterState,
   { member, role }: Wanted,
 ): Pick<RoleChange, 'quorum' | 'safe'> {
   const kept = voters.filter(({ id }) => id !== member.id);
@@ -239,7 +239,7 @@ function quorumAfter(
   return { quorum, safe: alive >= needed && total > 0 };
 }
 
-function living({ members }: Situation, wanted: Role): MemberView[] {
+function living({ members }: ClusterState, wanted: Role): MemberView[] {
   return members.filter(({ role, lost }) => role === wanted && !lost);
 }
 
@@ -247,8 +247,8 @@ function serves({ isWitness }: MemberView): boolean {
   return !isWitness;
 }
 
-function isAnswering({ answers }: MemberView): boolean {
-  return answers;
+function isResponding({ responds }: MemberView): boolean {
+  return responds;
 }
 
 /** Counts how many of `holders` are in the same failure domain as the given member. */

@@ -53,7 +53,7 @@ async function bestOf(
   { dial, signal }: RoleHandoverDependencies,
 ): Promise<Server | undefined> {
   const attempt = anySignal([signal, AbortSignal.timeout(DESCRIBE_TIMEOUT_MS)]);
-  const answers = await Promise.all(
+  const responds = await Promise.all(
     standbys.map(async (server) => {
       const weight = await describeServer(server.address, attempt, dial).then(
         (description) => description.weight,
@@ -62,5 +62,5 @@ async function bestOf(
       return weight === undefined ? [] : [{ server, weight }];
     }),
   );
-  return answers.flat().sort((a, b) => (a.weight < b.weight ? -1 : 1))[0]?.server;
+  return responds.flat().sort((a, b) => (a.weight < b.weight ? -1 : 1))[0]?.server;
 }

@@ -194,7 +194,7 @@ export class RoleManager {
     const silentMs = failures === 0 ? 0 : now - (poll?.failingSince ?? now);
     return {
       ...server,
-      answers: failures === 0 && poll !== undefined && now >= poll.barredUntil,
+      responds: failures === 0 && poll !== undefined && now >= poll.barredUntil,
       acknowledges,
       lost:
         !acknowledges &&

@@ -38,7 +38,7 @@ export class UnfitLeader {
    * or when it stops serving databases. The transfer starts before this method returns, so writes
    * wait for the new leader instead of being rejected.
    */
-  placeChanged(): void {
+  raftStateChanged(): void {
     const { consensus, stoppedBecause } = this.#deps;
     const { ready, shouldHandOver, state, transferring } = consensus.latest;
     const servesNothing = state === 'leader' && stoppedBecause() !== undefined;
@@ -66,7 +66,7 @@ export class UnfitLeader {
       logger.warn({ err: error }, 'leadership could not be handed over');
       this.#retry = clock.after(RETRY_AFTER_MS, () => {
         this.#retry = undefined;
-        this.placeChanged();
+        this.raftStateChanged();
       });
     }
     this.#handingOver = false;

@@ -4,7 +4,7 @@ import type { Sender, Transition } from '../../raft/events.ts';
 import type { Server } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { type PeerQuestions, queryWithTimeout } from './peer-questions.ts';
+import { type PeerQueries, queryWithTimeout } from './peer-questions.ts';
 
 export interface MovedMembersDependencies {
   readonly self: Sender;
@@ -12,7 +12,7 @@ export interface MovedMembersDependencies {
   readonly listed: () => Promise<readonly string[]>;
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
-  readonly questions: Pick<PeerQuestions, 'identity' | 'listens'>;
+  readonly queries: Pick<PeerQueries, 'identity' | 'listens'>;
 }
 
 /**
@@ -58,7 +58,7 @@ export class MovedMembers {
   }
 
   /** Call this whenever the membership or the leader changes. */
-  placeChanged({ configuration, leader }: Transition): void {
+  raftStateChanged({ configuration, leader }: Transition): void {
     this.#followConfiguration(configuration.servers);
     this.#isLed = leader !== undefined;
     void this.#search();
@@ -89,12 +89,12 @@ export class MovedMembers {
    * itself.
    */
   async #mayRun({ address, id }: Server): Promise<boolean> {
-    const { clock, limits, questions } = this.#deps;
+    const { clock, limits, queries } = this.#deps;
     const askedAt = clock.now();
     const there = await this.#ask(address);
     if (there !== undefined) return there.id === id && there.address === address;
     if (clock.now() - askedAt < limits.askTimeoutMs / 2) return false;
-    const listens = (signal: AbortSignal) => questions.listens(address, signal);
+    const listens = (signal: AbortSignal) => queries.listens(address, signal);
     return (await queryWithTimeout(clock, limits.askTimeoutMs, listens)) === true;
   }
 
@@ -159,9 +159,9 @@ export class MovedMembers {
   }
 
   #ask(address: string): Promise<Introduction | undefined> {
-    const { clock, limits, questions } = this.#deps;
+    const { clock, limits, queries } = this.#deps;
     return queryWithTimeout(clock, limits.askTimeoutMs, (signal) =>
-      questions.identity(address, signal),
+      queries.identity(address, signal),
     );
   }
 }

@@ -7,7 +7,7 @@ import type { Configuration } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { MovedMembers } from './moved-members.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { type PeerQuestions, queryWithTimeout } from './peer-questions.ts';
+import { type PeerQueries, queryWithTimeout } from './peer-questions.ts';
 
 /**
  * A new connection that claims to be from another server. Nothing after CONNECT has been parsed
@@ -30,7 +30,7 @@ export interface AdmissionDependencies {
     'pendingNewcomers' | 'askIntervalMs' | 'askTimeoutMs' | 'noLeaderTimeoutMs'
   >;
   readonly clock: Clock;
-  readonly questions: PeerQuestions;
+  readonly queries: PeerQueries;
   readonly moved: Pick<MovedMembers, 'cluster' | 'hasMoved'>;
   /**
    * Called when a connecting server turns out to be a member. `address` is where that member can be
@@ -64,7 +64,7 @@ export class PeerAdmission {
    * This server's latest Raft state, including the leader and the member list. Undefined until the
    * log is loaded.
    */
-  #place: Transition | undefined;
+  #raftState: Transition | undefined;
   /**
    * The previous configuration. It is needed because a leader that is removing itself keeps sending
    * messages, although the current configuration no longer lists it.
@@ -105,11 +105,11 @@ export class PeerAdmission {
   }
 
   /** Call this whenever the membership or the leader changes. */
-  placeChanged(place: Transition): void {
-    const before = this.#place?.configuration;
-    this.#place = place;
-    if (before !== undefined && before !== place.configuration) this.#former = before;
-    if (place.state === 'leader') this.#named.clear();
+  raftStateChanged(raftState: Transition): void {
+    const before = this.#raftState?.configuration;
+    this.#raftState = raftState;
+    if (before !== undefined && before !== raftState.configuration) this.#former = before;
+    if (raftState.state === 'leader') this.#named.clear();
     for (const newcomer of [...this.#waiting.values()]) this.#decide(newcomer);
     void this.#ask();
   }
@@ -124,14 +124,14 @@ export class PeerAdmission {
    * not possible.
    */
   #decide(newcomer: Newcomer): boolean {
-    if (this.#place === undefined) return false;
+    if (this.#raftState === undefined) return false;
     const { id, address } = newcomer.sender;
     const known = this.#addressOf(id);
     if (known === address) {
       this.#admit(newcomer, known);
       return true;
     }
-    if (known !== undefined || this.#place.state !== 'leader') return false;
+    if (known !== undefined || this.#raftState.state !== 'leader') return false;
     this.#refuse(newcomer, 'it is not a member');
     return true;
   }
@@ -141,7 +141,7 @@ export class PeerAdmission {
    * know the member.
    */
   #addressOf(id: ServerId): string | undefined {
-    const servers = [...(this.#place?.configuration.servers ?? []), ...this.#former.servers];
+    const servers = [...(this.#raftState?.configuration.servers ?? []), ...this.#former.servers];
     return servers.find((server) => server.id === id)?.address ?? this.#named.get(id);
   }
 
@@ -171,7 +171,7 @@ export class PeerAdmission {
    * Queries other servers in rounds until every waiting connection has been admitted or rejected.
    */
   async #ask(): Promise<void> {
-    if (this.#asking || this.#place === undefined) return;
+    if (this.#asking || this.#raftState === undefined) return;
     this.#asking = true;
     this.#noLeaderSince = undefined;
     while (this.#waiting.size > 0) {
@@ -205,7 +205,7 @@ export class PeerAdmission {
     }
     this.#noLeaderSince = undefined;
     const leader = leaders.find((one) => one !== undefined && one.id !== this.#deps.self.id);
-    const members = leader && (await this.#question('members', leader.address));
+    const members = leader && (await this.#request('members', leader.address));
     if (members === undefined) return;
     this.#learn(members);
     for (const newcomer of unknown) {
@@ -219,10 +219,10 @@ export class PeerAdmission {
    * asks the member who the leader is, and resolves to the response.
    */
   async #askMember(address: string): Promise<Sender | undefined> {
-    const members = await this.#question('members', address);
+    const members = await this.#request('members', address);
     if (members === undefined) return undefined;
     this.#learn(members);
-    return this.#unknown().length > 0 ? this.#question('leader', address) : undefined;
+    return this.#unknown().length > 0 ? this.#request('leader', address) : undefined;
   }
 
   /**
@@ -265,7 +265,7 @@ export class PeerAdmission {
     if (this.#isKnown(sender) && cluster !== undefined && cluster === moved.cluster) {
       return (await moved.hasMoved(sender)) ? address : undefined;
     }
-    const members = await this.#question('members', address);
+    const members = await this.#request('members', address);
     return members && this.#addressIn(members, id);
   }
 
@@ -291,7 +291,7 @@ export class PeerAdmission {
   }
 
   #knowsNoServer(): boolean {
-    return this.#deps.join.length === 0 && this.#place?.configuration.servers.length === 0;
+    return this.#deps.join.length === 0 && this.#raftState?.configuration.servers.length === 0;
   }
 
   #foundNoLeaderForLong(): boolean {
@@ -306,7 +306,7 @@ export class PeerAdmission {
   /** Returns the addresses of all other known servers. */
   #others(): string[] {
     const { join, self } = this.#deps;
-    const members = [...(this.#place?.configuration.servers ?? []), ...this.#former.servers];
+    const members = [...(this.#raftState?.configuration.servers ?? []), ...this.#former.servers];
     const others = members.filter(({ id }) => id !== self.id).map(({ address }) => address);
     return [...new Set([...others, ...join])].filter((address) => address !== self.address);
   }
@@ -322,13 +322,13 @@ export class PeerAdmission {
   }
 
   /** Queries the server at `address`. Resolves to undefined if it does not respond in time. */
-  #question<Q extends keyof PeerQuestions>(
-    question: Q,
+  #request<Q extends keyof PeerQueries>(
+    request: Q,
     address: string,
-  ): Promise<Awaited<ReturnType<PeerQuestions[Q]>> | undefined> {
-    const { clock, limits, questions } = this.#deps;
-    type Answer = Awaited<ReturnType<PeerQuestions[Q]>>;
-    const ask = (signal: AbortSignal) => questions[question](address, signal) as Promise<Answer>;
+  ): Promise<Awaited<ReturnType<PeerQueries[Q]>> | undefined> {
+    const { clock, limits, queries } = this.#deps;
+    type QueryResult = Awaited<ReturnType<PeerQueries[Q]>>;
+    const ask = (signal: AbortSignal) => queries[request](address, signal) as Promise<QueryResult>;
     return queryWithTimeout(clock, limits.askTimeoutMs, ask);
   }
 }

@@ -29,10 +29,10 @@ export interface ConnectionDependencies {
      * Called when the peer reports which pages it is missing from the snapshot that this server is
      * sending.
      */
-    lacksPages(from: Sender, answer: LackingPages): void;
+    lacksPages(from: Sender, response: LackingPages): void;
   };
   /** Reports to a peer which snapshot pages this server is missing. */
-  readonly answer: (to: Sender, answer: LackingPages) => void;
+  readonly respond: (to: Sender, response: LackingPages) => void;
   readonly ownPages: OwnPagesUse;
   /**
    * Called repeatedly while a large message arrives, since it is buffered in memory until complete.
@@ -254,18 +254,18 @@ export class PeerConnection {
    */
   #sendKeepalives(assembly: SnapshotAssembly, term: Term): void {
     if (this.#over || this.#installing?.assembly !== assembly) return;
-    const { answer, clock, limits } = this.#deps;
+    const { respond, clock, limits } = this.#deps;
     const isStalled = this.#mayHandle() && clock.now() - this.#arrivingAt > limits.writeTimeoutMs;
     if (!isStalled) {
       const offer = keepaliveOffer;
-      answer(this.sender, { kind: 'lackingPages', term, offer, chunk: 0, lacking: 0n });
+      respond(this.sender, { kind: 'lackingPages', term, offer, chunk: 0, lacking: 0n });
     }
     clock.after(limits.keepaliveMs, () => this.#sendKeepalives(assembly, term));
   }
 
   #startAssembly(offer: OfferSnapshot): void {
-    const { answer, ownPages } = this.#deps;
-    const assembly = new SnapshotAssembly(offer, (found) => answer(this.sender, found), ownPages);
+    const { respond, ownPages } = this.#deps;
+    const assembly = new SnapshotAssembly(offer, (found) => respond(this.sender, found), ownPages);
     this.#startSnapshot({ header: offer, assembly }, (own) => assembly.content(own));
     this.#sendKeepalives(assembly, offer.term);
   }

@@ -10,7 +10,7 @@ export interface PeerLimits {
    */
   readonly firstRetryMs: number;
   /** The maximum delay between connection attempts. */
-  readonly longestRetryMs: number;
+  readonly maxRetryMs: number;
   /** Messages queued for the peer are dropped after this many failed attempts. */
   readonly retriesWithMessages: number;
   /**
@@ -93,7 +93,7 @@ export function peerLimits(electionTimeoutMs: number): PeerLimits {
   return {
     connectTimeoutMs: Math.min(Math.max(electionTimeoutMs, 500), 5000),
     firstRetryMs: 20,
-    longestRetryMs: 1000,
+    maxRetryMs: 1000,
     retriesWithMessages: 6,
     stableAfterMs: 1000,
     writeTimeoutMs: 10_000,

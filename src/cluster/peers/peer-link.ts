@@ -151,8 +151,8 @@ export class PeerLink {
   }
 
   /** Handles the peer's report of which snapshot pages it is missing. */
-  lacksPages(answer: LackingPages): void {
-    this.#streaming?.offer?.answered(answer);
+  lacksPages(response: LackingPages): void {
+    this.#streaming?.offer?.responded(response);
   }
 
   /** Switches the link to a new address. */
@@ -283,7 +283,7 @@ export class PeerLink {
     if (this.#failures < limits.retriesWithMessages) this.#queue.keepNewest();
     else this.#queue.clear();
     this.#queue.holding = true;
-    const longest = Math.min(limits.firstRetryMs * 2 ** this.#failures, limits.longestRetryMs);
+    const longest = Math.min(limits.firstRetryMs * 2 ** this.#failures, limits.maxRetryMs);
     this.#failures = Math.min(this.#failures + 1, 16);
     const delayMs = random.int(Math.ceil(longest / 2), longest);
     this.#logger.debug(
@@ -374,7 +374,7 @@ export class PeerLink {
       data,
       clock,
       offer: random.int(1, 2 ** 31),
-      answerTimeoutMs: limits.writeTimeoutMs,
+      responseTimeoutMs: limits.writeTimeoutMs,
       write: (message) => {
         const bytes = Buffer.concat(encodePeerMessage(message));
         sentBytes += bytes.length;

@@ -33,7 +33,7 @@ export class PeerOutlet {
   #writer: SocketWriter | undefined;
   #over = false;
   #finishing = false;
-  #finishedMeanwhile = false;
+  #hasFinishedWrite = false;
   #writingSince: number | undefined;
   #done: ((error: Error | undefined) => void) | undefined;
   #whenIdle: (() => void)[] = [];
@@ -141,14 +141,14 @@ export class PeerOutlet {
    */
   #finishNow(): void {
     if (this.#finishing) {
-      this.#finishedMeanwhile = true;
+      this.#hasFinishedWrite = true;
       return;
     }
     this.#finishing = true;
     do {
-      this.#finishedMeanwhile = false;
+      this.#hasFinishedWrite = false;
       this.#finishWrite(undefined);
-    } while (this.#finishedMeanwhile && !this.#over);
+    } while (this.#hasFinishedWrite && !this.#over);
     this.#finishing = false;
   }
 

@@ -10,7 +10,7 @@ import type { Introduction } from './introduction.ts';
  * Queries to the server at `address` about its cluster. Each rejects if the server does not
  * respond.
  */
-export interface PeerQuestions {
+export interface PeerQueries {
   /**
    * Returns the server's member list, which is empty while it is waiting to be added to a cluster.
    */
@@ -50,7 +50,7 @@ export async function queryWithTimeout<T>(
 }
 
 /** Implements the queries with client protocol requests, which C servers also understand. */
-export function questionsWith(dial: Dial): PeerQuestions {
+export function peerQueriesWith(dial: Dial): PeerQueries {
   return {
     members: async (address, signal) =>
       (await membersKnownBy(address, signal, dial)).map(({ id, address }) => ({

@@ -9,7 +9,7 @@ import { TlsAcceptor } from '../../security/tls/tls-acceptor.ts';
 import { TlsDialer } from '../../security/tls/tls-dialer.ts';
 import { type Introduction, introductionIn } from './introduction.ts';
 import { type Dial, peerDial } from './peer-dial.ts';
-import { type PeerQuestions, questionsWith } from './peer-questions.ts';
+import { type PeerQueries, peerQueriesWith } from './peer-questions.ts';
 
 /**
  * The TLS settings for connections between servers. This is plain data, so it can be sent to
@@ -37,7 +37,7 @@ const MAX_CONNECT_BYTES = 4096;
 /** Handles TLS between servers on the Raft thread, so that a busy main thread cannot delay Raft. */
 export class PeerTls {
   readonly dial: Dial;
-  readonly questions: PeerQuestions;
+  readonly queries: PeerQueries;
   /** Connects to other servers as a client, not as a peer. */
   readonly dialAsClient: TlsDialer['dial'];
   readonly #acceptor: TlsAcceptor;
@@ -48,11 +48,11 @@ export class PeerTls {
   constructor({ credentials, names, required }: PeerTlsOptions, events: PeerTlsEvents) {
     this.#names = names;
     const links = new TlsDialer(credentials, { required, protocol: peerProtocol });
-    const questions = new TlsDialer(credentials, { required });
+    const queries = new TlsDialer(credentials, { required });
     this.dial = peerDial(links.dial);
-    this.questions = questionsWith(questions.dial);
-    this.dialAsClient = questions.dial;
-    this.#dialers = [links, questions];
+    this.queries = peerQueriesWith(queries.dial);
+    this.dialAsClient = queries.dial;
+    this.#dialers = [links, queries];
     this.#acceptor = new TlsAcceptor(credentials);
     this.#events = events;
   }

@@ -18,7 +18,7 @@ import { PeerConnection } from './peer-connection.ts';
 import { type Dial, introduction, peerDial } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { type LinkDependencies, type LinkState, PeerLink } from './peer-link.ts';
-import { type PeerQuestions, questionsWith } from './peer-questions.ts';
+import { type PeerQueries, peerQueriesWith } from './peer-questions.ts';
 import { WarningLimit } from './peer-warnings.ts';
 
 export interface PeersDependencies {
@@ -40,7 +40,7 @@ export interface PeersDependencies {
   /**
    * Queries other servers about their cluster. Defaults to the client library; tests override it.
    */
-  readonly questions?: PeerQuestions;
+  readonly queries?: PeerQueries;
 }
 
 /** The state of the connections between this server and one peer. */
@@ -93,13 +93,13 @@ export class Peers implements Transport {
       logger: deps.logger,
       unreachable: (peer) => deps.events.unreachable(peer),
     };
-    const questions = deps.questions ?? questionsWith(connectTo);
+    const queries = deps.queries ?? peerQueriesWith(connectTo);
     const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
-    this.#moved = new MovedMembers({ ...deps, listed, questions });
+    this.#moved = new MovedMembers({ ...deps, listed, queries });
     this.#admission = new PeerAdmission({
       ...deps,
-      questions,
+      queries,
       moved: this.#moved,
       admit: (newcomer, address) => this.#admit(newcomer, address),
       // All rejected servers share one rate limit, so that a server cannot flood the log by
@@ -180,11 +180,11 @@ export class Peers implements Transport {
   }
 
   /** Call this whenever the membership or the leader changes. */
-  placeChanged(place: Transition): void {
-    this.#leader = place.leader?.id;
-    this.#moved.placeChanged(place);
-    this.#admission.placeChanged(place);
-    for (const connection of this.#inbound.values()) connection.abortSnapshotBefore(place.term);
+  raftStateChanged(raftState: Transition): void {
+    this.#leader = raftState.leader?.id;
+    this.#moved.raftStateChanged(raftState);
+    this.#admission.raftStateChanged(raftState);
+    for (const connection of this.#inbound.values()) connection.abortSnapshotBefore(raftState.term);
   }
 
   /**
@@ -292,15 +292,15 @@ export class Peers implements Transport {
         },
         messageArriving: (peer) => events.messageArriving(peer),
         snapshotArriving: (from, term) => events.snapshotArriving(from, term),
-        lacksPages: (from, answer) => {
+        lacksPages: (from, response) => {
           const link = this.#links.get(from.id);
           link?.heard();
-          if (answer.offer === keepaliveOffer) events.snapshotKeepalive(from.id, answer.term);
-          else link?.lacksPages(answer);
+          if (response.offer === keepaliveOffer) events.snapshotKeepalive(from.id, response.term);
+          else link?.lacksPages(response);
         },
       },
-      answer: (to, answer) => {
-        if (!this.#closed) this.#linkTo(to).send(answer);
+      respond: (to, response) => {
+        if (!this.#closed) this.#linkTo(to).send(response);
       },
       ownPages: this.#ownPages,
       onLargeMessage: () => this.#limitUnfinished(),

@@ -6,7 +6,7 @@ import { borrowData, type LentData, lendData } from '../../runtime/rpc/lent-data
 import { Parcel, parcelOfBytes } from '../../runtime/rpc/parcel.ts';
 import type { Address, Lendable } from '../../runtime/rpc/remote.ts';
 import {
-  type NewPlaces,
+  type NewLocations,
   type PinnedState,
   StateSnapshot,
 } from '../../vfs/checkpoint/checkpoint-port.ts';
@@ -24,7 +24,7 @@ interface RemoteContent extends Lendable {
 /** The methods of a `PinnedState` that the other thread can call. */
 interface RemoteState extends Lendable {
   changesSince(earlier: EntryName | undefined): AsyncIterable<Parcel<PageSlice>>;
-  placed(places: LentData<NewPlaces>): void;
+  placed(locations: LentData<NewLocations>): void;
 }
 
 type StateFacts = Omit<PinnedState, keyof RemoteState>;
@@ -55,11 +55,11 @@ function lendState(channel: Channel, pinned: PinnedState): LentSnapshot {
         yield new Parcel(slice, slice.numbers.length * pageBytes, moves);
       }
     },
-    placed: (places) => pinned.placed(borrowData(channel, places)),
+    placed: (locations) => pinned.placed(borrowData(channel, locations)),
     release: () => pinned.release(),
   });
-  const { databaseCount, sizeBytes, wantsPlaces } = pinned;
-  return { state, databaseCount, sizeBytes, wantsPlaces };
+  const { databaseCount, sizeBytes, wantsLocations } = pinned;
+  return { state, databaseCount, sizeBytes, wantsLocations };
 }
 
 /** Wraps a snapshot lent by the other thread. Chunk boundaries are preserved. */
@@ -73,7 +73,7 @@ export function borrowSnapshot(channel: Channel, lent: LentSnapshot): SnapshotDa
   return new StateSnapshot({
     ...lent,
     changesSince: (earlier) => state.stream('changesSince', creditBytes, earlier),
-    placed: (places) => state.tell('placed', lendData(channel, places)),
+    placed: (locations) => state.tell('placed', lendData(channel, locations)),
     release: state.release,
   });
 }

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ThreadActivity } from '../../runtime/native/operating-system.ts';
 
-export interface MainThreadWatchDependencies {
+export interface MainThreadWatchdogDependencies {
   readonly clock: Clock;
   /** The main thread counts as hung after this long without a response. */
   readonly limitMs: number;
@@ -11,7 +11,7 @@ export interface MainThreadWatchDependencies {
    */
   readonly leads: () => boolean;
   /** Pings the main thread. */
-  readonly ask: (answered: () => void) => void;
+  readonly ask: (responded: () => void) => void;
   readonly activity: () => ThreadActivity;
   /** Called once, when the main thread is found to be hung. */
   readonly hangs: () => void;
@@ -35,15 +35,15 @@ const sleepingShare = 1 / 5;
  * CPU or asleep. A busy host, a suspended machine or a stopped process is no reason to kill the
  * server.
  */
-export class MainThreadWatch {
-  readonly #deps: MainThreadWatchDependencies;
+export class MainThreadWatchdog {
+  readonly #deps: MainThreadWatchdogDependencies;
   readonly #everyMs: number;
   #timer: Timer | undefined;
-  #awaitsAnswer = false;
+  #awaitsResponse = false;
   #silentMs = 0;
   #before: ThreadActivity | undefined;
 
-  constructor(deps: MainThreadWatchDependencies) {
+  constructor(deps: MainThreadWatchdogDependencies) {
     this.#deps = deps;
     this.#everyMs = deps.limitMs / checksPerLimit;
     this.#wait();
@@ -58,15 +58,15 @@ export class MainThreadWatch {
   }
 
   #ask(): void {
-    this.#awaitsAnswer = true;
+    this.#awaitsResponse = true;
     this.#deps.ask(() => {
-      this.#awaitsAnswer = false;
+      this.#awaitsResponse = false;
     });
   }
 
   #check(): void {
     const { activity, hangs, leads, limitMs } = this.#deps;
-    if (!leads() || !this.#awaitsAnswer) {
+    if (!leads() || !this.#awaitsResponse) {
       this.#silentMs = 0;
       this.#before = undefined;
       if (leads()) this.#ask();

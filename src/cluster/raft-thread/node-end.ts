@@ -3,7 +3,7 @@ import type { Driver, DriverDependencies } from '../../raft/driver.ts';
 import type { Ticket } from '../../raft/events.ts';
 import type { Channel } from '../../runtime/rpc/channel.ts';
 import type { CheckpointStore } from '../../vfs/checkpoint/checkpoint-port.ts';
-import type { RaftQuestion } from '../consensus/raft-consensus.ts';
+import type { RaftRequest } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { RemoteMachine } from './remote-machine.ts';
 import { type NodeService, services } from './services.ts';
@@ -66,9 +66,9 @@ export class NodeEnd<Node extends RemoteNode> implements NodeService {
     this.node.driver.request({ type: 'propose', term, proposals });
   }
 
-  ask(ticket: Ticket, question: RaftQuestion): void {
-    if (question.type === 'committed') this.#machine.awaits(question.entry.index);
-    this.node.driver.request({ ...question, ticket });
+  ask(ticket: Ticket, request: RaftRequest): void {
+    if (request.type === 'committed') this.#machine.awaits(request.entry.index);
+    this.node.driver.request({ ...request, ticket });
   }
 
   applied(bytes: number): void {

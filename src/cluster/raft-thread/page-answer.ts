@@ -8,7 +8,7 @@ const headBytes = 8;
  * A slot in shared memory through which the Raft thread delivers a database page that it has
  * fetched from another server. The main thread blocks while it waits for the page.
  */
-export class PageAnswer {
+export class PageReply {
   readonly memory: SharedArrayBuffer;
   readonly #state: Int32Array;
 
@@ -18,7 +18,7 @@ export class PageAnswer {
   }
 
   /** Delivers the page, or undefined if no server has it. Called on the Raft thread. */
-  give(page: Uint8Array | undefined): void {
+  deliver(page: Uint8Array | undefined): void {
     if (page !== undefined) new Uint8Array(this.memory, headBytes).set(page);
     Atomics.store(this.#state, 0, page === undefined ? state.lost : state.found);
     Atomics.notify(this.#state, 0);

@@ -179,7 +179,7 @@ export class DescriptorReceiver {
    * two maps for the other.
    */
   readonly #sockets = new Map<number, Socket>();
-  readonly #takers = new Map<number, (socket: Socket) => void>();
+  readonly #receivers = new Map<number, (socket: Socket) => void>();
   #pipe: Pipe | undefined;
 
   /**
@@ -203,7 +203,7 @@ export class DescriptorReceiver {
    * returned.
    */
   take(number: number, use: (socket: Socket) => void): void {
-    this.#takers.set(number, use);
+    this.#receivers.set(number, use);
     this.#handOut(number);
   }
 
@@ -214,10 +214,10 @@ export class DescriptorReceiver {
   }
 
   #handOut(number: number): void {
-    const [socket, use] = [this.#sockets.get(number), this.#takers.get(number)];
+    const [socket, use] = [this.#sockets.get(number), this.#receivers.get(number)];
     if (socket === undefined || use === undefined) return;
     this.#sockets.delete(number);
-    this.#takers.delete(number);
+    this.#receivers.delete(number);
     use(socket);
   }
 

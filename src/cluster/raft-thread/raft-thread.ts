@@ -16,7 +16,7 @@ import { RaftConsensus } from '../consensus/raft-consensus.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTlsOptions } from '../peers/peer-tls.ts';
 import { MachineEnd } from './machine-end.ts';
-import { PageAnswer } from './page-answer.ts';
+import { PageReply } from './page-answer.ts';
 import { DescriptorSender } from './peer-handover.ts';
 import { lendSocket } from './peer-relay.ts';
 import { runRaftProgram } from './raft-program.ts';
@@ -105,7 +105,7 @@ export class RaftThread {
     channel.serve(services.machine, new MachineEnd(channel, this.consensus));
     channel.serve(services.logger, deps.logger);
     channel.serve(services.mainThread, {
-      areYouThere: () => {},
+      ping: () => {},
       probed: () => this.#descriptors.confirmed(),
       fatal: (error) => this.#fail(unpackError(error)),
     });
@@ -160,9 +160,9 @@ export class RaftThread {
    */
   rescue(checksum: number): Uint8Array | undefined {
     if (!this.#channel.isOpen || this.#isStopping) return undefined;
-    const answer = new PageAnswer();
-    this.#thread.tellNow('rescue', checksum, answer.memory);
-    const page = answer.wait(rescueMs);
+    const response = new PageReply();
+    this.#thread.tellNow('rescue', checksum, response.memory);
+    const page = response.wait(rescueMs);
     const fields = {
       outcome: page === undefined ? 'no server has it' : 'another server has sent it',
     };

@@ -29,9 +29,9 @@ import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTls, PeerTlsEvents, PeerTlsOptions } from '../peers/peer-tls.ts';
 import { findPage } from '../scrub/lost-pages.ts';
 import { serveLog } from './log-feed.ts';
-import { MainThreadWatch } from './main-thread-watch.ts';
+import { MainThreadWatchdog } from './main-thread-watch.ts';
 import { NodeEnd } from './node-end.ts';
-import { PageAnswer } from './page-answer.ts';
+import { PageReply } from './page-answer.ts';
 import { DescriptorReceiver } from './peer-handover.ts';
 import { borrowSocket, type RelayedSocket } from './peer-relay.ts';
 import type { RaftProgramData } from './raft-program.ts';
@@ -68,7 +68,7 @@ class RaftWorker implements RaftThreadService {
   readonly #note: CommitNote;
   readonly #self: ServerId;
   readonly #logPort: MessagePort | undefined;
-  readonly #watch: MainThreadWatch | undefined;
+  readonly #watch: MainThreadWatchdog | undefined;
 
   /** @param createTls undefined if no certificates are configured */
   constructor(parent: MessagePort, data: RaftThreadData, createTls: CreateTls | undefined) {
@@ -117,7 +117,7 @@ class RaftWorker implements RaftThreadService {
             logger,
             fatal: (error) => this.#fatal(error),
             trace: openTrace(data.trace),
-            ...(tls === undefined ? {} : { dial: tls.dial, questions: tls.questions }),
+            ...(tls === undefined ? {} : { dial: tls.dial, queries: tls.queries }),
           },
         ),
     });
@@ -129,11 +129,11 @@ class RaftWorker implements RaftThreadService {
     if (data.log !== undefined) serveLog(data.log, this.#node.driver, store, this.#readRepair());
     const { mainThreadLimitMs: limitMs } = data;
     if (limitMs === undefined) return;
-    this.#watch = new MainThreadWatch({
+    this.#watch = new MainThreadWatchdog({
       clock: nodeClock,
       limitMs,
       leads: () => this.#leads(),
-      ask: (answered) => void this.#main.call('areYouThere').then(answered),
+      ask: (responded) => void this.#main.call('ping').then(responded),
       activity: () => system.activityOf('main'),
       hangs: () => this.#mainThreadHangs(limitMs),
     });
@@ -167,9 +167,9 @@ class RaftWorker implements RaftThreadService {
     return { ...this.#node.status(), hasDeltas, longestTurn: this.#turns.longest };
   }
 
-  async rescue(checksum: number, answer: SharedArrayBuffer): Promise<void> {
+  async rescue(checksum: number, response: SharedArrayBuffer): Promise<void> {
     const page = await this.#store.pageWith(checksum);
-    new PageAnswer(answer).give(page && (await this.#findPage(page)));
+    new PageReply(response).deliver(page && (await this.#findPage(page)));
   }
 
   #findPage(page: StoredPage): Promise<Uint8Array | undefined> {

@@ -16,14 +16,14 @@ import { type MachineService, services } from './services.ts';
  * The maximum size of one batch. When a long log is replayed at startup, this lets the main thread
  * apply one batch while this thread copies the next.
  */
-const mostBytesTogether = 8 * 1024 * 1024;
+const maxBatchBytes = 8 * 1024 * 1024;
 
 /**
  * Entries that no client is waiting for are batched up to this age or size, because waking the main
  * thread costs much more than applying a small entry.
  */
-const mostWaitingMs = 100;
-const mostWaitingBytes = 1024 * 1024;
+const maxWaitingMs = 100;
+const maxWaitingBytes = 1024 * 1024;
 
 /**
  * The Raft thread's proxy for the state machine on the main thread. Calls are forwarded as
@@ -54,11 +54,11 @@ export class RemoteMachine implements StateMachine {
       isAwaited ||= applied.ticket !== undefined || index <= this.#awaitedIndex;
       this.#waiting.push(applied);
       this.#waitingBytes += weightOf(applied.entry);
-      if (this.#waitingBytes >= mostBytesTogether) this.#sendWaiting();
+      if (this.#waitingBytes >= maxBatchBytes) this.#sendWaiting();
     }
     if (this.#waiting.length === 0) return;
-    if (isAwaited || this.#waitingBytes >= mostWaitingBytes) this.#sendWaiting();
-    else this.#main.tellLater('apply', this.#takeWaiting, mostWaitingMs);
+    if (isAwaited || this.#waitingBytes >= maxWaitingBytes) this.#sendWaiting();
+    else this.#main.tellLater('apply', this.#takeWaiting, maxWaitingMs);
   }
 
   /**

@@ -11,7 +11,7 @@ import { type Address, service } from '../../runtime/rpc/remote.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
 import type { HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
-import type { RaftQuestion } from '../consensus/raft-consensus.ts';
+import type { RaftRequest } from '../consensus/raft-consensus.ts';
 import type { RaftNodeOptions, RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftStorageOptions } from '../consensus/raft-storage.ts';
 import type { Introduction } from '../peers/introduction.ts';
@@ -52,7 +52,7 @@ export interface RaftThreadData {
 export interface NodeService {
   /** Submits proposals for one term. Their tickets are consecutive, starting at `firstTicket`. */
   propose(term: Term, firstTicket: Ticket, commands: readonly PackedCommand[]): void;
-  ask(ticket: Ticket, question: RaftQuestion): void;
+  ask(ticket: Ticket, request: RaftRequest): void;
   /**
    * Reports that the state machine has applied `bytes` of the data delivered by
    * `MachineService.apply`.
@@ -94,10 +94,10 @@ export interface RaftThreadService {
   status(): RaftThreadStatus;
   /**
    * Fetches from another server a page that is unreadable on the local disk.
-   * @param answer the shared memory of a `PageAnswer`, which receives the page. The main thread is
+   * @param response the shared memory of a `PageReply`, which receives the page. The main thread is
    * blocked, so it cannot receive a return value.
    */
-  rescue(checksum: number, answer: SharedArrayBuffer): Promise<void>;
+  rescue(checksum: number, response: SharedArrayBuffer): Promise<void>;
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
@@ -110,7 +110,7 @@ export interface RaftThreadService {
 /** The main thread's control interface. */
 export interface MainThreadService {
   /** A no-op whose response shows that the main thread is not hung. */
-  areYouThere(): void;
+  ping(): void;
   /**
    * Reports that the test descriptor has reached the Raft thread, which shows that sockets can be
    * moved between the threads (see `DescriptorSender.confirmed`).

@@ -4,7 +4,7 @@ import type { Batches } from '../../replica/proposer.ts';
 import type { Channel } from '../../runtime/rpc/channel.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
 import type { UnencodedPart } from '../../vfs/checkpoint/unencoded-part.ts';
-import type { RaftQuestion, RaftRequests } from '../consensus/raft-consensus.ts';
+import type { RaftRequest, RaftRequests } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { type NodeService, services } from './services.ts';
 import type { SharedLease } from './shared-lease.ts';
@@ -44,8 +44,8 @@ export class ThreadRequests implements RaftRequests {
     return ++this.#lastTicket;
   }
 
-  ask(question: RaftQuestion): Ticket {
-    this.#node.tell('ask', ++this.#lastTicket, question);
+  ask(request: RaftRequest): Ticket {
+    this.#node.tell('ask', ++this.#lastTicket, request);
     return this.#lastTicket;
   }
 

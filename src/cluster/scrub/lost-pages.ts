@@ -7,7 +7,7 @@ import { crc } from '../../storage/disk/crc.ts';
 import type { StoredPage } from '../../storage/scrub/damage.ts';
 
 /** The timeout for fetching a page from another server. */
-const answerMs = 1000;
+const responseTimeoutMs = 1000;
 
 export interface LostPagesDependencies {
   readonly self: ServerId;
@@ -26,15 +26,15 @@ export async function findPage(
   page: StoredPage,
 ): Promise<Uint8Array | undefined> {
   const found = new AbortController();
-  const signal = anySignal([found.signal, AbortSignal.timeout(answerMs)]);
-  const answers = members()
+  const signal = anySignal([found.signal, AbortSignal.timeout(responseTimeoutMs)]);
+  const responses = members()
     .filter(({ id, role }) => id !== self && role !== 'spare')
     .map(async ({ address }) => {
       const content = await pageOf(address, page, signal, dial);
       if (content === undefined || crc(content) !== page.checksum) throw new Error('another page');
       return content;
     });
-  const content = await Promise.any(answers).catch(() => undefined);
+  const content = await Promise.any(responses).catch(() => undefined);
   found.abort();
   return content;
 }

@@ -14,7 +14,7 @@ export interface RepairsDependencies {
 }
 
 /** A failing disk could flood the log, so after this many messages only the counts are reported. */
-const mostLines = 100;
+const maxLines = 100;
 
 /** Repairs disk corruption while the server is running. */
 export class Repairs {
@@ -34,12 +34,12 @@ export class Repairs {
   async repair(damage: Damage): Promise<void> {
     const { findPage, logger, repair } = this.#deps;
     const { kind, offset, path, what } = damage;
-    const place = `${path} ${offset}`;
-    if (!this.#known.has(place)) this.found++;
-    this.#known.add(place);
+    const location = `${path} ${offset}`;
+    if (!this.#known.has(location)) this.found++;
+    this.#known.add(location);
     const content = kind === 'page' ? await findPage(damage.page) : undefined;
     const repaired = await repair(damage, content);
-    if (this.found > mostLines) return;
+    if (this.found > maxLines) return;
     const fields = { file: basename(path), offset, what, outcome: outcomes[repaired] };
     logger.warn(fields, 'a file is corrupt on disk');
   }

@@ -17,14 +17,14 @@ const priority = 10;
 /** The maximum fraction of the disk's time that this thread uses. */
 const shareOfDisk = 1 / 20;
 /** The maximum read rate, since verification also costs CPU time. */
-const mostBytesPerMs = 32 * 1024;
+const maxBytesPerMs = 32 * 1024;
 
 assert(parentPort !== null, 'this file runs as a thread');
 system.setThreadPriority(priority);
 let readBytes = 0;
 const disk = new SlowDisk(async (bytes, tookMs) => {
   readBytes += bytes;
-  await setTimeout(Math.max(tookMs * (1 / shareOfDisk - 1), bytes / mostBytesPerMs));
+  await setTimeout(Math.max(tookMs * (1 / shareOfDisk - 1), bytes / maxBytesPerMs));
 });
 new Channel(parentPort, nodeClock).serve(scrubService, {
   async *damages(directory) {

@@ -20,9 +20,9 @@ const againMs = 60_000;
  * The maximum number of consecutive rescans while corruption persists. One corrupt segment may take
  * two new snapshots to replace.
  */
-const mostRepeats = 5;
+const maxRepeats = 5;
 /** The scan pauses once this many corrupt locations are waiting to be repaired. */
-const mostWaiting = 1000;
+const maxPendingRepairs = 1000;
 
 export interface ScrubDependencies {
   readonly directory: string;
@@ -97,7 +97,7 @@ export class Scrub {
       logger.warn({ err: error }, 'scrub of the data directory failed');
     }
     this.#isReading = false;
-    const isAgain = this.#repeats > 0 && this.#repeats <= mostRepeats;
+    const isAgain = this.#repeats > 0 && this.#repeats <= maxRepeats;
     this.#readIn(isAgain ? Math.min(againMs, intervalMs) : intervalMs);
   }
 
@@ -115,7 +115,7 @@ export class Scrub {
     const thread = channel.remote(scrubService);
     try {
       let damages = 0;
-      for await (const damage of thread.stream('damages', mostWaiting, directory)) {
+      for await (const damage of thread.stream('damages', maxPendingRepairs, directory)) {
         damages++;
         await repairs.repair(damage);
       }

@@ -5,12 +5,12 @@ import type { Instant } from '../../base/ids.ts';
  * The maximum delay for a batched response. If the oldest buffered response has waited this long
  * when another one is added, the batch is sent.
  */
-const longestWaitMs = 0.5;
+const maxWaitMs = 0.5;
 
 /**
  * Larger responses are sent immediately, since the system call is only a small part of their cost.
  */
-const mostBytes = 2048;
+const maxBytes = 2048;
 
 const resolved = Promise.resolve();
 
@@ -48,7 +48,7 @@ export class ResponseBatcher {
     const isAlone = member === this.#last;
     this.#last = member;
     const isFirst = this.#members.length === 0;
-    if (isAlone || sizeBytes > mostBytes || (!isFirst && this.#isOld())) {
+    if (isAlone || sizeBytes > maxBytes || (!isFirst && this.#isOld())) {
       this.send();
       return false;
     }
@@ -58,7 +58,7 @@ export class ResponseBatcher {
   }
 
   #isOld(): boolean {
-    return this.#clock.now() - this.#beganAt >= longestWaitMs;
+    return this.#clock.now() - this.#beganAt >= maxWaitMs;
   }
 
   #begin(): void {

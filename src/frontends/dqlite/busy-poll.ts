@@ -21,7 +21,7 @@ export class BusyPoll {
   /** Whether the next event loop iteration is already scheduled, so that the loop won't block. */
   #turning = false;
   /** When the last response was sent. Undefined if a request has arrived since. */
-  #answeredAt: Instant | undefined;
+  #respondedAt: Instant | undefined;
   /** Whether the last request arrived within `limitMs` of the preceding response. */
   #quick = false;
 
@@ -30,28 +30,28 @@ export class BusyPoll {
   }
 
   /** Records that a response was sent. */
-  answered(): void {
+  responded(): void {
     if (this.#deps.limitMs === 0) return;
-    this.#answeredAt = this.#deps.clock.now();
+    this.#respondedAt = this.#deps.clock.now();
     if (!this.#turning) this.#turned();
   }
 
   /** Records that a request has arrived. */
   asked(): void {
-    if (this.#answeredAt === undefined) return;
-    this.#quick = this.#isRecent(this.#answeredAt);
-    this.#answeredAt = undefined;
+    if (this.#respondedAt === undefined) return;
+    this.#quick = this.#isRecent(this.#respondedAt);
+    this.#respondedAt = undefined;
   }
 
   #turned(): void {
     const { clock, hasBackgroundWork } = this.#deps;
     // Stop spinning once a request has arrived. Polling resumes when the response to it is sent.
-    this.#turning = this.#quick && !hasBackgroundWork() && this.#isRecent(this.#answeredAt);
+    this.#turning = this.#quick && !hasBackgroundWork() && this.#isRecent(this.#respondedAt);
     if (this.#turning) clock.nextTurn(this.#turn);
   }
 
-  #isRecent(answeredAt: Instant | undefined): boolean {
-    if (answeredAt === undefined) return false;
-    return this.#deps.clock.now() - answeredAt < this.#deps.limitMs;
+  #isRecent(respondedAt: Instant | undefined): boolean {
+    if (respondedAt === undefined) return false;
+    return this.#deps.clock.now() - respondedAt < this.#deps.limitMs;
   }
 }

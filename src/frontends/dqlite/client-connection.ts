@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import { type Identity, isShutOut, shutOutError } from '../../gateway/ports/access.ts';
+import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
 import type { Output } from '../../gateway/ports/output.ts';
 import type { RequestLoop } from '../../gateway/request-loop.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
@@ -17,7 +17,7 @@ import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import type { AcceptedHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import { type SpokenProtocol, spokenProtocol } from './spoken-protocol.ts';
+import { type ClientProtocol, detectProtocol } from './spoken-protocol.ts';
 
 /**
  * Takes over a connection from another server. `rest` holds the bytes that arrived after CONNECT.
@@ -34,9 +34,9 @@ export type AdoptPeer = (
  * has already been read from it. Returns the object that now represents the connection, or
  * undefined if it is no longer a client connection, for example because it came from a peer.
  */
-export type SpeaksOther = (
+export type OtherProtocolHandler = (
   socket: Socket,
-  protocol: Exclude<SpokenProtocol, 'dqlite'>,
+  protocol: Exclude<ClientProtocol, 'dqlite'>,
   origin: ClientOrigin,
   first: Buffer,
 ) => Accepted | undefined;
@@ -52,12 +52,12 @@ export interface ClientConnectionDependencies {
    * undefined if it may.
    */
   readonly refusalOf: (origin: ClientOrigin) => DqliteError | undefined;
-  /** Starts serving HTTP. Returns undefined if `speaksOther` must reject the client. */
+  /** Starts serving HTTP. Returns undefined if `onOtherProtocol` must reject the client. */
   readonly speaksHttp: (reading: Reading, origin: ClientOrigin) => AcceptedHttp | undefined;
-  readonly speaksOther: SpeaksOther;
+  readonly onOtherProtocol: OtherProtocolHandler;
   readonly startReading: StartReading;
-  readonly busyPoll: Pick<BusyPoll, 'asked' | 'answered'>;
-  readonly answerGroup: ResponseBatcher;
+  readonly busyPoll: Pick<BusyPoll, 'asked' | 'responded'>;
+  readonly responseBatcher: ResponseBatcher;
   readonly logger: Logger;
 }
 
@@ -94,8 +94,8 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    * The identity of a client that connected without any permissions. Its connection stays open so
    * that it can log in.
    */
-  #stranger: Identity | undefined;
-  #wasShutOut = false;
+  #unauthenticated: Identity | undefined;
+  #wasDeniedAccess = false;
   readonly #onClose = (): void => this.#requests?.close();
 
   /**
@@ -146,7 +146,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   write(bytes: Uint8Array): boolean {
     this.sendWaiting();
-    if (!this.#deps.answerGroup.add(this, bytes.length)) return this.#send(bytes);
+    if (!this.#deps.responseBatcher.add(this, bytes.length)) return this.#send(bytes);
     this.#waiting = bytes;
     return false;
   }
@@ -158,7 +158,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   #send(bytes: Uint8Array): boolean {
-    this.#busyPoll.answered();
+    this.#busyPoll.responded();
     return this.#writer.write(bytes);
   }
 
@@ -169,7 +169,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   readNow(): Buffer | undefined {
     // The event loop is blocked by a long statement whenever this method is called, so flush the
     // batched responses of other clients instead of making them wait for it.
-    this.#deps.answerGroup.send();
+    this.#deps.responseBatcher.send();
     return this.#reading.readNow();
   }
 
@@ -216,10 +216,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     const session = this.#requests?.session;
     if (session === undefined || session.ended) return;
     const { identity, task } = session;
-    const wasShutOut = this.#wasShutOut;
-    this.#wasShutOut = identity !== this.#stranger && isShutOut(identity);
-    if (!this.#wasShutOut || (task.busy && !wasShutOut)) return;
-    const error = shutOutError(identity);
+    const wasDeniedAccess = this.#wasDeniedAccess;
+    this.#wasDeniedAccess = identity !== this.#unauthenticated && hasNoAccess(identity);
+    if (!this.#wasDeniedAccess || (task.busy && !wasDeniedAccess)) return;
+    const error = accessDeniedError(identity);
     session.login.audit('refused', { reason: error.message });
     // Don't send the error while a request is in flight, because the client would wrongly conclude
     // that the request was not executed.
@@ -236,19 +236,20 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    */
   #begin(first: Buffer): RequestLoop | undefined {
     if (this.#refused) return undefined;
-    const protocol = spokenProtocol(first);
+    const protocol = detectProtocol(first);
     if (protocol === 'dqlite') {
       const refusal = this.#deps.refusalOf(this.#origin);
       if (refusal !== undefined) return this.#refuse(refusal);
       const identity = this.#deps.identify(this.#origin);
-      if (isShutOut(identity)) this.#stranger = identity;
+      if (hasNoAccess(identity)) this.#unauthenticated = identity;
       this.#requests = this.#deps.gateway.accept(this, identity);
       this.#requests.session.trace?.connected(this.client);
       return this.#requests;
     }
     if (protocol === 'http') this.#http = this.#deps.speaksHttp(this.#reading, this.#origin);
     if (this.#http !== undefined) this.#http.receive(first);
-    else this.#successor = this.#deps.speaksOther(this.#release(), protocol, this.#origin, first);
+    else
+      this.#successor = this.#deps.onOtherProtocol(this.#release(), protocol, this.#origin, first);
     return undefined;
   }
 

@@ -14,7 +14,7 @@ const CREDENTIAL_CHECK_MS = 1000;
 
 export type ClientConnectionsDependencies = Omit<
   ClientConnectionDependencies,
-  'answerGroup' | 'refusalOf' | 'speaksHttp' | 'speaksOther'
+  'responseBatcher' | 'refusalOf' | 'speaksHttp' | 'onOtherProtocol'
 > &
   Omit<OtherProtocolsDependencies, 'accept'>;
 
@@ -29,10 +29,10 @@ export class ClientConnections {
     const others = new OtherProtocols({ ...deps, accept });
     this.#deps = {
       ...deps,
-      answerGroup: new ResponseBatcher(nodeClock),
+      responseBatcher: new ResponseBatcher(nodeClock),
       refusalOf: (origin) => others.refusalOf(origin),
       speaksHttp: (reading, origin) => others.serveHttp(reading, origin),
-      speaksOther: (...connection) => others.serve(...connection),
+      onOtherProtocol: (...connection) => others.serve(...connection),
     };
     // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
     // monitors those.

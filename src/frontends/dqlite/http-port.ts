@@ -5,7 +5,7 @@ import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import { spokenProtocol } from './spoken-protocol.ts';
+import { detectProtocol } from './spoken-protocol.ts';
 
 /**
  * Performs the TLS handshake. Implemented by `TlsAcceptor`, which uses the cluster's certificate,
@@ -39,7 +39,7 @@ export function acceptHttp(accepted: Socket, deps: HttpPortDependencies): Accept
   if (acceptor === undefined) return startHttp(accepted, origin, deps);
   let http: AcceptedHttp | undefined;
   const reading = startReading(accepted, (bytes) => {
-    if (http === undefined && spokenProtocol(bytes) === 'tls') {
+    if (http === undefined && detectProtocol(bytes) === 'tls') {
       const socket = releaseSocket(reading);
       socket.unshift(bytes);
       replaced(startHttps(socket, origin, acceptor, deps), waiting);

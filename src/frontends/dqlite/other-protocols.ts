@@ -9,7 +9,7 @@ import type { ServerTls } from '../../security/tls/server-tls.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import type { SpokenProtocol } from './spoken-protocol.ts';
+import type { ClientProtocol } from './spoken-protocol.ts';
 
 export interface OtherProtocolsDependencies {
   /** Whether clients without a certificate can log in with a password or a token. */
@@ -44,11 +44,11 @@ const onlyHttps =
  */
 export class OtherProtocols {
   readonly #deps: OtherProtocolsDependencies;
-  readonly #places: HandshakeSlots;
+  readonly #slots: HandshakeSlots;
 
   constructor(deps: OtherProtocolsDependencies) {
     this.#deps = deps;
-    this.#places = new HandshakeSlots(deps.maxHandshakes);
+    this.#slots = new HandshakeSlots(deps.maxHandshakes);
   }
 
   /**
@@ -69,10 +69,10 @@ export class OtherProtocols {
     return refusal;
   }
 
-  /** See `SpeaksOther`. */
+  /** See `OtherProtocolHandler`. */
   serve(
     socket: Socket,
-    protocol: Exclude<SpokenProtocol, 'dqlite'>,
+    protocol: Exclude<ClientProtocol, 'dqlite'>,
     origin: ClientOrigin,
     first: Buffer,
   ): Accepted | undefined {
@@ -123,8 +123,8 @@ export class OtherProtocols {
         return secured?.stage ?? 'silent';
       },
     };
-    this.#places.enter(group, socket, (place) => {
-      this.#shakeHands(tls, socket, origin, first, place, (connection) => {
+    this.#slots.enter(group, socket, (slot) => {
+      this.#handshake(tls, socket, origin, first, slot, (connection) => {
         secured = connection;
         this.#deps.replaced(connection, waiting);
       });
@@ -136,17 +136,17 @@ export class OtherProtocols {
    * Performs the TLS handshake, and passes the connection to `secured`. A connection from a peer is
    * handed to the Raft thread instead.
    */
-  #shakeHands(
+  #handshake(
     { acceptor }: ServerTls,
     socket: Socket,
     origin: ClientOrigin,
     first: Buffer,
-    place: HandshakeSlot,
+    slot: HandshakeSlot,
     secured: (connection: Accepted) => void,
   ): void {
     const { accept, adoptTls, audit } = this.#deps;
     if (isFromServer(first) && adoptTls(socket, first)) {
-      place.took(0);
+      slot.took(0);
       return;
     }
     socket.unshift(first);
@@ -159,7 +159,7 @@ export class OtherProtocols {
     acceptor.accept(
       socket,
       (secure, client) => {
-        if (client.certificate !== undefined) place.leave();
+        if (client.certificate !== undefined) slot.leave();
         secured(accept(secure, { ...origin, tls: client }));
       },
       (error) => {
@@ -167,16 +167,16 @@ export class OtherProtocols {
         audit.record('refused', { client: origin.address, reason });
       },
     );
-    process.nextTick(() => place.took(performance.now() - startedAt));
+    process.nextTick(() => slot.took(performance.now() - startedAt));
   }
 
-  #refuse(socket: Socket, { address }: ClientOrigin, reason: string, answer?: string | Buffer) {
+  #refuse(socket: Socket, { address }: ClientOrigin, reason: string, response?: string | Buffer) {
     this.#deps.audit.record('refused', { client: address, reason });
     // Drain the input first. Otherwise the kernel would send a reset, and the client might not
     // receive the response.
     socket.resume();
-    if (answer === undefined) socket.destroy();
-    else socket.end(answer, () => socket.destroy());
+    if (response === undefined) socket.destroy();
+    else socket.end(response, () => socket.destroy());
   }
 }
 

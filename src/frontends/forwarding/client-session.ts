@@ -43,7 +43,7 @@ const MAX_RETRIES = 10;
 const sqliteCode = { readOnly: 8, constraint: 19 } as const;
 
 /** A request to run on a `WireSession`, in a form that can be retried. */
-interface Question<T> {
+interface SessionRequest<T> {
   ask(session: WireSession): Promise<T>;
   /** Receives the rows, if the request returns any. */
   readonly reader: RowsReader | undefined;
@@ -407,7 +407,7 @@ export class ClientSession {
     throw DqliteError.fromSqlite(sqliteCode.readOnly, 'attempt to write a readonly database');
   }
 
-  async #ask<T>(sql: string, question: Question<T>): Promise<T> {
+  async #ask<T>(sql: string, request: SessionRequest<T>): Promise<T> {
     if (this.#closed) throw clientHasLeft();
     const ended =
       this.#halted ?? (this.#failed?.kind === 'aborted' ? this.#failed.error : this.#lost);
@@ -415,11 +415,11 @@ export class ClientSession {
     const isNew = this.#session === undefined && this.#state === newState;
     const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
     if (mayFollow()) {
-      const answer = await this.#askFollower(question);
-      if (answer !== undefined) return answer;
+      const response = await this.#askFollower(request);
+      if (response !== undefined) return response;
     }
     try {
-      return await this.#askLeader(question, mayFollow);
+      return await this.#askLeader(request, mayFollow);
     } catch (error) {
       // If the error comes from the cluster rather than from SQLite, fail the rest of the request
       // too, because later statements may depend on a PRAGMA or BEGIN that didn't run. The
@@ -436,7 +436,7 @@ export class ClientSession {
    * Runs the request on this server, as a follower. Returns undefined if it has to go to the leader
    * instead.
    */
-  async #askFollower<T>({ ask, reader }: Question<T>): Promise<T | undefined> {
+  async #askFollower<T>({ ask, reader }: SessionRequest<T>): Promise<T | undefined> {
     this.#reader ??= await this.#sessions.follower.take(this.#opening);
     if (this.#closed) this.abort();
     const session = this.#reader;
@@ -456,8 +456,8 @@ export class ClientSession {
     }
   }
 
-  async #askLeader<T>(question: Question<T>, mayFollow: () => boolean): Promise<T> {
-    const { ask, commits, reader } = question;
+  async #askLeader<T>(request: SessionRequest<T>, mayFollow: () => boolean): Promise<T> {
+    const { ask, commits, reader } = request;
     for (let repetition = 0; ; repetition++) {
       const isPortable = this.portableState !== undefined;
       const { inTransaction } = this;
@@ -465,9 +465,9 @@ export class ClientSession {
       const session =
         this.#session?.usable === true ? this.#session : (this.#takeIdle() ?? (await this.#take()));
       try {
-        const answer = await ask(session);
+        const response = await ask(session);
         this.#state = session.state;
-        return answer;
+        return response;
       } catch (error) {
         const outcome = await outcomeOf(error, session, commits);
         if (this.#closed) throw clientHasLeft();
@@ -494,8 +494,8 @@ export class ClientSession {
       // leader that stepped down after losing its quorum, and its data may still be fresh enough
       // for a client that accepts stale reads.
       const acceptsOld = this.#accepted.maxStalenessMs > 0;
-      const answer = acceptsOld && mayFollow() ? await this.#askFollower(question) : undefined;
-      if (answer !== undefined) return answer;
+      const response = acceptsOld && mayFollow() ? await this.#askFollower(request) : undefined;
+      if (response !== undefined) return response;
     }
   }
 

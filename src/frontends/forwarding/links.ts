@@ -53,12 +53,13 @@ export class Links {
    */
   async toLeader(identity: Identity): Promise<OpenLink> {
     const { dial, gateway } = this.#deps;
-    const { cluster, consensus, leaderWatch, machine, server } = gateway.shared;
+    const { cluster, consensus, leaderMonitor, machine, server } = gateway.shared;
     if (machine.leadingTerm !== undefined || machine.leadershipPending)
       return this.toLocal(identity);
     // During an election, use the local link. The other voters may still report the old leader, and
     // this server may itself win.
-    if (consensus.latest.leader === undefined && leaderWatch.pending) return this.toLocal(identity);
+    if (consensus.latest.leader === undefined && leaderMonitor.pending)
+      return this.toLocal(identity);
     // A spare (a member that neither votes nor receives the log) hears nothing from the leader, so
     // it has to ask other servers who the leader is.
     const leader = consensus.latest.leader ?? (await cluster.findLeader());

@@ -132,7 +132,7 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
     grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant },
   );
   const framer = new Framer(MAX_ANSWER_BYTES);
-  const answer = await new Promise<Frame>((resolve, reject) => {
+  const reply = await new Promise<Frame>((resolve, reject) => {
     const receive = (bytes: Buffer): void => {
       framer.push(bytes);
       const frame = framer.next();
@@ -147,7 +147,7 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
     socket.on('data', receive).on('close', fail);
     socket.write(writer.takeBytes());
   });
-  const response = decodeResponse(answer);
+  const response = decodeResponse(reply);
   if (response?.kind !== 'failure') return;
   socket.destroy();
   if (grant !== undefined && response.code === errorTable.unrecognizedSchema.wire) {

@@ -4,7 +4,7 @@ import { pragmaOf } from '../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { Framer } from '../../protocol/framer.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
-import { heededFlag, openFlag } from '../../protocol/open-flags.ts';
+import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import { noParameters, type Parameters } from '../../protocol/parameters.ts';
 import { type Request, requests } from '../../protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../protocol/responses.ts';
@@ -113,8 +113,8 @@ export class WireSession implements LinkUser {
       const all = openFlag.describedRows | openFlag.toldState | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
-      session.#reportsState = (described & heededFlag.toldState) !== 0;
-      if ((described & heededFlag.describedRows) !== 0) return session;
+      session.#reportsState = (described & supportedFlag.toldState) !== 0;
+      if ((described & supportedFlag.describedRows) !== 0) return session;
       throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite or an older dqlited');
     } catch (error) {
       session.close();
@@ -287,9 +287,9 @@ export class WireSession implements LinkUser {
     throw this.#outOfStep(`${response.kind} instead of ${kind}`);
   }
 
-  #outOfStep(answer: string): SessionEnded {
+  #outOfStep(response: string): SessionEnded {
     this.close();
-    return new SessionEnded(`the server has sent ${answer}`);
+    return new SessionEnded(`the server has sent ${response}`);
   }
 
   #noteEnd({ inTransaction, bound }: { inTransaction: number; bound: number }): void {

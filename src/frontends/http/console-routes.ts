@@ -34,24 +34,24 @@ export function consoleRoutes(): readonly Route[] {
   return [
     // The page contains no data of its own. The API requests that it makes are authorized
     // individually.
-    { method: 'GET', path: '/', needs: 'login', handle: answerPage },
-    { method: 'GET', path: '/console/:file', needs: 'login', handle: answerFile },
+    { method: 'GET', path: '/', needs: 'login', handle: servePage },
+    { method: 'GET', path: '/console/:file', needs: 'login', handle: serveFile },
   ];
 }
 
-function answerPage(exchange: Exchange): void {
+function servePage(exchange: Exchange): void {
   exchange.response.setHeader('content-security-policy', contentPolicy);
-  const folder = builtFolder();
-  const page = folder === undefined ? notBuilt : readFileSync(join(folder, 'index.html'));
-  exchange.send(page, 'text/html; charset=utf-8', folder === undefined ? 503 : 200);
+  const directory = builtDirectory();
+  const page = directory === undefined ? notBuilt : readFileSync(join(directory, 'index.html'));
+  exchange.send(page, 'text/html; charset=utf-8', directory === undefined ? 503 : 200);
 }
 
 /** File names change with their contents, so browsers can cache them indefinitely. */
-function answerFile(exchange: Exchange): void {
+function serveFile(exchange: Exchange): void {
   const { names, request, response } = exchange;
   const { file = '' } = names;
   const type = types[/^[\w-]+\.(\w+)$/.exec(file)?.[1] ?? ''];
-  const path = join(builtFolder() ?? '', `${file}.gz`);
+  const path = join(builtDirectory() ?? '', `${file}.gz`);
   if (type === undefined || !existsSync(path)) {
     throw new HttpError(404, 'NOT_FOUND', `the console has no file ${file}: reload the page`);
   }
@@ -69,8 +69,8 @@ function answerFile(exchange: Exchange): void {
  * Locates the directory with the built web console. Two relative paths are tried, because this
  * module is nested more deeply in the source tree than in the compiled dist/js/.
  */
-function builtFolder(): string | undefined {
+function builtDirectory(): string | undefined {
   return ['../..', '../../..']
     .map((above) => join(import.meta.dirname, above, 'packages/console/dist'))
-    .find((folder) => existsSync(join(folder, 'index.html')));
+    .find((directory) => existsSync(join(directory, 'index.html')));
 }

@@ -125,7 +125,7 @@ export async function withDatabases<T>(
   try {
     return await work(databasesFor(exchange, ended.signal, deps), ended.signal);
   } catch (error) {
-    throw told(error);
+    throw toHttpError(error);
   } finally {
     clearTimeout(timer);
   }
@@ -168,7 +168,7 @@ function databasesFor(
   return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
 }
 
-function told(error: unknown): unknown {
+function toHttpError(error: unknown): unknown {
   if (error instanceof NoSuchDatabase) return new HttpError(404, 'NOT_FOUND', error.message);
   if (error instanceof DatabaseExists) return new HttpError(400, 'DATABASE_EXISTS', error.message);
   if (error instanceof UsageError) return malformed(error.message);

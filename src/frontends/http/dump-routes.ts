@@ -10,7 +10,7 @@ import type { Exchange } from './exchange.ts';
 import { type LibsqlDependencies, mountUnderDatabases, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { AnswerSize } from './sql/answer-size.ts';
+import { ResponseSize } from './sql/answer-size.ts';
 import { whileConnected } from './sql/while-connected.ts';
 import { untilDrained } from './until-read.ts';
 
@@ -21,19 +21,19 @@ type DumpDependencies = LibsqlDependencies & DatabaseRoutesDependencies;
  * aborted, and the script lacks its final COMMIT.
  */
 export function dumpRoutes(deps: DumpDependencies): readonly Route[] {
-  const handle = (exchange: Exchange): Promise<void> => answerDump(exchange, deps);
+  const handle = (exchange: Exchange): Promise<void> => serveDump(exchange, deps);
   return mountUnderDatabases<Route>([
     { method: 'GET', path: '/dump', allowsDatabaseName: true, needs: 'login', handle },
   ]);
 }
 
-async function answerDump(exchange: Exchange, deps: DumpDependencies): Promise<void> {
+async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<void> {
   const { memory, query } = exchange;
   const response = exchange.responseBody('text/plain; charset=utf-8');
   const preserve = query.get('preserve_row_ids') ?? 'false';
   const opening = openingOf(exchange, deps);
   const session = new ClientSession(deps.sessions, opening);
-  const size = new AnswerSize(deps.maxAnswerBytes, memory);
+  const size = new ResponseSize(deps.maxResponseBytes, memory);
   const source: DumpSource = {
     async query(sql, onRow) {
       size.begin(sql);

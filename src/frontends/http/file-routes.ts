@@ -110,16 +110,16 @@ async function withUpload(
     const reason = `the file was not stored in ${tmpdir()} (${message.split(',')[0]})`;
     throw new HttpError(507, 'BODY_INCOMPLETE', `${reason}: use \`dqlited import\``);
   };
-  const folder = await mkdtemp(join(tmpdir(), 'dqlited-import-')).catch(notStored);
+  const directory = await mkdtemp(join(tmpdir(), 'dqlited-import-')).catch(notStored);
   try {
-    const path = join(folder, 'file');
+    const path = join(directory, 'file');
     // Keep the request alive if writing the file fails, for example on a full disk. Destroying it
     // would close the connection before the error response could be sent.
     const body = trip.requestBody().iterator({ destroyOnReturn: false });
     await pipeline(body, createWriteStream(path)).catch(notStored);
     await work(path);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 

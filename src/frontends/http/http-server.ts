@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
-import { stranger } from '../../gateway/ports/access.ts';
+import { unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
@@ -18,7 +18,7 @@ import { checkTarget, parseErrorOf, protocolErrorOf, toOriginForm } from './malf
 import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
 import type { RequestHead } from './request-head.ts';
 import { announceClose, RequestQueue } from './request-queue.ts';
-import { RequestWatch } from './request-watch.ts';
+import { RequestMonitor } from './request-watch.ts';
 import { RoundTrip } from './round-trip.ts';
 import { type Match, type Route, type RoutePattern, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
@@ -226,7 +226,7 @@ export class HttpServer {
 
   #track(connection: Connection | undefined, trip: RoundTrip, response: SafeResponse): void {
     trip.attach(response);
-    connection?.requests.begin(new RequestWatch(trip));
+    connection?.requests.begin(new RequestMonitor(trip));
     if (this.#stopping) announceClose(response);
   }
 
@@ -241,7 +241,7 @@ export class HttpServer {
       const { route, names } = find(this.#router, request);
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
-      const identity = sender === undefined ? stranger : await login.identify(sender);
+      const identity = sender === undefined ? unauthenticated : await login.identify(sender);
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }
@@ -283,12 +283,12 @@ export class HttpServer {
       const logIn = (credential: string | undefined) => login.identify(sender, credential);
       connection.webSocket = route.accept({ request, socket, head, names, logIn });
     } catch (error) {
-      refuseUpgrade(socket, this.#told(request, error));
+      refuseUpgrade(socket, this.#toHttpError(request, error));
     }
   }
 
   /** Converts an error to the one that the client receives. Unexpected errors are logged. */
-  #told(request: RequestHead, error: unknown): HttpError {
+  #toHttpError(request: RequestHead, error: unknown): HttpError {
     if (error instanceof HttpError) return error;
     // Don't log the query string, which may contain parameter values.
     const url = request.url?.split('?', 1)[0];
@@ -298,21 +298,23 @@ export class HttpServer {
 
   #fail(trip: RoundTrip, error: unknown): void {
     const { request } = trip;
-    const told = this.#told(request, error);
+    const httpError = this.#toHttpError(request, error);
     // Decide whether to add an `error` string to the response, which clients of libSQL's original
     // HTTP API expect. A rejected request's body is never read, so only its method and path can
     // show whether it may be for that API. Other routes must omit the field, because existing
     // subscription clients expect `error` to be an object.
     const needsField =
-      refusals.has(told.status) && request.method === 'POST' && sqlPath.test(request.url ?? '');
-    const { status, code, details, message } = needsField ? withErrorField(told) : told;
+      refusals.has(httpError.status) &&
+      request.method === 'POST' &&
+      sqlPath.test(request.url ?? '');
+    const { status, code, details, message } = needsField ? withErrorField(httpError) : httpError;
     if (trip.headersSent) {
       // Abort the connection, so that the client doesn't mistake a partial response for a complete
       // one.
-      trip.abort(told);
+      trip.abort(httpError);
       return;
     }
-    for (const [name, value] of Object.entries(told.headers)) trip.addHeader(name, value);
+    for (const [name, value] of Object.entries(httpError.headers)) trip.addHeader(name, value);
     const body = Buffer.from(`${JSON.stringify({ code, message, ...details })}\n`);
     if (trip.isComplete) {
       trip.send(body, 'application/json', status);

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { DqliteError } from '../../base/errors.ts';
-import { anybody, type Identity, isShutOut, type Login } from '../../gateway/ports/access.ts';
+import { anybody, hasNoAccess, type Identity, type Login } from '../../gateway/ports/access.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
 import { clientIn, type ForwardedClient } from './forwarded-client.ts';
@@ -84,7 +84,7 @@ export class HttpLogin {
     // sending it because other servers require it.
     const logsIn = credential !== undefined && this.#access.takesLogins;
     const identity = logsIn ? await this.#logIn(credential, sender) : this.#withoutLogin(sender);
-    if (identity === undefined || isShutOut(identity)) throw this.#loginNeeded();
+    if (identity === undefined || hasNoAccess(identity)) throw this.#loginNeeded();
     return identity;
   }
 

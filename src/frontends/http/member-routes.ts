@@ -85,7 +85,7 @@ async function askLeader(links: Links, { identity }: Exchange, request: Request)
   const framer = new Framer(MAX_ANSWER_BYTES);
   let link: Link | undefined;
   try {
-    const answer = new Promise<void>((resolve, reject) => {
+    const response = new Promise<void>((resolve, reject) => {
       const failed = (message: string): void => reject(new HttpError(409, 'REFUSED', message));
       const user = {
         unreadBytes: 0,
@@ -108,7 +108,7 @@ async function askLeader(links: Links, { identity }: Exchange, request: Request)
       };
       sent().catch(() => failed('the leader cannot be reached: try again'));
     });
-    await answer;
+    await response;
   } finally {
     link?.close();
   }

@@ -31,7 +31,7 @@ function publicRoutes(operations: Operations): readonly Route[] {
         const health = await operations.health();
         // A healthy witness must pass the plain check, or an orchestrator's rolling update stalls.
         const refusesSql = exchange.query.has('sql') && (await operations.status()).isWitness;
-        answerReady(exchange, refusesSql ? withoutSql(health) : health);
+        serveReady(exchange, refusesSql ? withoutSql(health) : health);
       },
     },
     {
@@ -54,12 +54,12 @@ function readingRoutes(operations: Operations): readonly Route[] {
   const read = (
     path: string,
     needs: Route['needs'],
-    answer: (identity: Identity) => Promise<unknown>,
+    respond: (identity: Identity) => Promise<unknown>,
   ): Route => ({
     method: 'GET',
     path,
     needs,
-    handle: async (exchange) => exchange.json(await answer(exchange.identity)),
+    handle: async (exchange) => exchange.json(await respond(exchange.identity)),
   });
   return [
     read('/api/me', 'login', async ({ name, rights }) => ({
@@ -141,7 +141,7 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
  * Responds like the health endpoints of Kubernetes' own components, with one line per check if
  * `?verbose` is set or any check fails.
  */
-function answerReady(exchange: Exchange, { ready, checks }: Health): void {
+function serveReady(exchange: Exchange, { ready, checks }: Health): void {
   const isVerbose = exchange.query.has('verbose') || !ready;
   const lines = checks.map(
     ({ name, ok, message }) => `[${ok ? '+' : '-'}]${name} ${ok ? 'ok' : 'failed'}: ${message}\n`,

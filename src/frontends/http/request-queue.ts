@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { abortConnection, closingResponse } from './closing-response.ts';
 import type { HttpError } from './http-error.ts';
-import type { RequestWatch } from './request-watch.ts';
+import type { RequestMonitor } from './request-watch.ts';
 
 /**
  * The socket is no longer read once this many requests are waiting, though the rest of the current
@@ -29,7 +29,7 @@ interface Turn {
  */
 export class RequestQueue {
   /** The request in flight. */
-  current: RequestWatch | undefined;
+  current: RequestMonitor | undefined;
   /** When the last response finished, or else when the connection was opened. */
   since: number;
   readonly #socket: Socket;
@@ -55,7 +55,7 @@ export class RequestQueue {
   }
 
   /** Makes a request the one in flight, until its response closes. */
-  begin(watch: RequestWatch): void {
+  begin(watch: RequestMonitor): void {
     this.current = watch;
     if (this.#socket.readableEnded) watch.outlastsEndOfInput();
     watch.response.once('close', () => {

@@ -1,5 +1,5 @@
 import type { ServerResponse } from 'node:http';
-import { isShutOut } from '../../gateway/ports/access.ts';
+import { hasNoAccess } from '../../gateway/ports/access.ts';
 import { aborted, type HttpError, timedOut } from './http-error.ts';
 import { idleTimeMs, type RoundTrip } from './round-trip.ts';
 import { isSubscription } from './subscriptions/subscribe.ts';
@@ -25,7 +25,7 @@ const HALF_CLOSE_MS = 20;
 const HALF_CLOSED_WAIT_MS = 2000;
 
 /** Decides when the connection of a request in flight must be closed. */
-export class RequestWatch {
+export class RequestMonitor {
   readonly response: ServerResponse;
   readonly #trip: RoundTrip;
   /**
@@ -35,7 +35,7 @@ export class RequestWatch {
   #receivedBefore: number | undefined;
   #sentBytes = 0;
   #sentAt: number;
-  #wasShutOut = false;
+  #wasDeniedAccess = false;
   #isHalfClosed = false;
 
   /** @param trip a request that is in `node:http` */
@@ -88,9 +88,9 @@ export class RequestWatch {
    * a short write can finish and report its outcome.
    */
   #hasLostCredential(): boolean {
-    const wasShutOut = this.#wasShutOut;
-    this.#wasShutOut = this.#trip.identity !== undefined && isShutOut(this.#trip.identity);
-    return this.#wasShutOut && (wasShutOut || this.response.headersSent);
+    const wasDeniedAccess = this.#wasDeniedAccess;
+    this.#wasDeniedAccess = this.#trip.identity !== undefined && hasNoAccess(this.#trip.identity);
+    return this.#wasDeniedAccess && (wasDeniedAccess || this.response.headersSent);
   }
 
   /**

@@ -2,7 +2,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Feeds } from '../../changes/feed/feeds.ts';
 import { LiveQueries } from '../../changes/live/live-queries.ts';
-import { largestResultBytes } from '../../changes/live/live-query.ts';
+import { maxResultBytes } from '../../changes/live/live-query.ts';
 import type { Subscriptions } from '../../changes/live/subscriptions.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Operations } from '../../observe/operations.ts';
@@ -30,7 +30,7 @@ import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
 import type { Route } from './route.ts';
 import type { Spool } from './spool.ts';
-import { answerTooLarge } from './sql/answer-size.ts';
+import { responseTooLarge } from './sql/answer-size.ts';
 import { changesRoutes } from './subscriptions/changes-routes.ts';
 import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';
@@ -82,7 +82,7 @@ export function routeTable(
       return named ?? defaultDatabase;
     },
     extendedCodes: config.extendedErrorCodes,
-    maxAnswerBytes: maxResponseBytes(config),
+    maxResponseBytes: maxResponseBytes(config),
     maxMessageBytes: config.maxMessageSize,
     spool: server.spool,
   };
@@ -102,7 +102,7 @@ export function routeTable(
       plainRoutes({
         sessions,
         byHost: config.databaseByHost,
-        maxAnswerBytes: maxResponseBytes(config),
+        maxResponseBytes: maxResponseBytes(config),
       }),
     ),
     ...fast(libsqlRoutes(libsql)),
@@ -139,8 +139,8 @@ function fast(routes: readonly Route[]): Route[] {
 
 /** @throws HttpError if the result can never fit, so that retrying is pointless */
 function checkLiveResultSize(bytes: number, { maxLiveMemory, maxMessageSize }: Config): void {
-  if (bytes > maxMessageSize) throw answerTooLarge(maxMessageSize);
-  const limitBytes = largestResultBytes(maxLiveMemory);
+  if (bytes > maxMessageSize) throw responseTooLarge(maxMessageSize);
+  const limitBytes = maxResultBytes(maxLiveMemory);
   if (bytes <= limitBytes) return;
   const message = `the result is too large: --max-live-memory has room for results of ${limitBytes} bytes; ask for fewer rows`;
   throw new HttpError(400, 'RESPONSE_TOO_LARGE', message);

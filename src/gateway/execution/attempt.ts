@@ -39,7 +39,7 @@ export interface SharedCall {
 export type Call = OwnCall | SharedCall;
 
 /** The result of a completed statement. */
-export interface Answer {
+export interface StatementResult {
   /**
    * True if the rows were already streamed to the client. Otherwise nothing has been sent, and the
    * handler responds once everything is committed.
@@ -103,7 +103,10 @@ export interface TooLongAttempt {
  * are thrown, not returned.
  */
 export type Attempt =
-  ({ readonly kind: 'done' } & Answer) | typeof refused | PageFaultAttempt | TooLongAttempt;
+  | ({ readonly kind: 'done' } & StatementResult)
+  | typeof refused
+  | PageFaultAttempt
+  | TooLongAttempt;
 
 /**
  * Returns whether rows are streamed as they are produced. The rows of a write are instead buffered

@@ -6,7 +6,7 @@ import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
-import { repeatStatement } from '../../sql/thread/repetition.ts';
+import { replayStatement } from '../../sql/thread/repetition.ts';
 import type { Concurrent } from '../../vfs/files/main-file.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -255,7 +255,7 @@ export class ConcurrentTransaction {
         if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
         present = text;
         connection.confined = canMove;
-        drift = repeatStatement(connection, text, format, drift, repeated);
+        drift = replayStatement(connection, text, format, drift, repeated);
       }
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;

@@ -8,7 +8,7 @@ import type { KeptStatements } from '../../sql/thread/repetition.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { SessionLimits } from '../ports/limits.ts';
-import type { AnswerConditions } from '../reads/answer-conditions.ts';
+import type { ResponseConditions } from '../reads/answer-conditions.ts';
 import type { RunningTime } from '../statements/running-time.ts';
 import type { StatementMeter } from '../statements/statement-meter.ts';
 import type { Steps, Task } from '../waiting/task.ts';
@@ -25,7 +25,7 @@ export interface Requester {
   readonly task: Task;
   /** `interrupted` is set once the client has sent an INTERRUPT. */
   readonly input: { readonly interrupted: boolean };
-  readonly answers: { readonly writer: Writer; send(bytes: Uint8Array): boolean };
+  readonly responses: { readonly writer: Writer; send(bytes: Uint8Array): boolean };
   /**
    * `ranBytes` is how many bytes of the request's SQL text have been executed so far. It is
    * undefined unless the request is a script (a sequence of statements).
@@ -37,7 +37,7 @@ export interface Requester {
    * Yields to other sessions. If leadership is lost in the meantime, the request fails with
    * `ifLost`.
    */
-  letOthersRun(ifLost: ErrorName): Steps;
+  yieldToOthers(ifLost: ErrorName): Steps;
   /**
    * Flushes the buffered rows, yields to other sessions, and waits if the client is applying
    * backpressure.
@@ -71,7 +71,7 @@ export interface ExecutionContext {
   readonly database: Database;
   /** The session's own SQL connection. */
   readonly connection: Connection;
-  readonly conditions: AnswerConditions;
+  readonly conditions: ResponseConditions;
   readonly writeAccess: WriteAccess;
   readonly commits: Commits;
   readonly running: RunningTime;

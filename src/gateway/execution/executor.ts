@@ -13,7 +13,14 @@ import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
 import { admit, admitElsewhere, tryAdmit } from './admission.ts';
-import type { Answer, Attempt, Call, OwnCall, Stopped, TooLongAttempt } from './attempt.ts';
+import type {
+  Attempt,
+  Call,
+  OwnCall,
+  StatementResult,
+  Stopped,
+  TooLongAttempt,
+} from './attempt.ts';
 import { sent, streams, textOf, withoutRows } from './attempt.ts';
 import { ConcurrentTransaction } from './concurrent-transaction.ts';
 import type { ExecutionContext } from './context.ts';
@@ -74,7 +81,7 @@ export class Executor {
    * generators for a read that need not wait. Returns undefined if all rows have been sent, and
    * otherwise the remaining steps, which the caller must start immediately.
    */
-  queryInTransaction(call: OwnCall): Steps<Answer> | undefined {
+  queryInTransaction(call: OwnCall): Steps<StatementResult> | undefined {
     const { conditions, connection, requester, transaction } = this.#context;
     const mayBegin =
       !mayControl(call.statement) &&
@@ -109,7 +116,7 @@ export class Executor {
     text: string | undefined,
     parameters: Parameters,
     begun: BegunRead | undefined,
-  ): Steps<Answer | undefined> {
+  ): Steps<StatementResult | undefined> {
     const { transaction } = this.#context;
     const thread = transaction.thread();
     if (thread !== undefined) {
@@ -122,7 +129,7 @@ export class Executor {
   }
 
   /** Runs a statement returned by `compile`. */
-  run(call: OwnCall): Steps<Answer> {
+  run(call: OwnCall): Steps<StatementResult> {
     const control = controlOf(call.statement);
     this.#context.meter.identify(call.statement);
     return this.#statement(control, this.#run(call, control));
@@ -228,11 +235,11 @@ export class Executor {
     if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
   }
 
-  *#finishRead(call: OwnCall, begun: BegunRead): Steps<Answer> {
+  *#finishRead(call: OwnCall, begun: BegunRead): Steps<StatementResult> {
     return (yield* this.#statement(undefined, this.#runToCompletion(call, begun))) ?? withoutRows;
   }
 
-  *#run(call: OwnCall, control: Control): Steps<Answer> {
+  *#run(call: OwnCall, control: Control): Steps<StatementResult> {
     if (!this.#context.transaction.admit(control)) return withoutRows;
     const plan = this.#concurrent.planFor(call, control);
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
@@ -312,7 +319,7 @@ export class Executor {
    * Runs a statement to completion, retrying after page faults and moving it to an SQL thread if
    * necessary. Returns undefined if the statement cannot run on a shared read connection.
    */
-  *#runToCompletion(first: Call, begun: BegunRead | undefined): Steps<Answer | undefined> {
+  *#runToCompletion(first: Call, begun: BegunRead | undefined): Steps<StatementResult | undefined> {
     const context = this.#context;
     const isStream = streams(first);
     let call = first;
@@ -338,7 +345,7 @@ export class Executor {
   }
 
   /** Restarts a statement on an SQL thread after the main thread has abandoned it. */
-  *#move(call: Call, { stopped, pinned }: Omit<TooLongAttempt, 'kind'>): Steps<Answer> {
+  *#move(call: Call, { stopped, pinned }: Omit<TooLongAttempt, 'kind'>): Steps<StatementResult> {
     const context = this.#context;
     const { kind } = context.transaction.state;
     const wantsRows = 'text' in call || call.wantsRows;
@@ -385,7 +392,7 @@ export class Executor {
     return yield* new MovedTransaction(context).start(sql, connection.version);
   }
 
-  *#beginConcurrent(call: OwnCall): Steps<Answer> {
+  *#beginConcurrent(call: OwnCall): Steps<StatementResult> {
     const context = this.#context;
     // Do everything that can fail first, so that a failed BEGIN does not leave a transaction open.
     const statement = this.#concurrent.plainBegin;
@@ -395,7 +402,7 @@ export class Executor {
     return (yield* this.#runToCompletion(begin, undefined)) ?? withoutRows;
   }
 
-  *#commitConcurrent(call: OwnCall): Steps<Answer> {
+  *#commitConcurrent(call: OwnCall): Steps<StatementResult> {
     const { connection, transaction } = this.#context;
     const wasViolated = connection.violatesForeignKeys;
     const table = transaction.replay.texts.at(-1)?.table;
@@ -422,7 +429,7 @@ export class Executor {
     yield* this.#unlessConflict(moved, moved.start(sql, this.#context.database.head));
   }
 
-  *#moveConcurrent(statement: Statement, stopped: Stopped, wanted: Wanted): Steps<Answer> {
+  *#moveConcurrent(statement: Statement, stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
     const concurrent = this.#concurrent;
     if (wanted === 'stream' && concurrent.readsAlone) {
       yield* concurrent.readOnThread(statement, stopped);

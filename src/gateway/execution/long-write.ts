@@ -5,7 +5,7 @@ import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
-import type { ThreadAnswer, ThreadCall } from './thread-call.ts';
+import type { ThreadCall, ThreadResult } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
 
 /*
@@ -20,13 +20,13 @@ import { longStatement, startOnThread } from './thread-call.ts';
  * the lock. Another optimistic attempt is made only if the conflict was on page 1, which changes
  * whenever another writer grows the database.
  */
-const mostAttempts = 3;
+const maxAttempts = 3;
 
 /**
  * How long a write may run optimistically, without the write lock, before it acquires the lock. The
  * longer it runs, the more likely another writer is to change a page that it depends on.
  */
-const longestOptimisticMs = 1000;
+const maxOptimisticMs = 1000;
 
 interface Write {
   readonly context: ExecutionContext;
@@ -39,24 +39,24 @@ export function* writeOnThread(
   context: ExecutionContext,
   stopped: Stopped,
   wantsRows: boolean,
-): Steps<ThreadAnswer> {
+): Steps<ThreadResult> {
   const { writeAccess } = context;
   writeAccess.release();
   return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
 }
 
-function* writeLong(write: Write): Steps<ThreadAnswer> {
+function* writeLong(write: Write): Steps<ThreadResult> {
   const { writeAccess } = write.context;
-  for (let attempts = 0; attempts < mostAttempts; attempts++) {
+  for (let attempts = 0; attempts < maxAttempts; attempts++) {
     writeAccess.release();
-    const answer = yield* writeOptimistically(write);
-    if (answer === 'needs the lock') break;
-    if (answer !== 'again') return answer;
+    const result = yield* writeOptimistically(write);
+    if (result === 'needs the lock') break;
+    if (result !== 'again') return result;
   }
   yield* writeAccess.take();
   const call = yield* start(write, false);
   try {
-    return yield* call.answer();
+    return yield* call.finish();
   } finally {
     call.running.interrupt();
   }
@@ -76,14 +76,14 @@ function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): S
  * Runs a write without holding the write lock. An attempt that conflicts has no effect, and the
  * return value tells the caller whether to retry or to take the lock.
  */
-function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'needs the lock'> {
+function* writeOptimistically(write: Write): Steps<ThreadResult | 'again' | 'needs the lock'> {
   const { context } = write;
   const { database, tally, writeAccess } = context;
   const { rowsSent } = tally;
   const call = yield* start(write, true);
-  const answer = yield* resultInTime(context, call);
-  if (answer === undefined) return 'needs the lock';
-  const { touched, written } = answer.done;
+  const result = yield* resultInTime(context, call);
+  if (result === undefined) return 'needs the lock';
+  const { touched, written } = result.done;
   if (written !== undefined) {
     yield* writeAccess.take();
     const since = call.running.version.number;
@@ -96,19 +96,19 @@ function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'nee
       return changed === 1 ? 'again' : 'needs the lock';
     }
   }
-  yield* call.accept(answer.done);
-  return answer;
+  yield* call.accept(result.done);
+  return result;
 }
 
 /** Waits for the result. Returns undefined if the write was interrupted for taking too long. */
 function* resultInTime(
   context: ExecutionContext,
   call: ThreadCall,
-): Steps<ThreadAnswer | undefined> {
+): Steps<ThreadResult | undefined> {
   const { conditions, connection, requester } = context;
   const { running } = call;
   const counts = connection.counts();
-  const watch = new LockWatch(context, running);
+  const watch = new LockMonitor(context, running);
   try {
     return yield* call.result();
   } catch (error) {
@@ -130,7 +130,7 @@ function* resultInTime(
  * has run for too long. If it is too late for that to save the write from being retried, this class
  * interrupts the write instead.
  */
-class LockWatch {
+class LockMonitor {
   /** True if the write was interrupted for running too long. */
   isLate = false;
   readonly #context: ExecutionContext;
@@ -140,7 +140,7 @@ class LockWatch {
   constructor(context: ExecutionContext, running: ThreadStatement) {
     this.#context = context;
     this.#running = running;
-    this.#timer = context.clock.after(longestOptimisticMs, () => this.#check());
+    this.#timer = context.clock.after(maxOptimisticMs, () => this.#check());
   }
 
   cancel(): void {
@@ -153,7 +153,7 @@ class LockWatch {
     if (!running) return;
     const now = clock.now();
     // Time spent waiting for a free thread does not count toward the limit.
-    const leftMs = (beganAt ?? now) + longestOptimisticMs - now;
+    const leftMs = (beganAt ?? now) + maxOptimisticMs - now;
     if (leftMs > 0) {
       this.#timer = clock.after(leftMs, () => this.#check());
       return;

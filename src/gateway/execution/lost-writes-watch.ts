@@ -4,7 +4,7 @@
  * connection to its pool regardless, so unrelated writes join that transaction, and the application
  * never learns that they were lost.
  */
-export class LostWritesWatch {
+export class LostWritesMonitor {
   readonly #request: { readonly writes: boolean };
   readonly #report: (commitError: string) => void;
   #commitError: Error | undefined;

@@ -16,7 +16,7 @@ import type { ExecutionContext } from './context.ts';
  * A statement with more parameter data than this goes straight to an SQL thread. For example, 8 MiB
  * of parameters would block the main thread for at least 20 ms.
  */
-const mostValueBytesHere = 512 * 1024;
+const maxParameterBytes = 512 * 1024;
 
 /**
  * COMMIT and savepoints make virtual tables write out their changes, and FTS5 may then merge its
@@ -122,7 +122,7 @@ export class MainThread {
     if (statement instanceof RemoteStatement) return true;
     if (transaction.replay.isFull) return !endsTransaction(statement);
     if (!this.canMove(statement)) return false;
-    if (valueBytes > mostValueBytesHere) return true;
+    if (valueBytes > maxParameterBytes) return true;
     if (!isWrite(statement)) return false;
     if (transaction.movesEarly && transaction.isOpen) return true;
     // VACUUM runs for milliseconds before SQLite first calls the progress handler, so the main

@@ -9,11 +9,11 @@ import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import { admitElsewhere } from './admission.ts';
-import type { Answer, Stopped } from './attempt.ts';
+import type { StatementResult, Stopped } from './attempt.ts';
 import { sent } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
-import type { ThreadAnswer, ThreadCall, ThreadRun } from './thread-call.ts';
+import type { ThreadCall, ThreadResult, ThreadRun } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
 import type { TransactionThread } from './transaction.ts';
 
@@ -83,7 +83,7 @@ export class MovedTransaction implements TransactionThread {
       pinned = version;
       transaction.moveTo(this);
       const job = (state: ConnectionState): LongStatement => ({
-        ...longStatement(context, { sql, ...noParameters }, version, howFor('details')),
+        ...longStatement(context, { sql, ...noParameters }, version, threadRunFor('details')),
         state,
         transaction: transaction.replay.texts,
       });
@@ -102,13 +102,13 @@ export class MovedTransaction implements TransactionThread {
   }
 
   /** Runs the statement that caused the transaction to move. */
-  resume(stopped: Stopped, wanted: Wanted): Steps<Answer> {
-    return this.#finish(this.#next(stopped.text, howFor(wanted), stopped), wanted);
+  resume(stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
+    return this.#finish(this.#next(stopped.text, threadRunFor(wanted), stopped), wanted);
   }
 
-  *query(text: BoundText): Steps<Answer> {
+  *query(text: BoundText): Steps<StatementResult> {
     const wanted = (yield* this.#admit(text)) === 'reads' ? 'stream' : 'rows';
-    return yield* this.#finish(this.#next(text, howFor(wanted)), wanted);
+    return yield* this.#finish(this.#next(text, threadRunFor(wanted)), wanted);
   }
 
   /**
@@ -121,13 +121,13 @@ export class MovedTransaction implements TransactionThread {
     // each.
     const runsFollowing =
       this.#context.writeAccess.holdsLock && transactionControlOf(text.sql) === undefined;
-    const how = { ...howFor('counts'), runsFollowing };
-    return (yield* this.#answer(this.#next(text, how), 'counts')).done.taken;
+    const how = { ...threadRunFor('counts'), runsFollowing };
+    return (yield* this.#result(this.#next(text, how), 'counts')).done.taken;
   }
 
   *inspect(text: BoundText): Steps<Done> {
     yield* admitElsewhere(this.#context, false, this.#version);
-    return (yield* this.#answer(this.#next(text, howFor('details')), 'details')).done;
+    return (yield* this.#result(this.#next(text, threadRunFor('details')), 'details')).done;
   }
 
   release(): void {
@@ -161,17 +161,17 @@ export class MovedTransaction implements TransactionThread {
     if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
   }
 
-  #finish(call: ThreadCall, wanted: Wanted): Steps<Answer> {
+  #finish(call: ThreadCall, wanted: Wanted): Steps<StatementResult> {
     return wanted === 'stream'
       ? this.#guarded(call, this.#stream(call), true)
-      : this.#answer(call, wanted);
+      : this.#result(call, wanted);
   }
 
-  #answer(call: ThreadCall, wanted: Wanted): Steps<ThreadAnswer> {
-    return this.#guarded(call, call.answer(), wanted === 'details');
+  #result(call: ThreadCall, wanted: Wanted): Steps<ThreadResult> {
+    return this.#guarded(call, call.finish(), wanted === 'details');
   }
 
-  *#stream(call: ThreadCall): Steps<Answer> {
+  *#stream(call: ThreadCall): Steps<StatementResult> {
     const { running } = call;
     yield* call.sendRows();
     // After an INTERRUPT, wait for the statement to finish, because the next one cannot start until
@@ -219,7 +219,7 @@ export class MovedTransaction implements TransactionThread {
   }
 }
 
-function howFor(wanted: Wanted): ThreadRun {
+function threadRunFor(wanted: Wanted): ThreadRun {
   const kinds = { stream: 'read', rows: 'write', counts: 'write', details: 'inspect' } as const;
   return { kind: kinds[wanted], rows: wanted === 'stream' || wanted === 'rows' };
 }

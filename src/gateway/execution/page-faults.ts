@@ -6,7 +6,7 @@ import type { ExecutionContext } from './context.ts';
  * A statement moves to an SQL thread after this many consecutive page faults. The limit is lower
  * for writes, because other writers are waiting for the lock.
  */
-const mostFaults = { read: 24, write: 4 } as const;
+const maxFaults = { read: 24, write: 4 } as const;
 
 /** Handles the page faults of one statement, letting other sessions run while pages are loaded. */
 export class PageFaults {
@@ -30,7 +30,7 @@ export class PageFaults {
   *fetch(slot: number): Steps<boolean> {
     const { database, requester, writeAccess } = this.#context;
     const earlier = this.#count++;
-    if (earlier >= mostFaults[writeAccess.holdsLock ? 'write' : 'read']) return false;
+    if (earlier >= maxFaults[writeAccess.holdsLock ? 'write' : 'read']) return false;
     // A second fault on the same page means that the page was evicted again or could not be read
     // from disk. To guarantee progress, make the next attempt read it with a blocking call.
     this.mayFault = slot !== this.#lastSlot;

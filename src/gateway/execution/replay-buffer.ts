@@ -11,9 +11,9 @@ const overheadBytes = 500;
 
 /**
  * The sizes of the blocks that hold copied parameters. A transaction's first block has `first`
- * bytes, and each later block doubles in size, up to a maximum of `most` bytes.
+ * bytes, and each later block doubles in size, up to a maximum of `max` bytes.
  */
-const blockBytes = { first: 2048, most: 64 * 1024 } as const;
+const blockBytes = { first: 2048, max: 64 * 1024 } as const;
 
 const nothing = new Uint8Array(0);
 
@@ -64,7 +64,7 @@ export class ReplayBuffer {
     if (bytes.length === 0) return nothing;
     if (bytes.length > blockBytes.first / 2) return new Uint8Array(bytes);
     if (this.#used + bytes.length > this.#block.length) {
-      const size = Math.min(blockBytes.most, Math.max(blockBytes.first, 2 * this.#block.length));
+      const size = Math.min(blockBytes.max, Math.max(blockBytes.first, 2 * this.#block.length));
       this.#block = new Uint8Array(size);
       this.#used = 0;
     }

@@ -119,9 +119,9 @@ export class StreamedReads {
       let { rows } = read;
       let end: 'part' | 'done' = 'part';
       if (rows === undefined) {
-        const more = yield* this.#untilMayAnswer(read);
+        const more = yield* this.#untilMayRespond(read);
         if (more === undefined) return refused;
-        rows = new RowWriter(requester.answers.writer, statement, format);
+        rows = new RowWriter(requester.responses.writer, statement, format);
         end = this.#mainThread.writeBatch(rows, more);
       }
       if (end === 'part' && this.#mainThread.canMove(statement)) {
@@ -132,7 +132,7 @@ export class StreamedReads {
         database.pin(pinned);
       }
       while (end === 'part') {
-        if (requester.answers.writer.length >= sliceBytes) {
+        if (requester.responses.writer.length >= sliceBytes) {
           if (reader !== undefined) reader.paused = true;
           this.#mainThread.pause(runsOn);
           yield* requester.sendSlice('interrupted');
@@ -189,8 +189,8 @@ export class StreamedReads {
     // known until then, because the schema may have changed since it was compiled.
     const more = firstStep(read);
     if (more === undefined) return refused;
-    if (!conditions.mayAnswer) return { ...read, kind: 'paused', more, rows: undefined };
-    const rows = new RowWriter(requester.answers.writer, statement, format);
+    if (!conditions.mayRespond) return { ...read, kind: 'paused', more, rows: undefined };
+    const rows = new RowWriter(requester.responses.writer, statement, format);
     if (this.#mainThread.writeBatch(rows, more) === 'part')
       return { ...read, kind: 'paused', more, rows };
     if (reader === undefined) record.ran(statement, parameters, true);
@@ -202,12 +202,12 @@ export class StreamedReads {
    * `ReadConnection.firstStep`, returns undefined if the statement cannot run on a shared
    * connection.
    */
-  *#untilMayAnswer(read: PausedRead): Steps<boolean | undefined> {
+  *#untilMayRespond(read: PausedRead): Steps<boolean | undefined> {
     const { conditions } = this.#context;
     const { statement } = read;
     const runsOn = this.#connectionOf(read);
     let more: boolean | undefined = read.more;
-    while (more !== undefined && !conditions.mayAnswer) {
+    while (more !== undefined && !conditions.mayRespond) {
       this.#mainThread.pause(runsOn);
       yield* conditions.untilMet();
       if (!statement.volatile) break;

@@ -6,12 +6,12 @@ import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/th
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
-import type { Answer, Stopped } from './attempt.ts';
+import type { StatementResult, Stopped } from './attempt.ts';
 import { type ExecutionContext, type Requester, sessionSurvives } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
 
 /** The result of a statement that ran on an SQL thread. */
-export interface ThreadAnswer extends Answer {
+export interface ThreadResult extends StatementResult {
   readonly done: Done;
 }
 
@@ -112,7 +112,7 @@ export function* inspectOnThread(
   context: ExecutionContext,
   text: BoundText,
   snapshot?: Version,
-): Steps<ThreadAnswer> {
+): Steps<ThreadResult> {
   const how = { kind: 'inspect', rows: false } as const;
   const call = yield* startOnThread(context, (state) => ({
     ...longStatement(context, text, snapshot ?? context.database.startVersion, how),
@@ -122,7 +122,7 @@ export function* inspectOnThread(
     // The description reveals the schema, so it must not be sent until this version of the schema
     // is committed.
     context.conditions.dependOn(call.running.version.number);
-    return yield* call.answer();
+    return yield* call.finish();
   } finally {
     call.running.interrupt();
   }
@@ -147,14 +147,14 @@ export class ThreadCall {
    * Waits for the result of a statement that does not stream its rows, and publishes any
    * transactions that it committed.
    */
-  *answer(): Steps<ThreadAnswer> {
-    const answer = yield* this.result();
-    yield* this.accept(answer.done);
-    return answer;
+  *finish(): Steps<ThreadResult> {
+    const result = yield* this.result();
+    yield* this.accept(result.done);
+    return result;
   }
 
-  /** Like `answer`, but publishes nothing until `accept` is called. */
-  *result(): Steps<ThreadAnswer> {
+  /** Like `finish`, but publishes nothing until `accept` is called. */
+  *result(): Steps<ThreadResult> {
     let rows: Uint8Array | undefined;
     let message = yield* this.next();
     if (message.type === 'rows') {
@@ -199,9 +199,9 @@ export class ThreadCall {
         const message = yield* this.next();
         if (message.type !== 'rows') return message;
         tally.rowsSent += message.rowCount;
-        if (!conditions.mayAnswer) yield* conditions.untilMet();
+        if (!conditions.mayRespond) yield* conditions.untilMet();
         onRows?.(message.bytes, message.rowCount);
-        requester.answers.send(message.bytes);
+        requester.responses.send(message.bytes);
         yield* requester.sendSlice('interrupted');
         if (requester.input.interrupted) return undefined;
         this.running.more();
@@ -276,7 +276,7 @@ function* inTurns<Result>(
     for (;;) {
       const step = work.next();
       if (step.done === true) return step.value;
-      yield* requester.letOthersRun(ifLost);
+      yield* requester.yieldToOthers(ifLost);
     }
   } finally {
     work.return(undefined as never);

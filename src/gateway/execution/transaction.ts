@@ -9,8 +9,8 @@ import { isDeterministic, isSqliteRollback } from '../../sql/sqlite-failures.ts'
 import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
-import type { Answer } from './attempt.ts';
-import type { LostWritesWatch } from './lost-writes-watch.ts';
+import type { StatementResult } from './attempt.ts';
+import type { LostWritesMonitor } from './lost-writes-watch.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
 import type { ReservedIds } from './reserved-ids.ts';
 
@@ -76,7 +76,7 @@ export interface TransactionThread {
   /** True if the transaction has written to the database. */
   readonly isWriting: boolean;
   /** Runs the first statement of `text`, and streams or returns its rows. */
-  query(text: BoundText): Steps<Answer>;
+  query(text: BoundText): Steps<StatementResult>;
   /**
    * Runs one or more statements from the start of `text`, and returns how much input they consumed.
    */
@@ -104,7 +104,7 @@ export class Transaction {
   readonly #writeAccess: WriteAccess;
   readonly #ids: ReservedIds;
   readonly #isUsable: () => boolean;
-  readonly #watch: LostWritesWatch;
+  readonly #watch: LostWritesMonitor;
   #state = none;
   #movesEarly = false;
   #rollback: Statement | undefined;
@@ -117,7 +117,7 @@ export class Transaction {
     connection: Connection,
     writeAccess: WriteAccess,
     ids: ReservedIds,
-    watch: LostWritesWatch,
+    watch: LostWritesMonitor,
     isUsable: () => boolean,
   ) {
     this.#watch = watch;

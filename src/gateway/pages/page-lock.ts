@@ -30,7 +30,7 @@ export interface PageLockDependencies {
  */
 export class PageLock {
   readonly #deps: PageLockDependencies;
-  #place: Wait | undefined;
+  #queuedWait: Wait | undefined;
   #waitingRequest: TimedWait | undefined;
   #expiry: Timer | undefined;
   /** Set while the lock is reserved for this client. */
@@ -71,7 +71,7 @@ export class PageLock {
 
   /** True if the client is waiting for its turn. */
   get isQueued(): boolean {
-    return this.#place !== undefined;
+    return this.#queuedWait !== undefined;
   }
 
   /**
@@ -81,7 +81,7 @@ export class PageLock {
   *reserve(waitMs: number): Steps {
     const { clock, task, writeAccess } = this.#deps;
     if (!this.#isExpiryFinal) this.#expiry?.cancel();
-    if (!this.isHeld) this.#place ??= writeAccess.enqueue(() => this.#granted());
+    if (!this.isHeld) this.#queuedWait ??= writeAccess.enqueue(() => this.#granted());
     if (this.isHeld) return;
     yield* task.pause((waiter) => {
       this.#waitingRequest = new TimedWait(
@@ -108,7 +108,7 @@ export class PageLock {
   }
 
   #granted(): void {
-    this.#place = undefined;
+    this.#queuedWait = undefined;
     this.#deps.reservation.settled = new Promise((resolve) => {
       this.#settle = resolve;
     });
@@ -119,8 +119,8 @@ export class PageLock {
   #leaveQueue(): void {
     this.#expiry?.cancel();
     this.#isExpiryFinal = false;
-    this.#place?.cancel();
-    this.#place = undefined;
+    this.#queuedWait?.cancel();
+    this.#queuedWait = undefined;
     if (this.#settle === undefined) return;
     this.#settle();
     this.#settle = undefined;

@@ -77,7 +77,7 @@ export class PageUpload {
   /** Frees the pages, unless they have been published. */
   release(): void {
     this.#spiller.end();
-    for (const slot of this.slots) this.#database.store.memory.give(slot);
+    for (const slot of this.slots) this.#database.store.memory.free(slot);
     this.slots = [];
   }
 

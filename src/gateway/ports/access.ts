@@ -66,12 +66,12 @@ export function clientKey(identity: Identity): string {
  * Returns true if the client has no permissions at all. If the client was allowed in earlier, this
  * means that its credential or its entry in the access file is no longer valid.
  */
-export function isShutOut({ rights }: Identity): boolean {
+export function hasNoAccess({ rights }: Identity): boolean {
   return rights?.known === false;
 }
 
-/** Returns the error to send to a client that has no permissions (see `isShutOut`). */
-export function shutOutError({ hasOldPassword, name, proof }: Identity): DqliteError {
+/** Returns the error to send to a client that has no permissions (see `hasNoAccess`). */
+export function accessDeniedError({ hasOldPassword, name, proof }: Identity): DqliteError {
   if (hasOldPassword === true) return DqliteError.refusal('passwordEnded', name);
   return DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
 }
@@ -138,7 +138,7 @@ export const serverRights: Rights = {
 };
 
 /** An unauthenticated client, which has no permissions. */
-export const stranger: Identity = { name: 'nobody', proof: 'nothing', rights: noRights };
+export const unauthenticated: Identity = { name: 'nobody', proof: 'nothing', rights: noRights };
 
 /** The identity of clients on a server without an access file. It is unrestricted. */
 export const anybody: Identity = { name: 'nobody', proof: 'nothing', rights: undefined };
@@ -229,7 +229,7 @@ export function checkRequest(identity: Identity, request: Request): void {
   const { name, rights } = identity;
   const need = needs[request.kind];
   if (rights === undefined || need === 'nothing') return;
-  if (!rights.known) throw shutOutError(identity);
+  if (!rights.known) throw accessDeniedError(identity);
   if (need === 'cluster' && !rights.changesCluster) {
     const isSetting = request.kind === 'changeSetting';
     throw DqliteError.refusal(isSetting ? 'mayNotChangeSettings' : 'mayNotChangeCluster', name);

@@ -3,7 +3,7 @@ import type { Connection } from '../../sql/engine.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { ReadProof } from './read-proof.ts';
 
-export interface AnswerConditionsDependencies {
+export interface ResponseConditionsDependencies {
   readonly connection: Pick<Connection, 'takeDependency'>;
   readonly replica: Replica;
   readonly proof: ReadProof;
@@ -15,8 +15,8 @@ export interface AnswerConditionsDependencies {
  * the data must have been fresh enough when this server read it. Otherwise a client could see data
  * that is later lost in a leadership change, or that another leader has already overwritten.
  */
-export class AnswerConditions {
-  readonly #deps: AnswerConditionsDependencies;
+export class ResponseConditions {
+  readonly #deps: ResponseConditionsDependencies;
   /** The newest database version that the response depends on. */
   #version = 0;
   /**
@@ -33,7 +33,7 @@ export class AnswerConditions {
    */
   #deferredVersion = 0;
 
-  constructor(deps: AnswerConditionsDependencies) {
+  constructor(deps: ResponseConditionsDependencies) {
     this.#deps = deps;
   }
 
@@ -113,7 +113,7 @@ export class AnswerConditions {
    * depends on any data that the session's own connection has read since the last call. If this is
    * false, the caller must wait in `untilMet`.
    */
-  get mayAnswer(): boolean {
+  get mayRespond(): boolean {
     this.dependOn(this.#deps.connection.takeDependency());
     return this.met;
   }

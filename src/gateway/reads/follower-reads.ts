@@ -5,7 +5,7 @@ import { nowWithSuspensions } from '../../base/suspensions.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
-import { SharedQuestion } from './shared-question.ts';
+import { SharedRequest } from './shared-question.ts';
 
 export interface FollowerReadsDependencies {
   readonly clock: Clock;
@@ -33,7 +33,7 @@ const nobody: Waiter = { resume: () => {}, fail: () => {} };
  */
 export class FollowerReads {
   readonly #deps: FollowerReadsDependencies;
-  readonly #question = new SharedQuestion("the leader's newest entry", () => this.#ask());
+  readonly #request = new SharedRequest("the leader's newest entry", () => this.#ask());
   #leaderIndex = 0 as Index;
   #currentAt = Number.NEGATIVE_INFINITY as Instant;
 
@@ -51,7 +51,7 @@ export class FollowerReads {
 
   /** Resumes the waiter once every write acknowledged before this call has been applied locally. */
   wait(waiter: Waiter): Wait {
-    return this.#question.wait(waiter);
+    return this.#request.wait(waiter);
   }
 
   /**
@@ -66,8 +66,8 @@ export class FollowerReads {
       nowWithSuspensions(clock) -
       Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
     const isNewer = age <= ageMs;
-    if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.inFlight) {
-      this.#question.wait(nobody);
+    if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#request.inFlight) {
+      this.#request.wait(nobody);
     }
     return isNewer;
   }

@@ -1,6 +1,6 @@
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
-import { SharedQuestion } from './shared-question.ts';
+import { SharedRequest } from './shared-question.ts';
 
 /** Decides when this server's data is fresh enough for its sessions to serve reads. */
 export interface ReadProof {
@@ -24,13 +24,11 @@ export interface ReadProof {
  */
 export class LeaderProof implements ReadProof {
   readonly #consensus: Consensus;
-  readonly #question: SharedQuestion;
+  readonly #request: SharedRequest;
 
   constructor(consensus: Consensus) {
     this.#consensus = consensus;
-    this.#question = new SharedQuestion('a proof of leadership', () =>
-      consensus.confirmLeadership(),
-    );
+    this.#request = new SharedRequest('a proof of leadership', () => consensus.confirmLeadership());
   }
 
   held(): boolean {
@@ -38,7 +36,7 @@ export class LeaderProof implements ReadProof {
   }
 
   wait(waiter: Waiter): Wait {
-    return this.#question.wait(waiter);
+    return this.#request.wait(waiter);
   }
 
   mayShow(): boolean {

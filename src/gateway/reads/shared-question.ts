@@ -6,7 +6,7 @@ import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
  * A request that arrives while a round trip is in flight waits for the next one, because the
  * current one may return information from before the request arrived.
  */
-export class SharedQuestion {
+export class SharedRequest {
   readonly #ask: () => Promise<void>;
   readonly #awaited: string;
   #asked: Set<PendingWait> | undefined;
@@ -38,12 +38,12 @@ export class SharedQuestion {
     this.#asked = this.#next;
     this.#next = new Set();
     this.#ask().then(
-      () => this.#answered(undefined),
-      (error: unknown) => this.#answered(error),
+      () => this.#responded(undefined),
+      (error: unknown) => this.#responded(error),
     );
   }
 
-  #answered(error: unknown): void {
+  #responded(error: unknown): void {
     const waits = this.#asked ?? new Set();
     this.#asked = undefined;
     if (this.#next.size > 0) this.#begin();

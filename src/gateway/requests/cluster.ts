@@ -78,10 +78,10 @@ export function* logs(session: Session, { format }: RequestOf<'logs'>): Steps {
   if (format !== 1n) throw DqliteError.of('unrecognizedFormat');
   mustLead(session);
   let found: readonly MemberLog[] = [];
-  const answer = session.shared.cluster.memberLogs().then((all) => {
+  const response = session.shared.cluster.memberLogs().then((all) => {
     found = all;
   });
-  yield* session.task.pause((task) => waitForPromise(answer, task), undefined);
+  yield* session.task.pause((task) => waitForPromise(response, task), undefined);
   session.reply({ kind: 'logs', logs: found });
 }
 
@@ -99,7 +99,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
-  const answer = session.shared.cluster.report(proposed).then((found) => {
+  const response = session.shared.cluster.report(proposed).then((found) => {
     report = toWireJson({
       ...found,
       formats: knownFormats,
@@ -108,7 +108,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
       leases: true,
     });
   });
-  yield* session.task.pause((task) => waitForPromise(answer, task), undefined);
+  yield* session.task.pause((task) => waitForPromise(response, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });
 }
 
@@ -125,10 +125,10 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
 export function* changes(session: Session, request: RequestOf<'changes'>): Steps {
   if (request.format !== 0n && request.format !== 2n) throw DqliteError.of('badFormatVersion');
   let piece: ResponseOf<'changes'> | undefined;
-  const answer = session.shared.cluster.feedPiece(request).then((found) => {
+  const response = session.shared.cluster.feedPiece(request).then((found) => {
     piece = found;
   });
-  yield* session.task.pause((task) => waitForPromise(answer, task, 'the disk'), undefined);
+  yield* session.task.pause((task) => waitForPromise(response, task, 'the disk'), undefined);
   if (piece !== undefined) session.reply(piece);
 }
 
@@ -219,9 +219,9 @@ export function* newestEntry(session: Session, { after }: RequestOf<'newestEntry
  * A follower with subscribers long-polls the leader for new commits. This is how long the leader
  * holds that request if nothing is committed.
  */
-const longestCommitWaitMs = 1000;
+const maxCommitWaitMs = 1000;
 
-/** Resolves after the next commit or Raft state change, or after `longestCommitWaitMs`. */
+/** Resolves after the next commit or Raft state change, or after `maxCommitWaitMs`. */
 function nextCommit({ shared: { clock, machine } }: Session): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
@@ -230,7 +230,7 @@ function nextCommit({ shared: { clock, machine } }: Session): Promise<void> {
       stopListening();
       resolve();
     };
-    const timer = clock.after(longestCommitWaitMs, end);
+    const timer = clock.after(maxCommitWaitMs, end);
     const unsubscribe = machine.commits.subscribe({ committed: end });
     const stopListening = machine.listen({ transition: end });
   });

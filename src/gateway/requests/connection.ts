@@ -1,12 +1,12 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
-import { heededFlag, openFlag } from '../../protocol/open-flags.ts';
+import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import { parseGrant } from '../ports/grant.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionLogin } from '../sessions/session-login.ts';
-import { ToldState } from '../sessions/session-state.ts';
+import { ReportedState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /**
@@ -70,10 +70,10 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const format = formatOf(flags, session.replies.isPythonDriver);
   session.openDatabase(filename, { follows, format });
   const isDescribed = format === 'described';
-  const tellsState = isDescribed && (flags & openFlag.toldState) !== 0n;
-  session.replies.toldState = tellsState ? new ToldState() : undefined;
+  const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
+  session.replies.toldState = reportsState ? new ReportedState() : undefined;
   const described =
-    (isDescribed ? heededFlag.describedRows : 0) | (tellsState ? heededFlag.toldState : 0);
+    (isDescribed ? supportedFlag.describedRows : 0) | (reportsState ? supportedFlag.toldState : 0);
   session.reply({ kind: 'database', database: 0, described });
 }
 

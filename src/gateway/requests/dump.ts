@@ -20,7 +20,7 @@ const maxBodyBytes = 0xffff_ffff * wordBytes;
  * a thread that never sleeps, which would delay all requests. This is the shortest such sleep, and
  * equals the timer resolution. Shorter sleeps are put off until they add up to it.
  */
-const shortestRestMs = 1;
+const minPauseMs = 1;
 
 /**
  * A dump considers the server busy, and therefore sleeps longer, for this long after a request from
@@ -86,14 +86,14 @@ function* sendPages(session: Session, image: Image, digest: PagesDigest | undefi
     const beganAt = clock.now();
     const slice = sliceOf(image, first, sent);
     digest?.add(slice);
-    sent = session.answers.send(slice) ? slice : undefined;
+    sent = session.responses.send(slice) ? slice : undefined;
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
     yield* session.sendSlice(undefined);
     if (times.phases.running > servedMs) busyUntil = beganAt + busyForMs;
     servedMs = times.phases.running;
     const restMs = usedMs * (beganAt < busyUntil ? restFactor.busy : restFactor.idle);
-    if (restMs < shortestRestMs) continue;
+    if (restMs < minPauseMs) continue;
     yield* session.task.pause((waiter) => waitFor(clock, restMs, waiter), undefined);
     usedMs = 0;
   }

@@ -17,7 +17,7 @@ export function* exec(session: Session, request: RequestOf<'exec'>): Steps {
   const statement = open.statements.byId(request.statement);
   const cursor = new ParameterCursor(request.parameters);
   yield* open.executor.run({ statement, cursor, isLast: true, wantsRows: false });
-  yield* answerCounts(session, open);
+  yield* sendCounts(session, open);
 }
 
 /**
@@ -42,7 +42,7 @@ export function* execSql(
       texts.giveBack(text, statement);
     }
   }
-  yield* answerCounts(session, open);
+  yield* sendCounts(session, open);
 }
 
 function* runAll(
@@ -58,7 +58,7 @@ function* runAll(
   let pauseAt = clock.now() + sliceMs;
   for (let offset = 0; !isBlankFrom(sql, offset); ) {
     if (clock.now() >= pauseAt) {
-      yield* session.letOthersRun('leadershipLost');
+      yield* session.yieldToOthers('leadershipLost');
       pauseAt = clock.now() + sliceMs;
     }
     offset = yield* executor.runNext(sql, offset, cursor, keep);
@@ -67,15 +67,15 @@ function* runAll(
 
 /**
  * Captures the current change counts, and sends them once Raft has committed the writes. Inside an
- * open transaction, the counts may be sent without that wait (see `AnswerConditions.tryDeferWait`).
+ * open transaction, the counts may be sent without that wait (see `ResponseConditions.tryDeferWait`).
  */
-function* answerCounts(
+function* sendCounts(
   session: Session,
   { conditions, connection, transaction }: OpenDatabase,
 ): Steps {
   const lastInsertId = connection.lastInsertRowid();
   const rowsAffected = connection.changes();
   const isEarly = (): boolean => transaction.isOpen && conditions.tryDeferWait();
-  if (!conditions.mayAnswer && !isEarly()) yield* conditions.untilMet();
+  if (!conditions.mayRespond && !isEarly()) yield* conditions.untilMet();
   session.reply({ kind: 'result', lastInsertId, rowsAffected });
 }

@@ -34,53 +34,53 @@ export function* claimLease(session: Session, request: RequestOf<'claimLease'>):
   // holder has cached another history.
   const isObsolete =
     known !== undefined && known.state !== 'standby' && known.cluster !== clusterName;
-  if (isObsolete) return yield* tell(session, 'none');
+  if (isObsolete) return yield* respond(session, 'none');
   leaseKeeper.claim(
     claim,
     clusterName,
     members.map((member) => String(member.id)),
   );
   const stored = leaseKeeper.find(id);
-  if (stored === undefined) return yield* tell(session, 'none');
+  if (stored === undefined) return yield* respond(session, 'none');
   const { holders } = machine.leases.newest;
   const holder = stored.databases.map((database) => holders.get(database)).find(Boolean);
   const isDraining =
     stored.state === 'held' && stored.databases.some((one) => isWritten(session, one));
-  yield* tell(session, isDraining ? 'draining' : stored.state, holder);
+  yield* respond(session, isDraining ? 'draining' : stored.state, holder);
 }
 
 export function* renewLease(session: Session, request: RequestOf<'renewLease'>): Steps {
   const clusterName = yield* begin(session, request);
   const claim = claimOf(session, request.id);
   if (claim?.cluster !== clusterName || claim.state === 'standby')
-    return yield* tell(session, 'none');
+    return yield* respond(session, 'none');
   session.shared.leaseKeeper.renew(claim);
-  yield* tell(session, claim.state, claim);
+  yield* respond(session, claim.state, claim);
 }
 
 export function* leaveLease(session: Session, request: RequestOf<'leaveLease'>): Steps {
   yield* begin(session, request);
   const claim = claimOf(session, request.id);
   if (claim !== undefined) session.shared.leaseKeeper.leave(claim);
-  yield* tell(session, 'none');
+  yield* respond(session, 'none');
 }
 
 export function* leaseOf(session: Session, request: RequestOf<'leaseOf'>): Steps {
   yield* begin(session, request);
   const holder = session.shared.machine.leases.newest.holders.get(request.filename);
-  yield* tell(session, holder?.state ?? 'none', holder);
+  yield* respond(session, holder?.state ?? 'none', holder);
 }
 
 export function* revokeLease(session: Session, request: RequestOf<'revokeLease'>): Steps {
   yield* begin(session, request);
   const claim = claimOf(session, request.id);
-  if (claim === undefined || claim.state === 'standby') return yield* tell(session, 'none');
+  if (claim === undefined || claim.state === 'standby') return yield* respond(session, 'none');
   session.shared.leaseKeeper.revoke(claim);
   if (claim.state === 'held') {
     const databases = claim.databases.map(textOfName);
     session.login.audit('cluster changed', { kind: 'release', databases, holder: claim.name });
   }
-  yield* tell(session, 'revoked', claim);
+  yield* respond(session, 'revoked', claim);
 }
 
 export function* joinLease(session: Session, { database, id }: RequestOf<'joinLease'>): Steps {
@@ -102,7 +102,7 @@ function* begin(session: Session, { format }: { readonly format: bigint }): Step
 }
 
 /** Responds once the state of the leases that the response reveals is committed. */
-function* tell(session: Session, state: LeaseState, holder?: StoredClaim): Steps {
+function* respond(session: Session, state: LeaseState, holder?: StoredClaim): Steps {
   const replica = session.shared.machine.replicas.get(leasesDatabase);
   if (replica !== undefined && replica.database.speculativeCount > 0) {
     const version = replica.database.headVersion;

@@ -30,27 +30,27 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   if (arriving === undefined || first !== arriving.arrivedPages + 1) {
     throw new WireError(`page ${first} is not the next one`);
   }
-  let goesOn = false;
-  let answer: Response = { kind: 'empty', unused: 0n };
+  let continues = false;
+  let response: Response = { kind: 'empty', unused: 0n };
   try {
     arriving.add(pages);
     if (check !== undefined) {
       const arrived = arriving.digest?.value;
       if (arrived !== check.digest) throw DqliteError.of('pagesDiffer');
-      answer = { kind: 'loaded', pageCount: arriving.arrivedPages, digest: arrived };
+      response = { kind: 'loaded', pageCount: arriving.arrivedPages, digest: arrived };
     }
     const written = arriving.untilCapacity();
     if (written !== undefined) {
       yield* session.task.pause((task) => waitForPromise(written, task, 'the disk'), 'notLeader');
     }
-    goesOn = !arriving.isComplete;
+    continues = !arriving.isComplete;
     if (arriving.isComplete) yield* replace(session, open, arriving, check?.onlyNew === 1);
   } finally {
-    if (!goesOn) arriving.release();
-    if (!goesOn) session.arriving = undefined;
+    if (!continues) arriving.release();
+    if (!continues) session.arriving = undefined;
   }
-  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
-  session.reply(answer);
+  if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
+  session.reply(response);
 }
 
 function begin(

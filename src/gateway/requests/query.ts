@@ -1,7 +1,7 @@
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Statement } from '../../sql/engine.ts';
-import type { Answer } from '../execution/attempt.ts';
+import type { StatementResult } from '../execution/attempt.ts';
 import type { BegunRead } from '../execution/executor.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
@@ -41,7 +41,7 @@ function queryInTransaction(
   const statement = 'sql' in request ? cached : statements.byId(request.statement);
   if (statement === undefined) return queryInSteps(session, request, undefined);
   const cursor = new ParameterCursor(request.parameters);
-  let steps: Steps<Answer> | undefined;
+  let steps: Steps<StatementResult> | undefined;
   try {
     steps = executor.queryInTransaction({ statement, cursor, isLast: true, wantsRows: true });
   } finally {
@@ -54,17 +54,17 @@ function queryInTransaction(
 function* finishInTransaction(
   session: Session,
   open: OpenDatabase,
-  steps: Steps<Answer>,
+  steps: Steps<StatementResult>,
   text: string | undefined,
   cached: Statement | undefined,
 ): Steps {
-  let answer: Answer;
+  let response: StatementResult;
   try {
-    answer = yield* steps;
+    response = yield* steps;
   } finally {
     if (cached !== undefined) open.statements.texts.giveBack(text, cached);
   }
-  yield* respond(session, open, answer);
+  yield* respond(session, open, response);
 }
 
 function* queryInSteps(session: Session, request: Query, begun: BegunRead | undefined): Steps {
@@ -74,22 +74,22 @@ function* queryInSteps(session: Session, request: Query, begun: BegunRead | unde
   const text = sharedTextOf(session, open, request);
   const sql = (): Uint8Array =>
     'sql' in request ? request.sql : statements.byId(request.statement).sql;
-  const answer =
+  const response =
     (yield* executor.queryText(sql, text, request.parameters, begun)) ??
     (yield* queryOwn(open, request, text));
-  yield* respond(session, open, answer);
+  yield* respond(session, open, response);
 }
 
 /** Sends the rows that the statement has not streamed itself. */
-function* respond(session: Session, open: OpenDatabase, { isSent, rows }: Answer): Steps {
+function* respond(session: Session, open: OpenDatabase, { isSent, rows }: StatementResult): Steps {
   const { conditions } = open;
   if (isSent) return;
-  if (!conditions.mayAnswer) {
+  if (!conditions.mayRespond) {
     session.requestBytes += rows?.length ?? 0;
     session.updateMemory();
     yield* conditions.untilMet();
   }
-  if (rows !== undefined) session.answers.send(rows);
+  if (rows !== undefined) session.responses.send(rows);
   else session.reply(open.format === 'described' ? noRows.describedRows : noRows.rows);
 }
 
@@ -98,9 +98,9 @@ function* queryOwn(
   { executor, statements }: OpenDatabase,
   request: Query,
   text: string | undefined,
-): Steps<Answer> {
+): Steps<StatementResult> {
   const cursor = new ParameterCursor(request.parameters);
-  const run = (statement: Statement): Steps<Answer> =>
+  const run = (statement: Statement): Steps<StatementResult> =>
     executor.run({ statement, cursor, isLast: true, wantsRows: true });
   if (!('sql' in request)) return yield* run(statements.byId(request.statement));
   const cached = text === undefined ? undefined : statements.texts.take(text);

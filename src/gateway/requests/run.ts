@@ -61,7 +61,7 @@ export function* inspect(session: Session, { database, sql }: RequestOf<'inspect
   statement.finalize();
   // Wait if necessary, because the description may reveal a schema change that is not committed
   // yet.
-  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
+  if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
   // Compiling may have changed the session's settings, because SQLite applies most pragmas at
   // compile time.
   session.replies.reportState(open);

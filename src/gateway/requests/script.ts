@@ -12,7 +12,7 @@ import { sliceMs } from './execute.ts';
  * responds with how far it got. The client's timeout thus applies to each statement rather than to
  * the whole script.
  */
-const answerAfterMs = 500;
+const respondAfterMs = 500;
 
 /**
  * Runs the statements of a script in order, each in its own transaction unless one is open. The
@@ -24,10 +24,10 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
   const { clock } = session.shared;
-  const answerAt = clock.now() + answerAfterMs;
+  const respondAt = clock.now() + respondAfterMs;
   let pauseAt = clock.now() + sliceMs;
   try {
-    while (!isBlankFrom(sql, taken) && clock.now() < answerAt) {
+    while (!isBlankFrom(sql, taken) && clock.now() < respondAt) {
       taken = yield* open.executor.runNext(sql, taken, new ParameterCursor(noParameters), finalize);
       session.replies.ranBytes = taken;
       // Normally, once a request has proposed a transaction to Raft, a failure is reported as
@@ -35,7 +35,7 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
       // their proposals must not affect how a later statement's failure is reported.
       open.commits.hasProposed = false;
       if (clock.now() < pauseAt) continue;
-      yield* session.letOthersRun('notLeader');
+      yield* session.yieldToOthers('notLeader');
       pauseAt = clock.now() + sliceMs;
     }
   } catch (error) {
@@ -45,7 +45,7 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
     const mayBeLost = taken > 0 && open.lost && !open.conditions.committed;
     throw mayBeLost ? DqliteError.of('leadershipLost') : error;
   }
-  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
+  if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
   session.replies.ranBytes = undefined;
   // Count trailing whitespace and comments as executed.
   if (isBlankFrom(sql, taken)) taken = sql.length;

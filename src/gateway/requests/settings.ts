@@ -15,7 +15,7 @@ export function* settings(session: Session, { filename, format }: RequestOf<'set
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   yield* untilProvenLeader(session);
   checkExists(session, filename);
-  tell(session, filename);
+  respond(session, filename);
 }
 
 /**
@@ -41,7 +41,7 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   }
   const database = textOfName(filename);
   session.login.audit('cluster changed', { kind: 'setting', database, setting: name, value });
-  tell(session, filename);
+  respond(session, filename);
 }
 
 /** @throws DqliteError `notLeader` */
@@ -58,7 +58,7 @@ function checkExists({ shared }: Session, database: string): void {
   if (!shared.machine.settings.mayHaveSettings(database)) throw DqliteError.of('databaseNotFound');
 }
 
-function tell(session: Session, database: string): void {
+function respond(session: Session, database: string): void {
   const values = session.shared.machine.settings.valuesOf(database);
   const settings = Object.entries(values).map(([name, value]) => ({ name, value }));
   session.reply({ kind: 'settings', settings });

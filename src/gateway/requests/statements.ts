@@ -25,7 +25,7 @@ export function* prepare(session: Session, request: RequestOf<'prepare'>): Steps
   const statement = open.statements.prepared.add(compiled.statement, memoryBytes, sharedText);
   session.updateMemory();
   // Wait if necessary, because the response may reveal a schema change that is not committed yet.
-  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
+  if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
   const reply = { database: 0, statement, parameterCount };
   if (request.schema === 0) session.reply({ kind: 'statement', ...reply });
   else session.reply({ kind: 'statementWithTail', ...reply, tail: compiled.tail });

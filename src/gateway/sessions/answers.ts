@@ -10,7 +10,7 @@ import { TimedWait, waitForTurn } from '../waiting/waits.ts';
  * Buffers the responses to one client, so that those from the same event loop turn are sent in a
  * single write.
  */
-export class Answers {
+export class ResponseBuffer {
   /**
    * The responses that have not been sent yet. Handlers with large responses write to this
    * directly.

@@ -44,7 +44,7 @@ export class ClientMemory {
   readonly #pacingBytes: number;
   /** Holders of a write lock have their own queue, as those in the other may be waiting for them. */
   readonly #uploads: { readonly usual: UploadQueue; readonly locking: UploadQueue } | undefined;
-  #watchesHoarders = false;
+  #watchesLargestHolders = false;
 
   /**
    * @param sessions all clients of the dqlite protocol
@@ -102,10 +102,10 @@ export class ClientMemory {
    */
   delaysRead(): boolean {
     if (!this.#isBackedUp()) return false;
-    if (this.#watchesHoarders) return true;
-    this.#watchesHoarders = true;
+    if (this.#watchesLargestHolders) return true;
+    this.#watchesLargestHolders = true;
     for (const { memory } of this.#holders()) memory.isStalled = true;
-    this.#clock.after(HOARDING_MS, () => this.#evictHoarders());
+    this.#clock.after(HOARDING_MS, () => this.#evictLargestHolders());
     return true;
   }
 
@@ -135,8 +135,8 @@ export class ClientMemory {
     return this.#heldBytes - usual.reservedBytes - locking.reservedBytes > this.limitBytes;
   }
 
-  #evictHoarders(): void {
-    this.#watchesHoarders = false;
+  #evictLargestHolders(): void {
+    this.#watchesLargestHolders = false;
     const stalled = [...this.#holders()].filter(({ memory }) => memory.isStalled);
     // Below the limit, only unsent rows delay anyone.
     const isFull = this.#isFull();
@@ -197,12 +197,13 @@ export class ClientMemory {
     this.#relieving = true;
     this.#clock.nextTurn(() => {
       this.#relieving = false;
-      const most = this.#heldBytes > this.limitBytes ? this.#holderOfMost() : undefined;
-      if (most === undefined) return;
+      const largestHolder = this.#heldBytes > this.limitBytes ? this.#largestHolder() : undefined;
+      if (largestHolder === undefined) return;
       // With pacing, one row of any size gets through, so that stored values stay readable.
-      if (this.isPaced && this.#heldBytes - most.memory.heldBytes <= this.#evictionBytes()) return;
-      this.#onFull(most.memory.heldBytes);
-      most.freeMemory();
+      if (this.isPaced && this.#heldBytes - largestHolder.memory.heldBytes <= this.#evictionBytes())
+        return;
+      this.#onFull(largestHolder.memory.heldBytes);
+      largestHolder.freeMemory();
       if (this.#heldBytes > this.limitBytes) this.#scheduleEviction();
     });
   }
@@ -212,12 +213,12 @@ export class ClientMemory {
     yield* this.#others;
   }
 
-  #holderOfMost(): MemoryHolder | undefined {
-    let most: MemoryHolder | undefined;
+  #largestHolder(): MemoryHolder | undefined {
+    let largestHolder: MemoryHolder | undefined;
     for (const holder of this.#holders()) {
-      if (holder.memory.heldBytes > (most?.memory.heldBytes ?? 0)) most = holder;
+      if (holder.memory.heldBytes > (largestHolder?.memory.heldBytes ?? 0)) largestHolder = holder;
     }
-    return most;
+    return largestHolder;
   }
 }
 

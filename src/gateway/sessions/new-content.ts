@@ -99,7 +99,7 @@ export class NewContent {
   /** Frees the pages. Safe to call more than once. */
   release(): void {
     this.#spiller.end();
-    for (const slot of this.#slots) this.#database.store.memory.give(slot);
+    for (const slot of this.#slots) this.#database.store.memory.free(slot);
     this.#slots = [];
   }
 }

@@ -8,13 +8,13 @@ import type { Connection, Engine } from '../../sql/engine.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
-import { LostWritesWatch } from '../execution/lost-writes-watch.ts';
+import { LostWritesMonitor } from '../execution/lost-writes-watch.ts';
 import { ReservedIds } from '../execution/reserved-ids.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import { PageTransaction } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
-import { AnswerConditions } from '../reads/answer-conditions.ts';
+import { ResponseConditions } from '../reads/answer-conditions.ts';
 import { RepeatedStatements } from '../statements/repeated-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
 import { StatementMeter } from '../statements/statement-meter.ts';
@@ -36,7 +36,7 @@ export class OpenDatabase {
   readonly executor: Executor;
   readonly transaction: Transaction;
   readonly statements: SessionStatements;
-  readonly conditions: AnswerConditions;
+  readonly conditions: ResponseConditions;
   readonly running: RunningTime;
   readonly commits: Commits;
   readonly tally: Tally = { rowsSent: 0, writes: false };
@@ -73,7 +73,7 @@ export class OpenDatabase {
   }
 
   private constructor(shared: Shared, options: OpenOptions, replica: Replica, engine: Engine) {
-    const { clock, leaderWatch, limits, machine, sqlThreads } = shared;
+    const { clock, leaderMonitor, limits, machine, sqlThreads } = shared;
     const { client, follows, format, requester, trace } = options;
     const { task } = requester;
     const { database } = replica;
@@ -84,7 +84,7 @@ export class OpenDatabase {
     connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
-    const conditions = new AnswerConditions({ connection, replica, proof, task });
+    const conditions = new ResponseConditions({ connection, replica, proof, task });
     const { statistics } = shared;
     const meter = new StatementMeter({ clock, connection, statistics, table: common.statements });
     const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
@@ -94,7 +94,7 @@ export class OpenDatabase {
         connection,
         replica,
         locks: common.locks,
-        leaderWatch,
+        leaderMonitor,
         task,
         limits,
         onWaited,
@@ -124,7 +124,7 @@ export class OpenDatabase {
       kept: repeated,
       isEnabled: () => machine.settings.of(database.name).ids === 'reserved',
     });
-    const watch = new LostWritesWatch(this.tally, (commitError) =>
+    const watch = new LostWritesMonitor(this.tally, (commitError) =>
       shared.onWritesLost?.(textOfName(database.name), client, commitError),
     );
     const transaction = new Transaction(connection, writeAccess, ids, watch, () => !isLost());

@@ -2,11 +2,11 @@ import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Counts } from '../../sql/engine.ts';
 import { EngineBroken } from '../../sql/engine.ts';
-import type { Answers } from './answers.ts';
+import type { ResponseBuffer } from './answers.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenDatabase } from './open-database.ts';
 import type { RequestTrace } from './request-trace.ts';
-import type { ToldState } from './session-state.ts';
+import type { ReportedState } from './session-state.ts';
 import { stateOf } from './session-state.ts';
 
 /** SQLITE_ABORT, NOMEM, INTERRUPT, IOERR, CORRUPT and FULL, after which SQLite may have rolled back. */
@@ -29,23 +29,23 @@ export class Replies {
    * The session state last reported to the client. Undefined unless the client asked for
    * `sessionState` messages.
    */
-  toldState: ToldState | undefined;
+  toldState: ReportedState | undefined;
   /**
    * The number of bytes of the current script that have been executed, or undefined if the request
    * is not a script.
    */
   ranBytes: number | undefined;
-  readonly #answers: Answers;
+  readonly #responses: ResponseBuffer;
   readonly #trace: RequestTrace | undefined;
 
-  constructor(answers: Answers, trace: RequestTrace | undefined) {
-    this.#answers = answers;
+  constructor(responses: ResponseBuffer, trace: RequestTrace | undefined) {
+    this.#responses = responses;
     this.#trace = trace;
   }
 
   write(response: Response): void {
     this.#trace?.replies(response);
-    this.#answers.write(response);
+    this.#responses.write(response);
   }
 
   /**
@@ -55,7 +55,7 @@ export class Replies {
   reportState(open: OpenDatabase | undefined, counts?: Counts): void {
     if (open === undefined || this.toldState === undefined || open.engine.broken) return;
     const state = this.toldState.update(open.connection, counts ?? open.connection.counts());
-    if (state !== undefined) this.#answers.write(state);
+    if (state !== undefined) this.#responses.write(state);
   }
 
   fail({ wire, message, position }: DqliteError, open: OpenDatabase | undefined): void {

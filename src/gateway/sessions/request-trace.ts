@@ -44,7 +44,7 @@ export class RequestTrace implements WaitTrace {
   #runsSince = 0 as Instant;
   #awaited: string | undefined;
   #waitsSince = 0 as Instant;
-  #answer: Response | undefined;
+  #response: Response | undefined;
   #reads = false;
 
   constructor({ trace, clock, connection, maxSqlBytes }: RequestTraceDependencies) {
@@ -84,7 +84,7 @@ export class RequestTrace implements WaitTrace {
   /** Called when a request has arrived, before it is decoded. */
   arrives(): void {
     this.#request++;
-    this.#answer = undefined;
+    this.#response = undefined;
     this.#reads = false;
     this.#arrivedAt = this.#clock.now();
     this.#runsSince = this.#arrivedAt;
@@ -133,17 +133,18 @@ export class RequestTrace implements WaitTrace {
 
   /** Called for each message of the response. */
   replies(response: Response): void {
-    this.#answer = response;
+    this.#response = response;
   }
 
   /** Traces the completed response. */
-  answered(open: TracedDatabase | undefined): void {
+  responded(open: TracedDatabase | undefined): void {
     const { requests } = this.#trace;
     if (requests === undefined) return;
     const duration = milliseconds(this.#clock.now() - this.#arrivedAt);
     const rows = this.#reads ? counted(open?.tally.rowsSent ?? 0, 'row') : 'done';
-    const answer = this.#answer;
-    const text = answer === undefined || answer.kind === 'rows' ? rows : describeFields(answer);
+    const response = this.#response;
+    const text =
+      response === undefined || response.kind === 'rows' ? rows : describeFields(response);
     requests(`${this.name}: responded after ${duration}: ${text}`);
   }
 

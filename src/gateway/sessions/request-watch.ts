@@ -15,7 +15,7 @@ import type { Shared } from './shared.ts';
  * Counts and times a session's SQL requests, reports the slow ones, and passes every request to the
  * trace if tracing is on. A fast request costs a single clock read.
  */
-export class RequestWatch {
+export class RequestMonitor {
   readonly #shared: Shared;
   readonly #phases: PhaseClock;
   readonly #trace: RequestTrace | undefined;
@@ -93,7 +93,7 @@ export class RequestWatch {
    * that point.
    */
   end(present: OpenDatabase | undefined, failed: boolean): void {
-    this.#trace?.answered(present);
+    this.#trace?.responded(present);
     const request = this.#request;
     const open = this.#open;
     this.#request = undefined;

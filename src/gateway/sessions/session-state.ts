@@ -19,7 +19,7 @@ export function stateOf(open: OpenDatabase | undefined) {
  * The session state last reported to a client. It is kept for clients that asked for such reports
  * by setting the `toldState` flag when they opened the database.
  */
-export class ToldState {
+export class ReportedState {
   counts: Counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
   #settings: Settings | undefined;
   #hasTemporary = false;

@@ -18,7 +18,7 @@ import type { Output } from '../ports/output.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
-import { Answers } from './answers.ts';
+import { ResponseBuffer } from './answers.ts';
 import { type MemoryHolder, MemoryShare, UNSENT_POLL_MS } from './client-memory.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
@@ -29,7 +29,7 @@ import { errorOf, Replies } from './replies.ts';
 import type { RequestTrace } from './request-trace.ts';
 import { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
-import { TransactionWatch } from './transaction-watch.ts';
+import { TransactionMonitor } from './transaction-watch.ts';
 import type { Upload } from './upload-queue.ts';
 
 /** The callbacks through which a session reports to its owner. */
@@ -54,7 +54,7 @@ export interface Client {
 export class Session implements MemoryHolder, Requester {
   readonly shared: Shared;
   readonly input: Input;
-  readonly answers: Answers;
+  readonly responses: ResponseBuffer;
   readonly replies: Replies;
   readonly login: SessionLogin;
   readonly task: Task;
@@ -71,7 +71,7 @@ export class Session implements MemoryHolder, Requester {
   arriving: NewContent | undefined;
   readonly #events: SessionEvents;
   readonly #output: Output;
-  readonly #transactionWatch: TransactionWatch;
+  readonly #transactionMonitor: TransactionMonitor;
   #database: OpenDatabase | undefined;
   #ended = false;
 
@@ -92,12 +92,12 @@ export class Session implements MemoryHolder, Requester {
       return shared.clientMemory.upload(sizeBytes, this.#database?.holdsLock === true, resume);
     };
     this.input = new Input(output, limits, shared.clientMemory.isPaced ? queueUpload : undefined);
-    this.answers = new Answers(output, clock, limits);
-    this.replies = new Replies(this.answers, trace);
+    this.responses = new ResponseBuffer(output, clock, limits);
+    this.replies = new Replies(this.responses, trace);
     this.phases = new PhaseClock(clock, trace);
     this.task = new Task(() => events.requestEnded(), this.phases);
     this.memory = new MemoryShare(shared.clientMemory);
-    this.#transactionWatch = new TransactionWatch({
+    this.#transactionMonitor = new TransactionMonitor({
       clock,
       task: this.task,
       limits,
@@ -193,25 +193,25 @@ export class Session implements MemoryHolder, Requester {
    * @throws DqliteError `notLeader`, `diskFull`, `stateMachineStopped`
    */
   *untilReady(): Steps {
-    const { leaderWatch, machine, readyQueue } = this.shared;
+    const { leaderMonitor, machine, readyQueue } = this.shared;
     if (this.#database?.follows === true) return yield* this.#database.conditions.untilProven();
     if (machine.leadershipPending) {
       yield* this.task.pause((waiter) => readyQueue.wait(waiter), undefined);
     }
     if (machine.leadingTerm !== undefined) return;
-    const isFinal = machine.stopped !== undefined && leaderWatch.remainsLeader;
+    const isFinal = machine.stopped !== undefined && leaderMonitor.remainsLeader;
     throw DqliteError.of(isFinal ? 'stateMachineStopped' : 'notLeader');
   }
 
   /** If a leadership change is in progress, waits for the new leader. */
   *untilLeaderKnown(): Steps {
-    const { leaderWatch } = this.shared;
-    if (!leaderWatch.pending) return;
-    yield* this.task.pause((waiter) => leaderWatch.wait(waiter), undefined);
+    const { leaderMonitor } = this.shared;
+    if (!leaderMonitor.pending) return;
+    yield* this.task.pause((waiter) => leaderMonitor.wait(waiter), undefined);
   }
 
   get writer(): Writer {
-    return this.answers.writer;
+    return this.responses.writer;
   }
 
   reply(response: Response): void {
@@ -222,7 +222,7 @@ export class Session implements MemoryHolder, Requester {
    * Yields to other sessions. If leadership is lost in the meantime, the request fails with
    * `ifLost`.
    */
-  letOthersRun(ifLost: ErrorName): Steps {
+  yieldToOthers(ifLost: ErrorName): Steps {
     return this.task.pause((waiter) => waitForTurn(this.shared.clock, waiter), ifLost);
   }
 
@@ -231,10 +231,10 @@ export class Session implements MemoryHolder, Requester {
    * client is applying backpressure.
    */
   *sendSlice(ifLost: 'interrupted' | undefined): Steps {
-    this.answers.flush();
+    this.responses.flush();
     this.input.endUpload();
-    if (this.answers.full) this.updateMemory();
-    yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
+    if (this.responses.full) this.updateMemory();
+    yield* this.task.pause((waiter) => this.responses.waitForCapacity(waiter), ifLost);
   }
 
   /** See `Requester`. The holder of a write lock is exempt, as every writer would wait with it. */
@@ -254,7 +254,7 @@ export class Session implements MemoryHolder, Requester {
     if (this.#ended) return;
     const request = this.task.busy ? this.requestBytes : 0;
     const kept = this.#database?.statements.prepared.memoryBytes ?? 0;
-    const { unreadBytes } = this.answers;
+    const { unreadBytes } = this.responses;
     this.memory.setUnsent(unreadBytes);
     this.memory.hold(this.input.bufferedBytes + request + kept + unreadBytes);
   }
@@ -314,13 +314,13 @@ export class Session implements MemoryHolder, Requester {
 
   /** How long the client has been idle in its open transaction. */
   get idleMs(): number {
-    return Math.round(this.#transactionWatch.idleMs);
+    return Math.round(this.#transactionMonitor.idleMs);
   }
 
   /** Called after each response. */
-  answered(): void {
+  responded(): void {
     this.input.endUpload();
-    if (this.#database !== undefined) this.#transactionWatch.answered(this.#database);
+    if (this.#database !== undefined) this.#transactionMonitor.responded(this.#database);
   }
 
   /**
@@ -330,9 +330,9 @@ export class Session implements MemoryHolder, Requester {
   end(reason?: WireError | DqliteError): void {
     if (this.#ended) return;
     if (reason instanceof WireError) this.trace?.malformed(reason);
-    const told = reason instanceof MessageTooLarge ? this.input.refusalOf(reason) : reason;
-    if (told instanceof DqliteError) this.replies.fail(told, this.#database);
-    this.answers.flush();
+    const reported = reason instanceof MessageTooLarge ? this.input.refusalOf(reason) : reason;
+    if (reported instanceof DqliteError) this.replies.fail(reported, this.#database);
+    this.responses.flush();
     this.close();
     this.#output.close();
   }
@@ -365,7 +365,7 @@ export class Session implements MemoryHolder, Requester {
   /** Hands the connection over to Raft, because the client is another server. */
   becomePeer(peer: RequestOf<'connect'>): void {
     const rest = this.input.takeRest();
-    this.answers.flush();
+    this.responses.flush();
     this.close();
     this.#output.becomePeer(peer, rest);
   }
@@ -377,7 +377,7 @@ export class Session implements MemoryHolder, Requester {
   close(): void {
     if (this.#ended) return;
     this.#ended = true;
-    this.#transactionWatch.stop();
+    this.#transactionMonitor.stop();
     this.task.cancel();
     this.arriving?.release();
     this.#database?.close();
@@ -394,7 +394,7 @@ export class Session implements MemoryHolder, Requester {
     this.#database = undefined;
     this.arriving?.release();
     this.arriving = undefined;
-    this.#transactionWatch.stop();
+    this.#transactionMonitor.stop();
     this.updateMemory();
     return open;
   }

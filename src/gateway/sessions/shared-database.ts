@@ -14,7 +14,7 @@ import { WriteLock } from '../writes/write-lock.ts';
  * The maximum number of tables with their own conflict counter, since each creates a Prometheus
  * series. Conflicts on other tables are counted without a table name.
  */
-const mostCountedTables = 50;
+const maxCountedTables = 50;
 
 /** The locks, read connections and counters shared by all sessions of one database. */
 export class SharedDatabase {
@@ -46,7 +46,7 @@ export class SharedDatabase {
 
   countConflict(table: string): void {
     const { conflicts } = this;
-    const key = conflicts.has(table) || conflicts.size < mostCountedTables ? table : '';
+    const key = conflicts.has(table) || conflicts.size < maxCountedTables ? table : '';
     conflicts.set(key, (conflicts.get(key) ?? 0) + 1);
   }
 

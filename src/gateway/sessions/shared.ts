@@ -25,7 +25,7 @@ import {
   type StatementTable,
   statementsOf,
 } from '../statements/statement-statistics.ts';
-import { LeaderWatch } from '../waiting/leader-watch.ts';
+import { LeaderMonitor } from '../waiting/leader-watch.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
 import type { ClientMemory } from './client-memory.ts';
@@ -51,7 +51,7 @@ export interface SharedDependencies {
    * rebuilding it.
    */
   readonly onTableRebuilt?: (database: string, table: string) => void;
-  /** Called when writes that followed a failed COMMIT are rolled back. See `LostWritesWatch`. */
+  /** Called when writes that followed a failed COMMIT are rolled back. See `LostWritesMonitor`. */
   readonly onWritesLost?: (database: string, client: string, commitError: string) => void;
   /**
    * Called before a session is discarded because of a bug. If this callback is omitted, the bug
@@ -117,7 +117,7 @@ export class Shared {
   readonly leaseKeeper: LeaseKeeper;
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
-  readonly leaderWatch: LeaderWatch;
+  readonly leaderMonitor: LeaderMonitor;
   readonly readyQueue: ReadyQueue;
   readonly memoryQueue: MemoryQueue;
   readonly budget: MainThreadBudget;
@@ -164,7 +164,7 @@ export class Shared {
       cluster: deps.cluster,
       limitMs: limits.followerWaitMs,
     });
-    this.leaderWatch = new LeaderWatch({
+    this.leaderMonitor = new LeaderMonitor({
       consensus,
       clock,
       self: deps.server.id,

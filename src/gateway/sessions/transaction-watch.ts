@@ -4,7 +4,7 @@ import type { SessionLimits } from '../ports/limits.ts';
 import type { Task } from '../waiting/task.ts';
 import type { OpenDatabase } from './open-database.ts';
 
-export interface TransactionWatchDependencies {
+export interface TransactionMonitorDependencies {
   readonly clock: Clock;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'idleTransactionTimeoutMs'>;
@@ -13,8 +13,8 @@ export interface TransactionWatchDependencies {
 }
 
 /** Aborts a session's open transaction if the client stays idle for too long. */
-export class TransactionWatch {
-  readonly #deps: TransactionWatchDependencies;
+export class TransactionMonitor {
+  readonly #deps: TransactionMonitorDependencies;
   /**
    * The idle timer. It is not restarted for each request, which would be expensive. Instead, when
    * it fires, it checks how long the client has really been idle.
@@ -23,12 +23,12 @@ export class TransactionWatch {
   /** When the transaction's last request completed. */
   #idleSince = 0 as Instant;
 
-  constructor(deps: TransactionWatchDependencies) {
+  constructor(deps: TransactionMonitorDependencies) {
     this.#deps = deps;
   }
 
   /** Called after each response to reset the idle time. */
-  answered(open: OpenDatabase): void {
+  responded(open: OpenDatabase): void {
     if (!open.inTransaction) return;
     const { clock, limits } = this.#deps;
     this.#idleSince = clock.now();

@@ -11,14 +11,14 @@ const never = Number.POSITIVE_INFINITY as Instant;
  * moves to an SQL thread, even if it has done less than the minimum amount of work that is normally
  * required (`minBudgetChecks`).
  */
-const patienceMs = 50;
+const graceMs = 50;
 
 /**
  * The maximum time counted against a statement's time budget between two calls to the progress
  * handler (`mustStop`). A longer gap probably means that the thread was waiting for a CPU, and a
  * busy host must not push short statements onto SQL threads.
  */
-const longestStepMs = 1;
+const maxStepMs = 1;
 
 /** How often a running statement checks whether the client has cancelled it. */
 const checkIntervalMs = 20;
@@ -121,7 +121,7 @@ export class RunningTime {
    */
   mustStop(beforeLongStep = false): boolean {
     const now = this.#clock.now();
-    this.#usedMs += Math.min(now - (this.#seenAt ?? now), longestStepMs);
+    this.#usedMs += Math.min(now - (this.#seenAt ?? now), maxStepMs);
     this.#seenAt = now;
     this.#calls++;
     // If the next step may be long, move the statement to an SQL thread where possible, rather than
@@ -130,7 +130,7 @@ export class RunningTime {
     if (mustMove || now >= this.#budgetUntil) {
       const { minBudgetChecks } = this.#limits;
       const isUsed = this.#usedMs >= this.#budgetMs && this.#calls >= minBudgetChecks;
-      this.#overBudget ||= mustMove || isUsed || now > this.#budgetUntil + patienceMs;
+      this.#overBudget ||= mustMove || isUsed || now > this.#budgetUntil + graceMs;
       if (this.#overBudget) {
         this.#budget.moved(this.#usedMs, now);
         return true;

@@ -3,7 +3,7 @@ import type { Instant, ServerId } from '../../base/ids.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
 
-export interface LeaderWatchDependencies {
+export interface LeaderMonitorDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly clock: Clock;
   readonly self: ServerId;
@@ -20,14 +20,14 @@ export interface LeaderWatchDependencies {
  * if its leader is a witness (a voter that serves no clients and hands over leadership as soon as
  * it can). Non-voters do not wait for an election, because they may never hear its result.
  */
-export class LeaderWatch {
-  readonly #deps: LeaderWatchDependencies;
+export class LeaderMonitor {
+  readonly #deps: LeaderMonitorDependencies;
   #waiting = new Set<PendingWait>();
   /** When the leader was lost. Undefined while there is a leader, and on non-voters. */
   #unknownSince: Instant | undefined;
   #timer: Timer | undefined;
 
-  constructor(deps: LeaderWatchDependencies) {
+  constructor(deps: LeaderMonitorDependencies) {
     this.#deps = deps;
     this.changed();
   }

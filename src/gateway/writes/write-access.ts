@@ -11,7 +11,7 @@ import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { SessionLimits } from '../ports/limits.ts';
-import type { LeaderWatch } from '../waiting/leader-watch.ts';
+import type { LeaderMonitor } from '../waiting/leader-watch.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
 import type { WriteLock, WriteLocks } from './write-lock.ts';
@@ -22,7 +22,7 @@ export interface WriteAccessDependencies {
   readonly machine: SqlStateMachine;
   readonly connection: Connection;
   readonly replica: Replica;
-  readonly leaderWatch: LeaderWatch;
+  readonly leaderMonitor: LeaderMonitor;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'busyTimeoutMs'>;
   /** Called after each wait for a lock. */
@@ -132,10 +132,10 @@ export class WriteAccess {
    * @throws DqliteError `notLeader`
    */
   *untilHandedOver(): Steps {
-    const { leaderWatch, machine, task } = this.#deps;
+    const { leaderMonitor, machine, task } = this.#deps;
     while (machine.transferring) {
-      if (!leaderWatch.pending) throw DqliteError.of('notLeader');
-      yield* task.pause((waiter) => leaderWatch.wait(waiter), 'notLeader');
+      if (!leaderMonitor.pending) throw DqliteError.of('notLeader');
+      yield* task.pause((waiter) => leaderMonitor.wait(waiter), 'notLeader');
     }
   }
 

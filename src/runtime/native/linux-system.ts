@@ -26,8 +26,8 @@ export const linuxSystem: OperatingSystem = {
   cgroupsFile: '/proc/self/cgroup',
   mountsFile: '/proc/self/mountinfo',
   descriptors,
-  descriptorsBelow: (folder) =>
-    descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${folder}/`)),
+  descriptorsBelow: (directory) =>
+    descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${directory}/`)),
   pathOfDescriptor,
   lockHolder,
   watchProcess: (name) => new LinuxProcess(name),
@@ -44,8 +44,8 @@ function setThreadPriority(priority: number, thread = 0): boolean {
 
 /** Reads proc_pid_stat(5). The main thread's id equals the process id. */
 function activityOf(thread: 'calling' | 'main'): ThreadActivity {
-  const folder = thread === 'main' ? `/proc/self/task/${process.pid}` : '/proc/thread-self';
-  const text = readFileSync(`${folder}/stat`, 'latin1');
+  const directory = thread === 'main' ? `/proc/self/task/${process.pid}` : '/proc/thread-self';
+  const text = readFileSync(`${directory}/stat`, 'latin1');
   // Skip past the thread name before splitting, because the name (in parentheses) may contain
   // spaces.
   const [state, ...fields] = text.slice(text.lastIndexOf(')') + 2).split(' ');
@@ -100,8 +100,8 @@ async function lockHolder(path: string): Promise<string | undefined> {
   const locks = await readFile('/proc/locks', 'latin1').catch(() => '');
   // A line looks like "1: FLOCK ADVISORY WRITE 71 fe:00:13 0 EOF".
   for (const line of locks.split('\n')) {
-    const [, kind, , , process, place] = line.split(/\s+/);
-    if (kind !== 'FLOCK' || place !== wanted) continue;
+    const [, kind, , , process, location] = line.split(/\s+/);
+    if (kind !== 'FLOCK' || location !== wanted) continue;
     // The listed process may no longer exist. Without the addon, the `flock` utility takes the lock
     // for its parent and exits, but the kernel still lists the utility's pid.
     return existsSync(`/proc/${process}`) ? `process ${process}` : 'another process';

@@ -30,7 +30,7 @@ export interface OperatingSystem {
   /** Returns the open file descriptors of this process, including sockets. */
   descriptors(): number[];
   /** Returns the descriptors of the open files under a directory. */
-  descriptorsBelow(folder: string): number[];
+  descriptorsBelow(directory: string): number[];
   /**
    * Returns a path that reopens a descriptor's file, even if it was renamed or unlinked, or
    * undefined if there is none.

@@ -6,7 +6,7 @@ import type { OperatingSystem } from './operating-system.ts';
  * The scan for open descriptors stops after this many consecutive closed ones. New files get the
  * lowest free number, so open descriptors beyond such a gap are rare.
  */
-const longestGap = 256;
+const maxGap = 256;
 
 /**
  * The implementation for other Unix systems such as macOS. It uses only portable Node.js APIs.
@@ -34,9 +34,9 @@ export const portableSystem: OperatingSystem = {
     }
   },
   descriptors: () => [...openFiles().keys()],
-  descriptorsBelow(folder) {
-    const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-      .map((name) => statSync(join(folder, name), { bigint: true, throwIfNoEntry: false }))
+  descriptorsBelow(directory) {
+    const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+      .map((name) => statSync(join(directory, name), { bigint: true, throwIfNoEntry: false }))
       .flatMap((file) => (file === undefined ? [] : identityOf(file)));
     return [...openFiles()]
       .filter(([, file]) => files.includes(identityOf(file)))
@@ -51,7 +51,7 @@ export const portableSystem: OperatingSystem = {
 
 function openFiles(): Map<number, BigIntStats> {
   const files = new Map<number, BigIntStats>();
-  for (let descriptor = 0, gap = 0; gap < longestGap; descriptor++) {
+  for (let descriptor = 0, gap = 0; gap < maxGap; descriptor++) {
     try {
       files.set(descriptor, fstatSync(descriptor, { bigint: true }));
       gap = 0;

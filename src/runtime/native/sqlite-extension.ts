@@ -23,14 +23,14 @@ function findBuilt(title: string, stem: string, suffix: string): string {
     throw new Failure(`dqlited run needs Linux, and this is ${process.platform}`);
   // This module is nested more deeply in the source tree than in the compiled dist/js/.
   const root = import.meta.url.endsWith('.ts') ? '../../..' : '../..';
-  const folder = fileURLToPath(new URL(`${root}/native-aio`, import.meta.url));
+  const directory = fileURLToPath(new URL(`${root}/native-aio`, import.meta.url));
   const platform = `linux-${process.arch}-${usesMusl() ? 'musl' : 'gnu'}`;
   const name = `${stem}.${platform}.${suffix}`;
-  const found = [join(folder, name), join(folder, 'npm', platform, name)].find((path) =>
+  const found = [join(directory, name), join(directory, 'npm', platform, name)].find((path) =>
     existsSync(path),
   );
   if (found !== undefined) return found;
   throw new Failure(
-    `${title} is not built: install cargo, and run "node ${join(folder, 'build.mjs')}"`,
+    `${title} is not built: install cargo, and run "node ${join(directory, 'build.mjs')}"`,
   );
 }

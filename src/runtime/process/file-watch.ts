@@ -8,7 +8,7 @@ const PERIOD_MS = 1000;
  * succession. It polls by path, because certificates are often rotated by swapping a symbolic link,
  * which triggers no file event.
  */
-export class FileWatch {
+export class FileWatcher {
   readonly #paths: readonly string[];
   readonly #changed: () => void;
   readonly #timer: NodeJS.Timeout;

@@ -10,12 +10,12 @@ const idleShare = 0.02;
  * An idle thread runs a garbage collection only if it has been busy for at least this long since
  * its last one. After less work, there is too little garbage to be worth collecting.
  */
-const leastWorkMs = 300;
+const minWorkMs = 300;
 /**
  * The number of idle checks, following a garbage collection, at which the `IdleWork.after` hook is
  * called.
  */
-const callsAfterwards = 6;
+const callsAfterCollection = 6;
 
 /** Hooks that release additional memory when a thread is idle. */
 export interface IdleWork {
@@ -50,12 +50,12 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
       callsLeft--;
       after?.();
     }
-    const hasWorked = workedMs >= leastWorkMs;
+    const hasWorked = workedMs >= minWorkMs;
     if (!hasWorked && !(needsFollowUp && callsLeft === 0)) return;
     before?.();
     void collectGarbage();
     needsFollowUp = hasWorked;
-    callsLeft = callsAfterwards;
+    callsLeft = callsAfterCollection;
     workedMs = 0;
     measureWork();
   };

@@ -28,19 +28,19 @@ export function keepYoungHeapSmallWithThreads(): void {
 
 /**
  * Collects this thread's garbage early, trading CPU time for memory on a small server.
- * @param mostNewBytes the growth in buffer memory that triggers a collection. V8's own threshold is
+ * @param maxNewBytes the growth in buffer memory that triggers a collection. V8's own threshold is
  * 64 MiB per thread
  * @param after called after each collection
  */
-export function collectEarly(mostNewBytes: number, after?: () => void): void {
-  let leastBytes = Number.POSITIVE_INFINITY;
+export function collectEarly(maxNewBytes: number, after?: () => void): void {
+  let minBytes = Number.POSITIVE_INFINITY;
   const checkGrowth = async (): Promise<void> => {
     const bytes = getHeapStatistics().external_memory;
-    leastBytes = Math.min(leastBytes, bytes);
-    if (bytes - leastBytes > mostNewBytes) {
+    minBytes = Math.min(minBytes, bytes);
+    if (bytes - minBytes > maxNewBytes) {
       await collectGarbage();
       after?.();
-      leastBytes = Number.POSITIVE_INFINITY;
+      minBytes = Number.POSITIVE_INFINITY;
     }
     setTimeout(checkGrowth, checkIntervalMs).unref();
   };

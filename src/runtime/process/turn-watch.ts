@@ -19,7 +19,7 @@ export type LongTurn = {
   readonly because: TurnReason | undefined;
 };
 
-export interface TurnWatchDependencies {
+export interface TurnMonitorDependencies {
   readonly clock: Pick<Clock, 'after' | 'now'>;
   /** Returns the thread's scheduler times, or undefined if they are unavailable. */
   readonly times: () => ThreadTimes | undefined;
@@ -52,8 +52,8 @@ interface Collection {
 }
 
 /** Tracks the longest turn of a thread's event loop in the last minute. */
-export class TurnWatch {
-  readonly #deps: TurnWatchDependencies;
+export class TurnMonitor {
+  readonly #deps: TurnMonitorDependencies;
   /**
    * The event loop turns of the last minute that could still become the longest as older ones
    * expire. A turn is kept only if it is longer than every later turn, so the first element is the
@@ -65,7 +65,7 @@ export class TurnWatch {
   #dueAt: Instant;
   #before: ThreadTimes | undefined;
 
-  constructor(deps: TurnWatchDependencies) {
+  constructor(deps: TurnMonitorDependencies) {
     this.#deps = deps;
     this.#dueAt = deps.clock.now();
     this.#before = deps.times();
@@ -142,8 +142,8 @@ function difference(now: ThreadTimes, before: ThreadTimes): ThreadTimes {
 }
 
 /** Starts watching the calling thread. The watch does not keep the thread alive. */
-export function watchTurns(): TurnWatch {
-  const clock: TurnWatchDependencies['clock'] = {
+export function watchTurns(): TurnMonitor {
+  const clock: TurnMonitorDependencies['clock'] = {
     now: nodeClock.now,
     after(delayMs, run) {
       const timer = setTimeout(run, delayMs).unref();
@@ -151,7 +151,11 @@ export function watchTurns(): TurnWatch {
     },
   };
   const times = system.openThreadTimes();
-  const watch = new TurnWatch({ clock, times: () => times?.read(), onClose: () => times?.close() });
+  const watch = new TurnMonitor({
+    clock,
+    times: () => times?.read(),
+    onClose: () => times?.close(),
+  });
   const sinceHostStartMs = nodeClock.now() - performance.now();
   const observer = new PerformanceObserver((list) => {
     for (const { duration, startTime } of list.getEntries()) {

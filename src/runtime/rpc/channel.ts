@@ -174,7 +174,7 @@ export class Channel {
         this.#run(message);
         break;
       case 'call':
-        void this.#answer(message.id, this.#run(message));
+        void this.#respond(message.id, this.#run(message));
         break;
       case 'stream':
         void this.#send(message.id, message.creditBytes, this.#run(message));
@@ -208,7 +208,7 @@ export class Channel {
     return Reflect.apply(Reflect.get(object, method), object, args);
   }
 
-  async #answer(id: number, result: unknown): Promise<void> {
+  async #respond(id: number, result: unknown): Promise<void> {
     try {
       const value = this.#outbox.unpack(await result);
       this.#outbox.post({ kind: 'done', id, value });
@@ -224,7 +224,7 @@ export class Channel {
       const value = this.#outbox.unpack(parcel);
       this.#outbox.post({ kind: 'item', id, value, bytes: parcel.sizeBytes });
     });
-    await this.#answer(id, sent);
+    await this.#respond(id, sent);
     this.#senders.delete(id);
   }
 

@@ -84,7 +84,7 @@ export function handOverSocket(socket: Socket): Socket {
  */
 const peerSlabBytes = 1024 * 1024;
 /** A new slab is allocated when the current one has less room than this. */
-const smallestReadBytes = 64 * 1024;
+const minReadBytes = 64 * 1024;
 
 /**
  * Creates a socket for a connection that carries large messages. Its `data` buffers are never
@@ -94,7 +94,7 @@ export function readIntoSlabs(handle: object): Socket {
   let room = Buffer.alloc(0);
   const onread = {
     buffer(): Buffer {
-      if (room.length < smallestReadBytes) room = Buffer.allocUnsafeSlow(peerSlabBytes);
+      if (room.length < minReadBytes) room = Buffer.allocUnsafeSlow(peerSlabBytes);
       return room;
     },
     callback(count: number): boolean {

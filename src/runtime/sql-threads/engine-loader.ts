@@ -44,8 +44,8 @@ export function compileEngine(name: EngineName): CompiledEngine {
   if (name === 'sqlite-wasm') {
     // When running from source, sqlite3.wasm is loaded from its npm package. dqlited's build copies
     // it next to the compiled program.
-    const folder = import.meta.url.endsWith('.ts') ? '@sqlite.org/sqlite-wasm' : '.';
-    return { module: compile(`${folder}/sqlite3.wasm`), glue: undefined };
+    const directory = import.meta.url.endsWith('.ts') ? '@sqlite.org/sqlite-wasm' : '.';
+    return { module: compile(`${directory}/sqlite3.wasm`), glue: undefined };
   }
   const directory = '@journeyapps/wa-sqlite/dist';
   const glue = installed(`${directory}/wa-sqlite.mjs`).toString();

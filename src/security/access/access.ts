@@ -8,7 +8,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
-import { FileWatch } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watch.ts';
 import { type AccessEntries, parseAccessFile } from './access-file.ts';
 import type { Lockout } from './lockout.ts';
 import { type LoginAttempt, PasswordChecks, type PasswordVerdict } from './password-checks.ts';
@@ -53,7 +53,7 @@ export class Access {
   readonly #lockout: Lockout;
   readonly #passwordThread = new PasswordThread();
   readonly #passwords = new PasswordChecks(this.#passwordThread.compare);
-  readonly #watch: FileWatch;
+  readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
   #entries: AccessEntries;
@@ -71,7 +71,7 @@ export class Access {
     this.#audit = deps.audit;
     this.#lockout = deps.lockout;
     this.#logger = deps.logger;
-    this.#watch = new FileWatch([path], () => void this.reload());
+    this.#watch = new FileWatcher([path], () => void this.reload());
   }
 
   /**

@@ -9,7 +9,7 @@ import type { PasswordHash } from './password-hash.ts';
 export type PasswordVerdict = 'right' | 'wrong' | 'later' | 'crowded';
 
 /** The result of a check. `isNew` is false if the verdict needed no new hash computation. */
-export interface PasswordAnswer {
+export interface PasswordResult {
   readonly verdict: PasswordVerdict;
   readonly isNew: boolean;
 }
@@ -52,7 +52,7 @@ export class PasswordChecks {
   }
 
   /** Checks a password against the user's hash. Never rejects. */
-  async check(attempt: LoginAttempt, stored: PasswordHash): Promise<PasswordAnswer> {
+  async check(attempt: LoginAttempt, stored: PasswordHash): Promise<PasswordResult> {
     const digest = this.#digestOf(attempt, stored);
     if (this.#right.has(digest)) return { verdict: 'right', isNew: false };
     if (this.#wrong.has(digest)) return { verdict: 'wrong', isNew: false };

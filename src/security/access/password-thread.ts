@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { PasswordHash } from './password-hash.ts';
-import type { PasswordQuestion } from './password-worker.ts';
+import type { PasswordRequest } from './password-worker.ts';
 
 /**
  * Selects the worker's entry point: the TypeScript file when running from source, and the compiled
@@ -36,9 +36,9 @@ export class PasswordThread {
   readonly compare = async (password: string, { text: hash }: PasswordHash): Promise<boolean> => {
     clearTimeout(this.#idle);
     this.#worker ??= this.#start();
-    const answer = once(this.#worker, 'message') as Promise<[boolean]>;
-    this.#worker.postMessage({ password, hash } satisfies PasswordQuestion);
-    const [isRight] = await answer;
+    const result = once(this.#worker, 'message') as Promise<[boolean]>;
+    this.#worker.postMessage({ password, hash } satisfies PasswordRequest);
+    const [isRight] = await result;
     this.#idle = setTimeout(() => this.close(), IDLE_MS).unref();
     return isRight;
   };

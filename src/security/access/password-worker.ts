@@ -3,7 +3,7 @@ import { system } from '../../runtime/native/system.ts';
 import { isPassword, parsePasswordHash } from './password-hash.ts';
 
 /** A request to verify a password against its hash. */
-export interface PasswordQuestion {
+export interface PasswordRequest {
   readonly password: string;
   readonly hash: string;
 }
@@ -15,7 +15,7 @@ export interface PasswordQuestion {
 const PRIORITY = 10;
 
 system.setThreadPriority(PRIORITY);
-parentPort?.on('message', ({ hash, password }: PasswordQuestion) => {
+parentPort?.on('message', ({ hash, password }: PasswordRequest) => {
   const stored = parsePasswordHash(hash);
   parentPort?.postMessage(stored !== undefined && isPassword(password, stored));
 });

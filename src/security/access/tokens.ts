@@ -6,7 +6,7 @@ import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
-import { FileWatch } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watch.ts';
 import type { AccessDependencies } from './access.ts';
 import { checkClaims, grantOf, InvalidClaim } from './token-claims.ts';
 import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';
@@ -42,7 +42,7 @@ export class Tokens {
   readonly #paths: readonly string[];
   readonly #audiences: readonly string[];
   readonly #deps: AccessDependencies;
-  readonly #watch: FileWatch;
+  readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
   readonly #checked = new Map<string, Identity>();
@@ -69,7 +69,7 @@ export class Tokens {
     this.#byFile = byFile;
     this.#keys = this.#allKeys();
     this.#deps = deps;
-    this.#watch = new FileWatch(paths, () => void this.reload());
+    this.#watch = new FileWatcher(paths, () => void this.reload());
   }
 
   /**

@@ -49,10 +49,10 @@ export async function acceptInvitation(
       );
     }
     const { status, text } = await post(endpoint, ca, JSON.stringify(body));
-    const answer = JSON.parse(text);
+    const response = JSON.parse(text);
     if (status !== 200)
-      throw new Failure(`${address} did not issue a certificate: ${answer.message}`);
-    return answer;
+      throw new Failure(`${address} did not issue a certificate: ${response.message}`);
+    return response;
   } catch (error) {
     if (error instanceof Failure) throw error;
     const reason = (error as Error).message;

@@ -26,18 +26,18 @@ export const AUTHORITY_KEY = 'ca.key';
  * Creates a directory with a new CA.
  * @throws UsageError if the directory already has a CA
  */
-export async function createFolder(folder: string): Promise<Credentials> {
-  await mkdir(folder, { recursive: true, mode: 0o700 });
+export async function createDirectory(directory: string): Promise<Credentials> {
+  await mkdir(directory, { recursive: true, mode: 0o700 });
   const authority = await createAuthority();
   // Write the key first. It is never overwritten, and its presence marks the directory as having a
   // CA.
-  if (!(await writeKey(join(folder, AUTHORITY_KEY), authority.key))) {
+  if (!(await writeKey(join(directory, AUTHORITY_KEY), authority.key))) {
     const next = 'dqlited cert issue --server HOST';
     throw new UsageError(
-      `${folder} already has a CA: add a server with \`${next}\`, or choose another --dir`,
+      `${directory} already has a CA: add a server with \`${next}\`, or choose another --dir`,
     );
   }
-  await writeFile(join(folder, fileNames.authority), authority.certificate);
+  await writeFile(join(directory, fileNames.authority), authority.certificate);
   return authority;
 }
 
@@ -47,17 +47,17 @@ export async function createFolder(folder: string): Promise<Credentials> {
  * that matches the key.
  * @throws UsageError if the directory has no CA
  */
-export async function readAuthority(folder: string): Promise<Credentials> {
+export async function readAuthority(directory: string): Promise<Credentials> {
   try {
-    const key = await readFile(join(folder, AUTHORITY_KEY), 'utf8');
-    const known = splitCertificates(await readFile(join(folder, fileNames.authority), 'utf8'));
+    const key = await readFile(join(directory, AUTHORITY_KEY), 'utf8');
+    const known = splitCertificates(await readFile(join(directory, fileNames.authority), 'utf8'));
     const signs = (certificate: string): boolean => publicKeyOf(certificate) === publicKeyOf(key);
     const ordered = [...known.filter(signs), ...known.filter((one) => !signs(one))];
     return { certificate: ordered.join(''), key };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     throw new UsageError(
-      `${folder} holds no CA: name the directory that \`dqlited cert init\` created, using --dir`,
+      `${directory} holds no CA: name the directory that \`dqlited cert init\` created, using --dir`,
     );
   }
 }
@@ -75,12 +75,12 @@ export function expiredSince({ certificate }: Credentials): Date | undefined {
  * Reads the CA from a directory in order to issue certificates.
  * @throws UsageError if the directory has no CA, or if its CA has expired
  */
-export async function readValidAuthority(folder: string): Promise<Credentials> {
-  const authority = await readAuthority(folder);
+export async function readValidAuthority(directory: string): Promise<Credentials> {
+  const authority = await readAuthority(directory);
   const date = expiredSince(authority)?.toISOString().slice(0, 10);
   if (date === undefined) return authority;
   throw new UsageError(
-    `the CA in ${folder} expired on ${date}, so its certificates would be rejected: replace it with \`dqlited cert rotate\``,
+    `the CA in ${directory} expired on ${date}, so its certificates would be rejected: replace it with \`dqlited cert rotate\``,
   );
 }
 
@@ -89,12 +89,8 @@ export async function readValidAuthority(folder: string): Promise<Credentials> {
  * @returns the path of the directory, which is named after the holder or its first host
  * @throws UsageError if the directory already exists
  */
-export async function issue(
-  folder: string,
-  authority: Credentials,
-  holder: Holder,
-): Promise<string> {
-  const directory = join(folder, directoryNameOf(holder));
+export async function issue(dir: string, authority: Credentials, holder: Holder): Promise<string> {
+  const directory = join(dir, directoryNameOf(holder));
   await mkdir(directory, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
     throw new UsageError(
@@ -110,18 +106,18 @@ export async function issue(
 }
 
 /** Lists the subdirectories that hold a server or client certificate. */
-export async function directoriesOf(folder: string): Promise<string[]> {
-  const entries = await readdir(folder, { withFileTypes: true });
+export async function directoriesOf(directory: string): Promise<string[]> {
+  const entries = await readdir(directory, { withFileTypes: true });
   const directories = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name);
   const held = await Promise.all(
     directories.map(async (name) =>
-      (await readdir(join(folder, name))).includes(fileNames.certificate),
+      (await readdir(join(directory, name))).includes(fileNames.certificate),
     ),
   );
   return directories
     .filter((_, i) => held[i])
     .sort()
-    .map((name) => join(folder, name));
+    .map((name) => join(directory, name));
 }
 
 /**

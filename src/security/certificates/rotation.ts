@@ -26,21 +26,21 @@ const NEXT_KEY = 'next-ca.key';
  * is no trust to preserve, and a server with such a certificate could not even distribute the new
  * CA.
  */
-export async function rotateAuthority(folder: string): Promise<RotationStep> {
-  const hasExpired = async () => expiredSince(await readAuthority(folder)) !== undefined;
+export async function rotateAuthority(dir: string): Promise<RotationStep> {
+  const hasExpired = async () => expiredSince(await readAuthority(dir)) !== undefined;
   const isReplacement = await hasExpired();
-  let step = await advance(folder);
-  while (isReplacement && (step !== 'alone' || (await hasExpired()))) step = await advance(folder);
-  const authority = await readAuthority(folder);
-  for (const directory of await directoriesOf(folder)) await renew(authority, directory);
+  let step = await advance(dir);
+  while (isReplacement && (step !== 'alone' || (await hasExpired()))) step = await advance(dir);
+  const authority = await readAuthority(dir);
+  for (const directory of await directoriesOf(dir)) await renew(authority, directory);
   return isReplacement ? 'replaced' : step;
 }
 
 /** Updates the CA's own key and certificate files for the next stage of the rotation. */
-async function advance(folder: string): Promise<RotationStep> {
-  const [signer = '', other] = splitCertificates((await readAuthority(folder)).certificate);
-  const trusted = join(folder, fileNames.authority);
-  const nextKey = join(folder, NEXT_KEY);
+async function advance(directory: string): Promise<RotationStep> {
+  const [signer = '', other] = splitCertificates((await readAuthority(directory)).certificate);
+  const trusted = join(directory, fileNames.authority);
+  const nextKey = join(directory, NEXT_KEY);
   if (other === undefined) {
     const next = await createAuthority();
     // A failed attempt may have left behind a key without a certificate.
@@ -50,7 +50,7 @@ async function advance(folder: string): Promise<RotationStep> {
     return 'introduced';
   }
   if (existsSync(nextKey)) {
-    await rename(nextKey, join(folder, AUTHORITY_KEY));
+    await rename(nextKey, join(directory, AUTHORITY_KEY));
     return 'in use';
   }
   await replaceFile(trusted, signer);

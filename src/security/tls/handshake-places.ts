@@ -31,7 +31,7 @@ const MAX_WAITING = 1024;
 
 interface Waiting {
   readonly socket: Socket;
-  readonly start: (place: HandshakeSlot) => void;
+  readonly start: (slot: HandshakeSlot) => void;
 }
 
 interface Group {
@@ -54,18 +54,18 @@ interface Group {
  * At most one handshake starts per event loop iteration, so that requests can run in between.
  */
 export class HandshakeSlots {
-  readonly #places: number;
+  readonly #capacity: number;
   /** In round-robin order: the group that has gone longest without a handshake is first. */
   readonly #groups = new Map<string, Group>();
   #isScheduled = false;
 
-  /** @param places the number of slots per group */
-  constructor(places: number) {
-    this.#places = places;
+  /** @param capacity the number of slots per group */
+  constructor(capacity: number) {
+    this.#capacity = capacity;
   }
 
   /** Calls `start` once the named group has a free slot, unless the socket closes first. */
-  enter(name: string, socket: Socket, start: (place: HandshakeSlot) => void): void {
+  enter(name: string, socket: Socket, start: (slot: HandshakeSlot) => void): void {
     const group = this.#groups.get(name) ?? { taken: 0, waiting: [], freeAt: 0 };
     this.#groups.set(name, group);
     group.waiting.push({ socket, start });
@@ -86,7 +86,7 @@ export class HandshakeSlots {
   /** Starts one handshake. Returns false if no waiting client can get a slot. */
   #startOne(): boolean {
     for (const [name, group] of this.#groups) {
-      const next = group.taken < this.#places ? nextIn(group) : undefined;
+      const next = group.taken < this.#capacity ? nextIn(group) : undefined;
       if (next === undefined) {
         if (group.taken === 0) this.#groups.delete(name);
         continue;
@@ -117,7 +117,7 @@ export class HandshakeSlots {
       const at = Math.max(now + UNAUTHENTICATED_HOLD_MS, group.freeAt);
       // Stagger the release of the slots when many unauthenticated clients connect at once.
       group.freeAt =
-        at + Math.max(UNAUTHENTICATED_HOLD_MS / this.#places, ms / UNAUTHENTICATED_CPU_SHARE);
+        at + Math.max(UNAUTHENTICATED_HOLD_MS / this.#capacity, ms / UNAUTHENTICATED_CPU_SHARE);
       timer = setTimeout(leave, at - now).unref();
     };
     return { leave, took };

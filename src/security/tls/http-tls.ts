@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { FileWatch } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watch.ts';
 import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
 import { Handshaker } from './handshaker.ts';
 import type { ServerTlsOptions } from './server-tls.ts';
@@ -24,7 +24,7 @@ interface Loaded {
  */
 export class HttpTls {
   readonly #options: HttpTlsOptions;
-  readonly #watch: FileWatch;
+  readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
   #loaded: Loaded;
@@ -37,7 +37,10 @@ export class HttpTls {
   private constructor(options: HttpTlsOptions, loaded: Loaded) {
     this.#options = options;
     this.#loaded = loaded;
-    this.#watch = new FileWatch([options.files.cert, options.files.key], () => void this.reload());
+    this.#watch = new FileWatcher(
+      [options.files.cert, options.files.key],
+      () => void this.reload(),
+    );
   }
 
   /** When the certificate expires, in milliseconds since the epoch. */

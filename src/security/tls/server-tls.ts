@@ -4,7 +4,7 @@ import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { FileWatch } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watch.ts';
 import type { TlsFiles } from '../../settings/tls-files.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {
@@ -43,7 +43,7 @@ export class ServerTls {
   readonly acceptor: TlsAcceptor;
   readonly #options: ServerTlsOptions;
   readonly #dialer: TlsDialer;
-  readonly #watch: FileWatch;
+  readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
   readonly #timer: NodeJS.Timeout;
@@ -67,7 +67,7 @@ export class ServerTls {
     this.acceptor = new TlsAcceptor(credentials);
     this.#dialer = new TlsDialer(credentials, options);
     const { cert, key, ca } = options.files;
-    this.#watch = new FileWatch([cert, key, ...ca], () => void this.reload());
+    this.#watch = new FileWatcher([cert, key, ...ca], () => void this.reload());
     this.#timer = setInterval(() => this.#checkDates(), CHECK_MS).unref();
     this.#checkDates();
   }

@@ -50,9 +50,9 @@ export function callbacksFor(
     ...fileCallbacks(vfs),
     ...placeholder.callbacks,
     authorize: (connection, code, first, second, database) => {
-      const answer = authorize(memory, code, first, second, database);
-      if (answer !== resultCode.ok) return answer;
-      return compiles(connection, code, first, second, database) ? answer : deny;
+      const result = authorize(memory, code, first, second, database);
+      if (result !== resultCode.ok) return result;
+      return compiles(connection, code, first, second, database) ? result : deny;
     },
   } satisfies Record<string, Callback>;
   return instantiate('callbacks', callbacks) as Record<

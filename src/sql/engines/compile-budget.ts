@@ -7,10 +7,10 @@ const actionsPerCheck = 16;
 
 /**
  * How long the main thread may compile a statement. The time between two checks only counts up to
- * `longestGapMs`, so that a wait for a CPU does not make a small statement look large.
+ * `maxGapMs`, so that a wait for a CPU does not make a small statement look large.
  */
 const briefMs = 20;
-const longestGapMs = 5;
+const maxGapMs = 5;
 /**
  * The same for loading the schema. It is generous, because every statement has to run on an SQL
  * thread if the main thread cannot load the schema.
@@ -212,7 +212,7 @@ export class CompileBudget {
   }
 
   #isLate(now: number, database: PagedDatabase | undefined): boolean {
-    const ms = Math.min(now - (this.#checkedAt ?? now), longestGapMs);
+    const ms = Math.min(now - (this.#checkedAt ?? now), maxGapMs);
     this.#checkedAt = now;
     if (database !== undefined) {
       this.#loadingMs += ms;

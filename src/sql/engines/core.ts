@@ -7,7 +7,7 @@ import type { MainFile } from '../../vfs/files/main-file.ts';
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
-import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
+import type { PragmaResult } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
 import { isPragma, isSelect } from '../authorizer.ts';
 import type { Confinement } from '../confinement.ts';
@@ -79,7 +79,7 @@ export interface CoreConnection extends Connection {
    * interrupted.
    */
   discardPartialSchema(): boolean;
-  answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined;
+  handlePragma(name: string, argument: string | undefined): PragmaResult | undefined;
   holds(sql: string): boolean;
   untracked<Result>(run: () => Result): Result;
   refreshSchema(): void;
@@ -96,7 +96,7 @@ interface FunctionMemory {
 type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;
 
 /** Identifies a database on an SQL connection: `main`, `temp`, or an attached one. */
-export interface DatabasePlace {
+export interface DatabaseRef {
   readonly connection: CoreConnection;
   readonly name: string;
 }
@@ -170,7 +170,7 @@ export class SqliteCore {
       };
     }
     this.vfs.onPragma = (file, name, argument) =>
-      this.#byFile.get(file)?.answerPragma(name, argument);
+      this.#byFile.get(file)?.handlePragma(name, argument);
     const ioMethods = memory.allocate(ioMethodsBytes);
     const compiles: CompileWatcher = (pointer, code, first, second, database) => {
       const connection = this.#connections.get(pointer);
@@ -224,12 +224,12 @@ export class SqliteCore {
   }
 
   /** Wraps SQLite's SQL functions and compiler. Call this once, before any statement of a client. */
-  patch({ places, stride }: PrivateLayout): void {
+  patch({ locations, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
-    beforeRandomFunctions(build, places, () => this.#beforeDraw());
-    guardFunctions(build, places);
-    this.meter.wrap(places);
+    beforeRandomFunctions(build, locations, () => this.#beforeDraw());
+    guardFunctions(build, locations);
+    this.meter.wrap(locations);
     hookCompiler(build, this.compileBudget, (pointer) =>
       this.checks.refusesAction(this.#connections.get(pointer)),
     );
@@ -429,7 +429,7 @@ export class SqliteCore {
    * Starts copying a database. Returns 0 on failure, in which case SQLite reports the error on the
    * destination connection.
    */
-  startBackup(from: DatabasePlace, to: DatabasePlace): number {
+  startBackup(from: DatabaseRef, to: DatabaseRef): number {
     this.#check();
     const { api, memory } = this.build;
     const [source, target] = [from.name, to.name].map((name) => memory.cString(name));

@@ -1,5 +1,5 @@
 import type { SqliteBuild } from './build.ts';
-import { type FunctionPlace, indexOfFunction } from './function-places.ts';
+import { type FunctionLocation, indexOfFunction } from './function-places.ts';
 import { instantiate } from './small-modules.ts';
 import { valueFlag, valueLayout } from './value-layout.ts';
 
@@ -46,20 +46,20 @@ const deepFunctions: readonly DeepFunction[] = [
  * calls.
  * @throws Failure if a function was not found
  */
-export function guardFunctions(build: SqliteBuild, places: readonly FunctionPlace[]): void {
+export function guardFunctions(build: SqliteBuild, locations: readonly FunctionLocation[]): void {
   const { memory, table } = build;
   for (const deep of deepFunctions) {
-    const place = indexOfFunction(places, deep.name);
+    const location = indexOfFunction(locations, deep.name);
     const { guarded } = instantiate('functionGuard', {
       memory: memory.shared,
-      run: table.get(place),
+      run: table.get(location),
       firstArgument: deep.firstArgument,
       // Each level takes at least one character, so an argument of at most `maxLevels` bytes cannot
       // exceed the limit and needs no check.
       shortBytes: deep.maxLevels,
       refuses: refuserOf(build, deep),
     });
-    table.set(place, guarded);
+    table.set(location, guarded);
   }
 }
 

@@ -15,7 +15,7 @@ const constantsEnd = 256 * 1024;
 const firstConnectionBytes = 256 * 1024;
 
 /** Where the C implementation of an SQL function is in the WebAssembly function table. */
-export interface FunctionPlace {
+export interface FunctionLocation {
   readonly name: string;
   /** Several functions may share an implementation, as LIKE and GLOB do. */
   readonly index: number;
@@ -27,7 +27,7 @@ export interface FunctionPlace {
 export interface PrivateLayout {
   /** See `strideOfValues`. */
   readonly stride: number;
-  readonly places: readonly FunctionPlace[];
+  readonly locations: readonly FunctionLocation[];
 }
 
 /** Returns the error for a build of SQLite whose functions cannot be wrapped. */
@@ -45,9 +45,9 @@ export function findFunctions(
   { memory, table }: SqliteBuild,
   connection: number,
   listed: ReadonlySet<string>,
-): FunctionPlace[] {
+): FunctionLocation[] {
   const words = new Uint32Array(memory.bytes.buffer);
-  const places: FunctionPlace[] = [];
+  const locations: FunctionLocation[] = [];
   const add = (start: number, layout: typeof functionLayout | typeof auxiliaryLayout): void => {
     const index = words[start + layout.functionAt] ?? 0;
     const pointer = words[start + layout.nameAt] ?? 0;
@@ -56,7 +56,7 @@ export function findFunctions(
     const isAuxiliary = layout === auxiliaryLayout;
     const isFunction = listed.has(name) || /^sqlite_\w+$/.test(name);
     if (isFunction && table.get(index)?.length === (isAuxiliary ? 5 : 3)) {
-      places.push({ name, index, isAuxiliary });
+      locations.push({ name, index, isAuxiliary });
     }
   };
   for (let start = 0; start < constantsEnd / 4; start++) {
@@ -70,19 +70,19 @@ export function findFunctions(
       if (words[start + layout.nameAt] === 4 * (start + layout.words)) add(start, layout);
     }
   }
-  for (const name of listed) indexOfFunction(places, name);
-  if (listed.has('fts5') && !places.some(({ isAuxiliary }) => isAuxiliary)) {
+  for (const name of listed) indexOfFunction(locations, name);
+  if (listed.has('fts5') && !locations.some(({ isAuxiliary }) => isAuxiliary)) {
     throw unsupportedBuild('the auxiliary functions of FTS5 were not found');
   }
-  return places;
+  return locations;
 }
 
 /**
  * Returns the index of an SQL function in the function table.
  * @throws Failure if the function was not found
  */
-export function indexOfFunction(places: readonly FunctionPlace[], name: string): number {
-  const place = places.find((one) => one.name === name);
-  if (place === undefined) throw unsupportedBuild(`its function ${name}() was not found`);
-  return place.index;
+export function indexOfFunction(locations: readonly FunctionLocation[], name: string): number {
+  const location = locations.find((one) => one.name === name);
+  if (location === undefined) throw unsupportedBuild(`its function ${name}() was not found`);
+  return location.index;
 }

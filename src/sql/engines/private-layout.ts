@@ -23,7 +23,7 @@ export function privateLayoutOf(core: SqliteCore): PrivateLayout {
   const names = rowsOf(connection, 'PRAGMA function_list', (row) =>
     latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
   );
-  const layout = { stride, places: findFunctions(build, connection.pointer, new Set(names)) };
+  const layout = { stride, locations: findFunctions(build, connection.pointer, new Set(names)) };
   connection.close();
   layouts.set(build.name, layout);
   return layout;

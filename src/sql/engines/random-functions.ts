@@ -1,5 +1,5 @@
 import type { SqliteBuild } from './build.ts';
-import { type FunctionPlace, indexOfFunction } from './function-places.ts';
+import { type FunctionLocation, indexOfFunction } from './function-places.ts';
 import { instantiate } from './small-modules.ts';
 
 /**
@@ -11,12 +11,12 @@ import { instantiate } from './small-modules.ts';
  */
 export function beforeRandomFunctions(
   { table }: SqliteBuild,
-  places: readonly FunctionPlace[],
+  locations: readonly FunctionLocation[],
   prelude: () => void,
 ): void {
   for (const name of ['random', 'randomblob']) {
-    const place = indexOfFunction(places, name);
-    const { withPrelude } = instantiate('functionPrelude', { prelude, run: table.get(place) });
-    table.set(place, withPrelude);
+    const location = indexOfFunction(locations, name);
+    const { withPrelude } = instantiate('functionPrelude', { prelude, run: table.get(location) });
+    table.set(location, withPrelude);
   }
 }

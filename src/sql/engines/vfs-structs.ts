@@ -52,7 +52,7 @@ export const ioMethodsBytes = 4 * ioMethodsWords.length;
  * The maximum length of a file name in bytes. SQLite appends up to 8 bytes to a database's name to
  * form its journal names.
  */
-const longestName = 512;
+const maxNameBytes = 512;
 
 /**
  * Registers the callbacks in `pointers` as SQLite's only VFS. The build's other VFSes are
@@ -67,7 +67,7 @@ export function registerVfs(build: SqliteBuild, pointers: Words, ioMethods: numb
     iVersion: 2,
     // A `sqlite3_file` holds only the pointer to its methods. `Vfs` keeps everything else.
     szOsFile: 8,
-    mxPathname: longestName,
+    mxPathname: maxNameBytes,
     zName: memory.permanentCString('pages'),
   });
   let other = api.sqlite3_vfs_find(0);

@@ -59,12 +59,12 @@ export function instantiateWaSqlite(
     batchAtomic: true,
     columnDeclaredType: () => 0,
     install(functions) {
-      const places = systemCallPlaces(attached(), api, table);
+      const locations = systemCallSlots(attached(), api, table);
       const pointers = Object.entries(functions).map(([name, one], i) => {
-        const place = places[i];
-        assert(place !== undefined, 'there are enough system calls');
-        table.set(place, one);
-        return [name, place];
+        const location = locations[i];
+        assert(location !== undefined, 'there are enough system calls');
+        table.set(location, one);
+        return [name, location];
       });
       return Object.fromEntries(pointers) as Record<keyof typeof functions, number>;
     },
@@ -122,7 +122,7 @@ function wideFunctions(symbol: Symbols, memory: WasmMemory) {
  * Returns the function table entries that can be reused for callbacks, because only the build's own
  * VFS refers to them. These are its system calls and its methods that take file names.
  */
-function systemCallPlaces(memory: WasmMemory, api: SqliteApi, table: WebAssembly.Table): number[] {
+function systemCallSlots(memory: WasmMemory, api: SqliteApi, table: WebAssembly.Table): number[] {
   // The field offsets of sqlite3_vfs, in 32-bit words.
   const member = {
     xOpen: 6,
@@ -136,16 +136,16 @@ function systemCallPlaces(memory: WasmMemory, api: SqliteApi, table: WebAssembly
   const word = (index: number) => memory.readUint32(unix + 4 * index);
   const nextSystemCall: Numeric = table.get(word(member.xNextSystemCall));
   const getSystemCall: Numeric = table.get(word(member.xGetSystemCall));
-  const places = new Set(
+  const locations = new Set(
     [member.xOpen, member.xDelete, member.xAccess, member.xFullPathname].map(word),
   );
   let name = nextSystemCall(unix, 0);
   while (name !== 0) {
-    places.add(getSystemCall(unix, name));
+    locations.add(getSystemCall(unix, name));
     name = nextSystemCall(unix, name);
   }
-  places.delete(0);
-  return [...places];
+  locations.delete(0);
+  return [...locations];
 }
 
 /**

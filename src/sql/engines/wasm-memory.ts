@@ -8,7 +8,7 @@ const pageBytes = 65_536;
  * The memory grows by at least 16 MiB at a time, because growing is slow and invalidates every view
  * of it.
  */
-const smallestStepBytes = 16 * 1024 * 1024;
+const minStepBytes = 16 * 1024 * 1024;
 
 /** A build's linear memory, together with SQLite's allocator. */
 export class WasmMemory implements LinearMemory {
@@ -105,7 +105,7 @@ export class WasmMemory implements LinearMemory {
     const now = this.shared.buffer.byteLength;
     if (neededBytes <= now) return true;
     if (neededBytes > this.#limitBytes) return false;
-    const step = Math.max(smallestStepBytes, Math.floor(now / 4));
+    const step = Math.max(minStepBytes, Math.floor(now / 4));
     const wanted = Math.min(this.#limitBytes, Math.max(neededBytes, now + step));
     return this.#tryGrow(wanted) || this.#tryGrow(neededBytes);
   }
@@ -118,7 +118,7 @@ export class WasmMemory implements LinearMemory {
       this.shared.grow(Math.ceil(missing / pageBytes));
       return true;
     } catch {
-      this.#space?.give(missing);
+      this.#space?.release(missing);
       return false;
     }
   }

@@ -1,7 +1,7 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 import { allocationsPerCheck } from './compile-budget.ts';
-import type { FunctionPlace } from './function-places.ts';
+import type { FunctionLocation } from './function-places.ts';
 import type { EngineLimits } from './limits.ts';
 import { instantiate } from './small-modules.ts';
 
@@ -115,11 +115,11 @@ export class WorkMeter {
   }
 
   /** Puts the meter in front of SQLite's functions. */
-  wrap(places: readonly FunctionPlace[]): void {
+  wrap(locations: readonly FunctionLocation[]): void {
     const unknown = new Set(
-      places.filter(({ name }) => !knownFunctions.has(name)).map(({ index }) => index),
+      locations.filter(({ name }) => !knownFunctions.has(name)).map(({ index }) => index),
     );
-    for (const [index, { isAuxiliary }] of new Map(places.map((one) => [one.index, one]))) {
+    for (const [index, { isAuxiliary }] of new Map(locations.map((one) => [one.index, one]))) {
       const imports = { ...this.#exports, run: this.#table.get(index) };
       const wrappers = instantiate(isAuxiliary ? 'meteredAuxiliary' : 'meteredFunction', imports);
       this.#table.set(index, unknown.has(index) ? wrappers.unknown : wrappers.known);

@@ -125,7 +125,7 @@ export class Call {
   }
 
   /** Sets the result on a `sqlite3_context *`. A blob must not point into the engine's memory. */
-  answer(context: number, value: SqlValue): void {
+  setResult(context: number, value: SqlValue): void {
     const { api, core } = this.#calls;
     if (value === null) return;
     if (typeof value === 'bigint') api.sqlite3_result_int64(context, value);
@@ -188,7 +188,7 @@ export class Calls {
     let call: Call | undefined;
     try {
       call = new Call(this, connection, count, values);
-      call.answer(context, body(call));
+      call.setResult(context, body(call));
     } catch (error) {
       this.#fail(context, error);
     } finally {

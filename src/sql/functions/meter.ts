@@ -62,7 +62,7 @@ export class Meter {
     const missing = due - this.#chargedBytes;
     const space = this.#core.vfs.temporarySpace;
     if (missing > 0 && !space.take(missing)) throw outOfMemory(this.#core);
-    if (missing < 0) space.give(-missing);
+    if (missing < 0) space.release(-missing);
     this.#chargedBytes = due;
     this.#heldBytes = held;
   }

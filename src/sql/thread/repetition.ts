@@ -36,7 +36,7 @@ const noneKept: KeptStatements = {
  * after this statement.
  * @throws DqliteError `notRepeated` if the outcome differs
  */
-export function repeatStatement(
+export function replayStatement(
   connection: Connection,
   text: RepeatedText,
   format: RowFormat,
@@ -81,7 +81,7 @@ export function repeatStatement(
  * @param more the result of the first step
  * @throws DqliteError `notRepeated` if the rows differ
  */
-export function repeatRows(
+export function replayRows(
   statement: Statement,
   more: boolean,
   format: RowFormat,

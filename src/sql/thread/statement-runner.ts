@@ -23,7 +23,7 @@ import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { ExecutionLog } from './executions.ts';
 import { KeptInsert } from './kept-insert.ts';
 import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './messages.ts';
-import { repeatRows, repeatStatement } from './repetition.ts';
+import { replayRows, replayStatement } from './repetition.ts';
 import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
 
 /** The maximum number of row batches in flight to the client. */
@@ -236,7 +236,7 @@ export class StatementRunner {
       let drift = 0n;
       restoreSession(connection, job, (text) => {
         this.#repeating = text;
-        drift = repeatStatement(connection, text, job.format, drift);
+        drift = replayStatement(connection, text, job.format, drift);
         this.#repeating = undefined;
       });
     } catch (error) {
@@ -303,12 +303,12 @@ export class StatementRunner {
   #end(used: Used, running: RunningStatement | undefined): void {
     if (this.#deps.engine.broken) return;
     if (running !== undefined) this.#executions.end(running.statement);
-    const goesOn = used === this.#transaction && !used.connection.autocommit;
-    if (goesOn && running?.job.kind === 'write')
+    const continues = used === this.#transaction && !used.connection.autocommit;
+    if (continues && running?.job.kind === 'write')
       this.#keptInsert.offer(running.statement, running.job.sql);
     else running?.statement.finalize();
-    used.connection.checkTransaction(goesOn ? 'local' : 'none');
-    if (used.isReader || goesOn) return;
+    used.connection.checkTransaction(continues ? 'local' : 'none');
+    if (used.isReader || continues) return;
     this.#transaction = undefined;
     discard(used);
   }
@@ -413,7 +413,7 @@ function firstStep(
   try {
     let more: boolean | undefined = statement.step();
     if (job.sent !== undefined) {
-      repeatRows(statement, more, job.format, job.sent);
+      replayRows(statement, more, job.format, job.sent);
       more = undefined;
     }
     if (!job.rows && more && !statement.confirms) throw DqliteError.of('rowsYielded');

@@ -78,7 +78,7 @@ const idleMs = { many: 10_000, some: 60_000 } as const;
  * memory) that the main thread has freed. Their memory cannot be released while the thread
  * references them.
  */
-const mostKeptSlabs = 32;
+const maxKeptSlabs = 32;
 
 /** How long the pool waits before rechecking whether there is memory for another thread. */
 const memoryRetryMs = 100;
@@ -382,7 +382,7 @@ export class ThreadPool implements SqlThreads {
     const { clock, waitingThreads = 1 } = this.#deps;
     const idle = [...this.#threads].filter(({ job }) => job === undefined).length;
     const mayStay = clock.now() - thread.endedAt < idleMs.some ? waitingThreads : 1;
-    if (idle > mayStay || this.#keptSlabs(thread) > mostKeptSlabs) this.#retire(thread);
+    if (idle > mayStay || this.#keptSlabs(thread) > maxKeptSlabs) this.#retire(thread);
     else this.#retireLater(thread);
   }
 
@@ -439,8 +439,8 @@ export class ThreadPool implements SqlThreads {
       () => {
         // Terminate the thread only if it is still running the same statement. By now it may have
         // moved on to the transaction's next one.
-        const goesOn = thread?.job === job && thread.statement === statement && job.running;
-        if (goesOn) this.#lost(thread, 'interrupted');
+        const continues = thread?.job === job && thread.statement === statement && job.running;
+        if (continues) this.#lost(thread, 'interrupted');
       },
     );
   }

@@ -194,15 +194,15 @@ function firstOf(
 ): SlicedThread {
   let first: SlicedThread | undefined;
   let fewest = 0;
-  let most = 0;
+  let max = 0;
   for (const taker of waiting) {
     const slices = clients.get(taker.statement.client) ?? 0;
     const claim = priorityOf(taker);
-    const yields = claim < most || (claim === most && taker.statement.wasShort);
+    const yields = claim < max || (claim === max && taker.statement.wasShort);
     if (first !== undefined && (slices > fewest || (slices === fewest && yields))) continue;
     first = taker;
     fewest = slices;
-    most = claim;
+    max = claim;
   }
   return first as SlicedThread;
 }

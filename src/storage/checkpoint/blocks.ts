@@ -119,13 +119,13 @@ export class Blocks {
   }
 
   /**
-   * Marks as in use every block listed in `places`, a flat array of (block number, checksum) pairs.
+   * Marks as in use every block listed in `locations`, a flat array of (block number, checksum) pairs.
    * Block number 0 means "no block" and is skipped. Returns false if a block was already in use,
    * which means that the file is corrupt.
    */
-  claimPlaces(places: Uint32Array): boolean {
-    for (let at = 0; at < places.length; at += 2) {
-      const block = places[at] ?? 0;
+  claimLocations(locations: Uint32Array): boolean {
+    for (let at = 0; at < locations.length; at += 2) {
+      const block = locations[at] ?? 0;
       if (block !== 0 && !this.claim(block)) return false;
     }
     return true;
@@ -136,7 +136,7 @@ export class Blocks {
    * @param replacedCount the number of blocks that the checkpoint being written has replaced so far
    */
   take(replacedCount = 0): number {
-    const block = this.#place(replacedCount);
+    const block = this.#nextBlock(replacedCount);
     this.#use(block);
     this.#born[block] = this.#generation + 1;
     this.#next = block + 1;
@@ -145,7 +145,7 @@ export class Blocks {
 
   /** Allocates `count` contiguous blocks and returns the first. */
   takeRow(count: number, replacedCount = 0): number {
-    let first = this.#place(replacedCount);
+    let first = this.#nextBlock(replacedCount);
     for (let at = first; at < first + count; at++) if (this.#used[at] === 1) first = at + 1;
     for (let at = first; at < first + count; at++) this.#use(at);
     this.#born.fill(this.#generation + 1, first, first + count);
@@ -203,7 +203,7 @@ export class Blocks {
    * Chooses the next block to write. The aim is to avoid scattered writes without letting the file
    * grow much larger than its contents.
    */
-  #place(replacedCount: number): number {
+  #nextBlock(replacedCount: number): number {
     const length = this.#length;
     const isFull = this.#usedCount === length;
     if (this.#compacting) return isFull ? length : this.#nextSingle();

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
-import type { NewPlaces } from '../../vfs/checkpoint/checkpoint-port.ts';
+import type { NewLocations } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
 
@@ -15,12 +15,12 @@ const tablesPerTurn = 64;
  * in `after` than in `before`, and the blocks of `before` that `after` no longer uses. If `before`
  * is undefined, all pages are returned. The blocks of `before` must not have been overwritten.
  */
-export async function changedPlaces(
+export async function changedLocations(
   before: Generation | undefined,
   after: Generation,
   clock: Clock,
-): Promise<Pick<NewPlaces, 'databases' | 'replaced'>> {
-  const databases: NewPlaces['databases'][number][] = [];
+): Promise<Pick<NewLocations, 'databases' | 'replaced'>> {
+  const databases: NewLocations['databases'][number][] = [];
   const replaced: number[] = [];
   let compared = 0;
   const isTurnOver = (): boolean => ++compared % tablesPerTurn === 0;

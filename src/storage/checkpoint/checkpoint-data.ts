@@ -67,7 +67,7 @@ export class CheckpointData implements SnapshotData {
    */
   hold(): HeldCheckpoint {
     const { hold, path } = this.#deps;
-    return { path, databases: this.#databases.map(withPlaces), release: hold() };
+    return { path, databases: this.#databases.map(withLocations), release: hold() };
   }
 
   release(): void {
@@ -76,17 +76,17 @@ export class CheckpointData implements SnapshotData {
 }
 
 /** Collects a database's page locations in shared memory, so that other threads need no copy. */
-function withPlaces({
+function withLocations({
   name,
   pageCount,
-  places: known,
+  locations: known,
   tables,
 }: StoredDatabase): CheckpointedDatabase {
-  if (known !== undefined) return { name, pageCount, places: known.subarray(0, 2 * pageCount) };
-  const places = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
+  if (known !== undefined) return { name, pageCount, locations: known.subarray(0, 2 * pageCount) };
+  const locations = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
   for (const [i, { entries }] of tables.entries()) {
     const at = 2 * i * tablePages;
-    places.set(entries.subarray(0, places.length - at), at);
+    locations.set(entries.subarray(0, locations.length - at), at);
   }
-  return { name, pageCount, places };
+  return { name, pageCount, locations };
 }

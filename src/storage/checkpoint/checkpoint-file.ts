@@ -13,13 +13,13 @@ import { DiskFullError } from '../errors.ts';
 import type { StoredPage } from '../scrub/damage.ts';
 import { Blocks, roomyLengthFor } from './blocks.ts';
 import {
+  type BlockLocation,
   checkpointBlockBytes,
   encodeDirectory,
   encodeRoot,
-  type Place,
   rootBlocks,
 } from './format.ts';
-import { type Generation, placeOf } from './generation.ts';
+import { type Generation, pageLocationOf } from './generation.ts';
 import { GenerationReader } from './generation-reader.ts';
 import { type DatabaseChange, GenerationWriter } from './generation-writer.ts';
 import { pagesInLastBlocks } from './last-blocks.ts';
@@ -73,8 +73,8 @@ export class CheckpointFile {
   static async create(disk: Disk, path: string, temporaryPath: string): Promise<void> {
     const checksum = disk.crc ?? crc;
     const directory = encodeDirectory({ meta: undefined, databases: [] });
-    const place = { block: rootBlocks, checksum: checksum(directory) };
-    const root = { generation: 0, directory: place, directoryBytes: directory.length };
+    const location = { block: rootBlocks, checksum: checksum(directory) };
+    const root = { generation: 0, directory: location, directoryBytes: directory.length };
     await createDurably(disk, temporaryPath, async (file) => {
       await file.write(encodeRoot(root, checksum), 0);
       await file.write(Buffer.alloc(checkpointBlockBytes), checkpointBlockBytes);
@@ -156,7 +156,7 @@ export class CheckpointFile {
    */
   get isMostlyFree(): boolean {
     const { length, usedShare } = this.#blocks;
-    return this.#hasWritten && length >= shortFile && usedShare < leastUsedShare;
+    return this.#hasWritten && length >= shortFile && usedShare < minUsedShare;
   }
 
   /** The fraction of the file that is in use only because older checkpoints are being read. */
@@ -252,7 +252,7 @@ export class CheckpointFile {
    */
   async repairPage(page: StoredPage, content: Uint8Array): Promise<boolean> {
     const database = this.#current.databases.get(page.database);
-    const { block, checksum } = database ? placeOf(database, page.number) : nowhere;
+    const { block, checksum } = database ? pageLocationOf(database, page.number) : nowhere;
     if (block === 0 || checksum !== page.checksum) return false;
     const isRight = content.length === checkpointBlockBytes && this.#checksum(content) === checksum;
     assert(isRight, 'only the right page is written');
@@ -339,12 +339,12 @@ export class CheckpointFile {
 const shortFile = 256;
 
 /** A file is compacted once its utilization drops below this fraction. */
-const leastUsedShare = 0.5;
+const minUsedShare = 0.5;
 
 /** The tolerance of `isOversizedFor`, which keeps a file of the usual size from being compacted. */
 const oversizeFactor = 1.03;
 
-const nowhere: Place = { block: 0, checksum: 0 };
+const nowhere: BlockLocation = { block: 0, checksum: 0 };
 
 interface OpenedFile {
   readonly disk: Disk;

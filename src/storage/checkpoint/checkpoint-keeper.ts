@@ -11,7 +11,7 @@ import type { Repaired, StoredPage } from '../scrub/damage.ts';
 import { leavingSpace, spaceGuard } from '../snapshot/snapshot-space.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { databasesIn } from './change-list.ts';
-import { changedPlaces } from './changed-places.ts';
+import { changedLocations } from './changed-places.ts';
 import { CheckpointData } from './checkpoint-data.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
 import { databasesInContent } from './content-changes.ts';
@@ -206,7 +206,7 @@ export class CheckpointKeeper {
     if (!(data instanceof StateSnapshot)) return undefined;
     const { checkpointFromBytes = Number.POSITIVE_INFINITY } = this.#deps;
     const { state } = data;
-    const isLarge = state.sizeBytes >= checkpointFromBytes || state.wantsPlaces !== undefined;
+    const isLarge = state.sizeBytes >= checkpointFromBytes || state.wantsLocations !== undefined;
     return isLarge ? state : undefined;
   }
 
@@ -236,7 +236,7 @@ export class CheckpointKeeper {
         const file = this.#file;
         if (file?.isMostlyFree || (makesRoom && file?.isOversizedFor(written)))
           await file.compact();
-        await this.#reportPlaces(state);
+        await this.#reportLocations(state);
         return written;
       } catch (error) {
         await this.#endAttempt(error);
@@ -345,16 +345,16 @@ export class CheckpointKeeper {
       });
   }
 
-  async #reportPlaces(state: PinnedState): Promise<void> {
+  async #reportLocations(state: PinnedState): Promise<void> {
     const file = this.#file;
-    if (file === undefined || state.wantsPlaces === undefined) return;
-    const isKnown = state.wantsPlaces === 'changed' && this.#known?.file === file;
+    if (file === undefined || state.wantsLocations === undefined) return;
+    const isKnown = state.wantsLocations === 'changed' && this.#known?.file === file;
     const known = isKnown ? this.#known?.generation : undefined;
     // Compare the new checkpoint with `known`, the previous one whose page locations were reported.
     // That is safe because the state machine still has `known` pinned, so its blocks cannot have
     // been overwritten.
     const release = this.#hold(file);
-    const changes = await changedPlaces(known, file.generation, this.#deps.clock);
+    const changes = await changedLocations(known, file.generation, this.#deps.clock);
     state.placed({ path: file.openPath, ...changes, release });
   }
 

@@ -12,7 +12,7 @@ const pauseFactor = 2;
  * The shortest wait before an early checkpoint is requested, either after the previous checkpoint
  * or after startup.
  */
-const shortestPauseMs = 1000;
+const minPauseMs = 1000;
 
 /** The thresholds for taking a checkpoint early. */
 export interface EarlyCheckpoints {
@@ -101,7 +101,7 @@ export class CheckpointPace {
 
   #pauseAfter(tookMs: number, dataBytes: number): void {
     if (this.#closed || dataBytes < this.#from.dataBytes) return;
-    this.#pause = this.#clock.after(Math.max(shortestPauseMs, tookMs * pauseFactor), () => {
+    this.#pause = this.#clock.after(Math.max(minPauseMs, tookMs * pauseFactor), () => {
       this.#mayAsk = true;
       this.recordAppend([]);
     });

@@ -27,7 +27,7 @@ export const rootBlocks = 2;
  * A reference to a block of the checkpoint file: its number and the checksum of its contents. A
  * block number of 0 is a null reference.
  */
-export interface Place {
+export interface BlockLocation {
   readonly block: number;
   readonly checksum: number;
 }
@@ -47,7 +47,7 @@ export interface RootRecord {
    * The location of the checkpoint's directory, which lists its databases and their page tables.
    * The directory occupies consecutive blocks, starting at this one.
    */
-  readonly directory: Place;
+  readonly directory: BlockLocation;
   readonly directoryBytes: number;
 }
 
@@ -106,7 +106,7 @@ export interface DirectoryEntry {
   /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly pageCount: number;
-  readonly tables: readonly Place[];
+  readonly tables: readonly BlockLocation[];
 }
 
 /**
@@ -136,7 +136,7 @@ export function encodeDirectory({ meta, databases }: Directory): Buffer {
   const pieces = [head, configuration, number(databases.length)];
   for (const { name, pageCount, tables } of databases) {
     const bytes = Buffer.from(name, 'latin1');
-    pieces.push(number(bytes.length), bytes, number(pageCount), encodePlaces(tables));
+    pieces.push(number(bytes.length), bytes, number(pageCount), encodeLocations(tables));
   }
   return Buffer.concat(pieces);
 }
@@ -191,10 +191,10 @@ function number(value: number): Buffer {
  * Encodes the locations of page tables for the checkpoint's directory. This is a hot path, because
  * every checkpoint rewrites the locations of all tables, and there are 512 tables per GiB of data.
  */
-function encodePlaces(places: readonly Place[]): Buffer {
-  const bytes = Buffer.alloc(8 * places.length);
+function encodeLocations(locations: readonly BlockLocation[]): Buffer {
+  const bytes = Buffer.alloc(8 * locations.length);
   let at = 0;
-  for (const { block, checksum } of places) {
+  for (const { block, checksum } of locations) {
     bytes.writeUInt32LE(block, at);
     bytes.writeUInt32LE(checksum, at + 4);
     at += 8;

@@ -4,7 +4,7 @@ import type { ReadableFile } from '../disk/disk.ts';
 import { rejoin } from '../recovery/findings.ts';
 import { DamagedPageError } from '../scrub/damage.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
-import { type Generation, placeOf, type StoredDatabase } from './generation.ts';
+import { type Generation, pageLocationOf, type StoredDatabase } from './generation.ts';
 
 export interface GenerationReaderDependencies {
   readonly path: string;
@@ -16,11 +16,11 @@ export interface GenerationReaderDependencies {
 }
 
 /** The maximum number of blocks per read (1 MiB). */
-const longestRun = 256;
+const maxRun = 256;
 /**
  * A read spans gaps of up to this many unrelated blocks, because that is faster than a second read.
  */
-const longestGap = 8;
+const maxGap = 8;
 
 /** Reads the pages of one checkpoint. */
 export class GenerationReader {
@@ -44,7 +44,7 @@ export class GenerationReader {
    */
   async *pagesInFileOrder(database: StoredDatabase): AsyncGenerator<readonly Page[]> {
     const pageAt = pagesByBlock(database);
-    const buffer = Buffer.alloc(longestRun * checkpointBlockBytes);
+    const buffer = Buffer.alloc(maxRun * checkpointBlockBytes);
     for (let first = 0; first < pageAt.length; ) {
       assert(!this.#released, 'a checkpoint is read before it is released');
       if (pageAt[first] === 0) {
@@ -68,7 +68,7 @@ export class GenerationReader {
     const count = target.length / checkpointBlockBytes;
     const reads: Promise<unknown>[] = [];
     for (let at = 0; at < count; ) {
-      const { block } = placeOf(database, first + at);
+      const { block } = pageLocationOf(database, first + at);
       const length = runLength(database, first + at, count - at);
       const from = at * checkpointBlockBytes;
       const piece = target.subarray(from, from + length * checkpointBlockBytes);
@@ -104,7 +104,7 @@ export class GenerationReader {
       const from = i * checkpointBlockBytes;
       const content = target.subarray(from, from + checkpointBlockBytes);
       const isWhole = from + checkpointBlockBytes <= read;
-      const expected = placeOf(database, number).checksum;
+      const expected = pageLocationOf(database, number).checksum;
       if (!isWhole || checksum(content) !== expected) {
         const page = { database: database.name, number, checksum: expected };
         throw new DamagedPageError(path, first * checkpointBlockBytes + from, page, rejoin);
@@ -135,18 +135,18 @@ function pagesByBlock({ tables }: StoredDatabase): Uint32Array {
 }
 
 function endOfRun(pageAt: Uint32Array, first: number): number {
-  const limit = Math.min(first + longestRun, pageAt.length);
+  const limit = Math.min(first + maxRun, pageAt.length);
   let end = first + 1;
-  for (let at = end; at < limit && at - end < longestGap; at++) if (pageAt[at] !== 0) end = at + 1;
+  for (let at = end; at < limit && at - end < maxGap; at++) if (pageAt[at] !== 0) end = at + 1;
   return end;
 }
 
 /** Returns how many pages starting at `first` are contiguous in the file, or are all unwritten. */
-function runLength(database: StoredDatabase, first: number, most: number): number {
-  const { block } = placeOf(database, first);
+function runLength(database: StoredDatabase, first: number, max: number): number {
+  const { block } = pageLocationOf(database, first);
   const step = block === 0 ? 0 : 1;
   let length = 1;
-  while (length < most && placeOf(database, first + length).block === block + step * length) {
+  while (length < max && pageLocationOf(database, first + length).block === block + step * length) {
     length++;
   }
   return length;

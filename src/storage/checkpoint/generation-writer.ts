@@ -40,7 +40,7 @@ export interface ChangedPage {
 }
 
 /** Contiguous blocks are coalesced into writes of up to this size. */
-const longestRunBytes = 1024 * 1024;
+const maxRunBytes = 1024 * 1024;
 
 /** Writes up to this size are issued without waiting for them to complete. */
 const shortRunBytes = 64 * 1024;
@@ -62,11 +62,11 @@ export class GenerationWriter {
   readonly #file: WritableFile;
   readonly #blocks: Blocks;
   readonly #checksum: (bytes: Uint8Array) => number;
-  readonly #run = Buffer.alloc(longestRunBytes);
+  readonly #run = Buffer.alloc(maxRunBytes);
   #runBlock = 0;
   #runBytes = 0;
   /** The writes in flight. These promises never reject; errors are stored in `#failure`. */
-  #underWay: Promise<void>[] = [];
+  #inFlight: Promise<void>[] = [];
   #failure: { readonly error: unknown } | undefined;
 
   constructor(file: WritableFile, blocks: Blocks, checksum: (bytes: Uint8Array) => number) {
@@ -216,7 +216,7 @@ export class GenerationWriter {
   /** Buffers a block, so that contiguous blocks are written together. */
   async #append(block: number, content: Uint8Array): Promise<void> {
     const follows = this.#runBlock + this.#runBytes / checkpointBlockBytes === block;
-    if (!follows || this.#runBytes === longestRunBytes) {
+    if (!follows || this.#runBytes === maxRunBytes) {
       await this.#flush();
       this.#runBlock = block;
     }
@@ -236,8 +236,8 @@ export class GenerationWriter {
     const written = this.#file.write(Buffer.from(run), offset).catch((error) => {
       this.#failure ??= { error };
     });
-    this.#underWay.push(written);
-    if (this.#underWay.length >= shortRunsAtOnce) await this.#settled();
+    this.#inFlight.push(written);
+    if (this.#inFlight.length >= shortRunsAtOnce) await this.#settled();
   }
 
   /**
@@ -245,7 +245,7 @@ export class GenerationWriter {
    * @throws the first error from any of them
    */
   async #settled(): Promise<void> {
-    await Promise.all(this.#underWay.splice(0));
+    await Promise.all(this.#inFlight.splice(0));
     if (this.#failure === undefined) return;
     // A disk write failed. That takes precedence over any failure to read the changed pages, so
     // clear the flag to make the caller treat this as a disk error.

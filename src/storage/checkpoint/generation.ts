@@ -1,8 +1,8 @@
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { type Place, type TableEntries, tablePages } from './format.ts';
+import { type BlockLocation, type TableEntries, tablePages } from './format.ts';
 
 /** An immutable page table, which holds the locations of 512 pages of a database. */
-export interface Table extends Place {
+export interface Table extends BlockLocation {
   readonly entries: TableEntries;
 }
 
@@ -15,7 +15,7 @@ export interface StoredDatabase {
    * The entries of all page tables as one contiguous array in shared memory, or undefined if they
    * are stored separately.
    */
-  readonly places?: Uint32Array | undefined;
+  readonly locations?: Uint32Array | undefined;
 }
 
 /** One checkpoint: the state of all databases as of log entry `meta.index`. Immutable. */
@@ -47,7 +47,7 @@ export function* pagesOf(entries: TableEntries): Generator<number> {
 }
 
 /** Returns a page's location. The block is 0 if the page was never written. */
-export function placeOf({ tables }: StoredDatabase, page: number): Place {
+export function pageLocationOf({ tables }: StoredDatabase, page: number): BlockLocation {
   const entries = tables[Math.floor((page - 1) / tablePages)]?.entries;
   const at = 2 * ((page - 1) % tablePages);
   return { block: entries?.[at] ?? 0, checksum: entries?.[at + 1] ?? 0 };

@@ -4,7 +4,7 @@ import type { GenerationReader } from './generation-reader.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
 /** The maximum number of pages per read (256 KiB). */
-const longestRun = 64;
+const maxRun = 64;
 
 /**
  * Yields the pages stored at or beyond block `end` of the checkpoint file, as if they had changed.
@@ -26,13 +26,13 @@ async function* pagesFrom(
   database: StoredDatabase,
   end: number,
 ): AsyncGenerator<ChangedPage> {
-  const buffer = Buffer.alloc(longestRun * checkpointBlockBytes);
+  const buffer = Buffer.alloc(maxRun * checkpointBlockBytes);
   for (const [at, table] of database.tables.entries()) {
     const moving = indexesFrom(table, end);
     for (let i = 0; i < moving.length; ) {
       const first = moving[i] ?? 0;
       let count = 1;
-      while (count < longestRun && moving[i + count] === first + count) count++;
+      while (count < maxRun && moving[i + count] === first + count) count++;
       const run = buffer.subarray(0, count * checkpointBlockBytes);
       const number = at * tablePages + first + 1;
       await reader.readPages(database, number, run);

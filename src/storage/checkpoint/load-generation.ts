@@ -6,13 +6,13 @@ import { StorageError } from '../errors.ts';
 import { rejoin } from '../recovery/findings.ts';
 import type { Blocks } from './blocks.ts';
 import {
+  type BlockLocation,
   checkpointBlockBytes,
   type Directory,
   type DirectoryEntry,
   decodeDirectory,
   encodeRoot,
   newestRoot,
-  type Place,
   type RootRecord,
   rootBlocks,
   type TableEntries,
@@ -26,12 +26,12 @@ const readsAtOnce = 8;
  * Page tables that are close together are read in one call, in runs of up to this many blocks (512
  * KiB).
  */
-const longestRun = 128;
+const maxRun = 128;
 /**
  * A read spans gaps of up to this many blocks between page tables, because that is faster than two
  * reads.
  */
-const longestGap = 32;
+const maxGap = 32;
 
 /**
  * Called with a checkpoint's last log entry before its page tables are read, which is slow. The
@@ -89,7 +89,7 @@ export function* claimBlocks(
   for (const { tables } of databases.values()) {
     for (const [at, { block, entries }] of tables.entries()) {
       if (at % tablesPerStep === tablesPerStep - 1) yield undefined;
-      isOnce(blocks.claim(block) && blocks.claimPlaces(entries));
+      isOnce(blocks.claim(block) && blocks.claimLocations(entries));
     }
   }
 }
@@ -123,7 +123,7 @@ class LoadedTable implements Table {
   readonly #offset: number;
   #entries: TableEntries | undefined;
 
-  constructor({ block, checksum }: Place, memory: SharedArrayBuffer, offset: number) {
+  constructor({ block, checksum }: BlockLocation, memory: SharedArrayBuffer, offset: number) {
     this.block = block;
     this.checksum = checksum;
     this.#memory = memory;
@@ -146,16 +146,16 @@ async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<Stor
   // SQLite in WebAssembly already does.
   const memory = new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes);
   const tables = entry.tables.map(
-    (place, at) => new LoadedTable(place, memory, at * checkpointBlockBytes),
+    (location, at) => new LoadedTable(location, memory, at * checkpointBlockBytes),
   );
   const runs = runsOf(tables);
   // The blocks between the tables of a run are read into this buffer and discarded.
-  const gap = Buffer.allocUnsafeSlow(longestGap * checkpointBlockBytes);
+  const gap = Buffer.allocUnsafeSlow(maxGap * checkpointBlockBytes);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
     for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
   });
   await Promise.all(readers);
-  return { name, pageCount, tables, places: new Uint32Array(memory) };
+  return { name, pageCount, tables, locations: new Uint32Array(memory) };
 }
 
 /** Groups tables into runs that can be read together, in file order. */
@@ -166,7 +166,7 @@ function runsOf(tables: readonly LoadedTable[]): LoadedTable[][] {
   let next = 0;
   for (const table of tables.toSorted((a, b) => a.block - b.block)) {
     const { block } = table;
-    const isNear = block >= next && block - next <= longestGap && block - first < longestRun;
+    const isNear = block >= next && block - next <= maxGap && block - first < maxRun;
     if (run.length === 0 || !isNear) {
       run = [];
       runs.push(run);
@@ -204,12 +204,16 @@ async function readRun(from: LoadedFrom, run: readonly LoadedTable[], gap: Buffe
   }
 }
 
-async function readChecked(from: LoadedFrom, place: Place, length: number): Promise<Buffer> {
-  const offset = place.block * checkpointBlockBytes;
+async function readChecked(
+  from: LoadedFrom,
+  location: BlockLocation,
+  length: number,
+): Promise<Buffer> {
+  const offset = location.block * checkpointBlockBytes;
   const isPossible = offset + length <= from.file.sizeBytes;
   const bytes = Buffer.alloc(isPossible ? length : 0);
   await from.file.read(bytes, offset);
-  if (!isPossible || from.checksum(bytes) !== place.checksum) {
+  if (!isPossible || from.checksum(bytes) !== location.checksum) {
     throw damaged(from, offset, 'the checksum is wrong');
   }
   return bytes;

@@ -3,7 +3,7 @@ import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Founding } from '../../protocol/report.ts';
-import { createFolder } from '../disk/create-folder.ts';
+import { createDirectory } from '../disk/create-folder.ts';
 import {
   hasServedTls,
   type Identity,
@@ -39,7 +39,7 @@ export class DataDirectory {
    */
   static async open(path: string): Promise<DataDirectory> {
     const absolute = resolve(path);
-    await createFolder(absolute, 0o700).catch((error: Error) => {
+    await createDirectory(absolute, 0o700).catch((error: Error) => {
       throw new UsageError(
         `the data directory ${absolute} cannot be created: choose another one (${error.message})`,
       );

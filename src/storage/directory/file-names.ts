@@ -49,7 +49,7 @@ export const checkpointName = 'checkpoint';
  * The subdirectory that holds the change feeds (see src/changes/feed/folder-index.ts). Recovery leaves it
  * alone.
  */
-export const changesFolderName = 'changes';
+export const changesDirectoryName = 'changes';
 
 /**
  * The file that holds a snapshot from the leader while it is being received. Recovery leaves it

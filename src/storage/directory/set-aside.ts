@@ -1,13 +1,13 @@
 import { readdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
-import { createFolder } from '../disk/create-folder.ts';
+import { createDirectory } from '../disk/create-folder.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
 import { deltaMarkerName } from '../log/delta-marker.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';
 import { appendNoteName } from './append-note.ts';
 import { commitNoteName } from './commit-note.ts';
-import { changesFolderName, parseFileName } from './file-names.ts';
+import { changesDirectoryName, parseFileName } from './file-names.ts';
 
 /**
  * A server whose data is damaged or has diverged from its cluster's moves its log and snapshots
@@ -40,7 +40,7 @@ export interface AsideRecord {
 /**
  * An `aside-<time>` directory, which holds a log and snapshots that diverged from the cluster's.
  */
-export interface AsideFolder extends AsideRecord {
+export interface AsideDirectory extends AsideRecord {
   readonly path: string;
 }
 
@@ -51,12 +51,12 @@ const markName = 'aside.json';
  * would tell the server to move its files aside again.
  */
 const recordName = 'why.json';
-const folderPrefix = 'aside-';
+const directoryPrefix = 'aside-';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
 const movedNames: readonly string[] = [
   appendNoteName,
   commitNoteName,
-  changesFolderName,
+  changesDirectoryName,
   deltaMarkerName,
 ];
 
@@ -86,35 +86,35 @@ export async function finishAside(directory: string): Promise<void> {
   if (text === undefined) return;
   const record = parseRecord(text);
   if (record === undefined) throw new UsageError(`${mark} cannot be parsed: remove it`);
-  const folder = join(directory, `${folderPrefix}${record.at.replaceAll(/\W/g, '')}`);
+  const dir = join(directory, `${directoryPrefix}${record.at.replaceAll(/\W/g, '')}`);
   const disk = new NodeDisk();
-  await createFolder(folder, 0o700);
-  await keepOwner(folder);
+  await createDirectory(dir, 0o700);
+  await keepOwner(dir);
   await disk.syncDirectory(directory);
   for (const name of await readdir(directory)) {
     const { kind } = parseFileName(name);
-    const [from, to] = [join(directory, name), join(folder, name)];
+    const [from, to] = [join(directory, name), join(dir, name)];
     if (movedKinds.includes(kind) || movedNames.includes(name)) await rename(from, to);
     else if (kind === 'metadata' || identityNames.includes(name)) {
       await replace(to, await readFile(from));
     }
   }
-  const sync = () => Promise.all([disk.syncDirectory(folder), disk.syncDirectory(directory)]);
+  const sync = () => Promise.all([disk.syncDirectory(dir), disk.syncDirectory(directory)]);
   await sync();
-  await rename(mark, join(folder, recordName));
+  await rename(mark, join(dir, recordName));
   await sync();
 }
 
 /** Lists the `aside-<time>` directories, which hold diverged logs and snapshots, oldest first. */
-export async function asideFolders(directory: string): Promise<AsideFolder[]> {
+export async function asideDirectories(directory: string): Promise<AsideDirectory[]> {
   const names = await readdir(directory).catch(() => []);
-  const folders: AsideFolder[] = [];
-  for (const name of names.filter((one) => one.startsWith(folderPrefix)).sort()) {
+  const directories: AsideDirectory[] = [];
+  for (const name of names.filter((one) => one.startsWith(directoryPrefix)).sort()) {
     const path = join(directory, name);
     const record = parseRecord(await readFile(join(path, recordName), 'utf8').catch(() => ''));
-    if (record !== undefined) folders.push({ ...record, path });
+    if (record !== undefined) directories.push({ ...record, path });
   }
-  return folders;
+  return directories;
 }
 
 function parseRecord(text: string): AsideRecord | undefined {

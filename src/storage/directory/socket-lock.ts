@@ -38,7 +38,7 @@ export function lockBySocket(directory: string): Promise<(() => Promise<void>) |
     // Give up if another process is listening. Also give up if our own socket file is gone: another
     // process competing for the lock may have probed it just before we started listening, mistaken
     // it for a dead one, and removed it.
-    if ((await anyAnswers(short, [...others, controlName])) || !existsSync(join(directory, own))) {
+    if ((await anyResponds(short, [...others, controlName])) || !existsSync(join(directory, own))) {
       await release();
       return undefined;
     }
@@ -50,16 +50,16 @@ export function lockBySocket(directory: string): Promise<(() => Promise<void>) |
 /** Returns whether any process holds the `lockBySocket` lock, without modifying anything. */
 export async function isLockedBySocket(directory: string): Promise<boolean> {
   const names = await locksIn(directory).catch(() => []);
-  return names.length > 0 && withShortPath(directory, (short) => anyAnswers(short, names));
+  return names.length > 0 && withShortPath(directory, (short) => anyResponds(short, names));
 }
 
 async function locksIn(directory: string): Promise<string[]> {
   return (await readdir(directory)).filter((name) => lockName.test(name));
 }
 
-async function anyAnswers(directory: string, names: readonly string[]): Promise<boolean> {
-  const answers = await Promise.all(names.map((name) => mayBeAlive(join(directory, name))));
-  return answers.includes(true);
+async function anyResponds(directory: string, names: readonly string[]): Promise<boolean> {
+  const responses = await Promise.all(names.map((name) => mayBeAlive(join(directory, name))));
+  return responses.includes(true);
 }
 
 /**
@@ -85,11 +85,11 @@ async function mayBeAlive(path: string): Promise<boolean> {
  */
 async function withShortPath<T>(directory: string, use: (short: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(join(directory, controlName)) <= maxPathBytes) return use(directory);
-  const folder = await mkdtemp(join(tmpdir(), 'dq-'));
+  const dir = await mkdtemp(join(tmpdir(), 'dq-'));
   try {
-    await symlink(resolve(directory), join(folder, 'd'));
-    return await use(join(folder, 'd'));
+    await symlink(resolve(directory), join(dir, 'd'));
+    return await use(join(dir, 'd'));
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(dir, { recursive: true });
   }
 }

@@ -20,9 +20,9 @@ export async function needsFlush(descriptor: number): Promise<boolean> {
   const { dev } = await new Promise<BigIntStats>((resolve, reject) => {
     fstat(descriptor, { bigint: true }, (error, stats) => (error ? reject(error) : resolve(stats)));
   });
-  const answer = known.get(dev) ?? deviceNeedsFlush(dev);
-  known.set(dev, answer);
-  return answer;
+  const response = known.get(dev) ?? deviceNeedsFlush(dev);
+  known.set(dev, response);
+  return response;
 }
 
 /**

@@ -9,7 +9,7 @@ import { type DiskBackend, diskBackends, openDisk, refusalOfWrite } from './open
 const appendSizes = [4096, 65_536] as const;
 const fileBytes = 8 * 1024 * 1024;
 /** The minimum number of appends per size. Fewer would not give a meaningful p99. */
-const fewestAppends = 100;
+const minAppends = 100;
 /**
  * The benchmark runs the disk backends in turn, repeating the cycle this many times, so that a
  * burst of unrelated disk activity affects them all equally.
@@ -139,7 +139,7 @@ async function append(
 ): Promise<void> {
   const memory = disk.allocate(Math.max(sizeBytes, blockBytes)).fill(0x5a);
   const file = await disk.openLog(path);
-  const enough = latencies.length + Math.ceil(fewestAppends / rounds);
+  const enough = latencies.length + Math.ceil(minAppends / rounds);
   try {
     const until = performance.now() + budgetMs;
     for (let offset = 0; performance.now() < until || latencies.length < enough; ) {

@@ -69,17 +69,17 @@ export class Space implements DiskSpace {
     if (this.#waiting > 1) return;
     const { path } = error;
     this.#logger.error({ path }, 'no space left on the device: this server is rejecting writes');
-    this.#tell();
+    this.#notify();
   }
 
   #leave(): void {
     this.#waiting--;
     if (this.#waiting > 0) return;
     this.#logger.info({}, 'there is space on the device again: this server is accepting writes');
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of this.#listeners) listener();
   }
 

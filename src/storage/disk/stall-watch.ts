@@ -15,7 +15,7 @@ const tickMs = 1000;
  * A watchdog for durable writes that never complete. It counts timer ticks instead of reading the
  * clock, so that the disk is not blamed for time in which the process or machine was suspended.
  */
-export class StallWatch {
+export class StallMonitor {
   readonly #clock: Clock;
   readonly #tick: () => void;
   readonly #stalled: (error: DiskStalledError) => void;

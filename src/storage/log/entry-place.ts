@@ -5,7 +5,7 @@ import { batchHeadersBytes } from './segment.ts';
 import type { Batch } from './segment-reader.ts';
 
 /** The location of an entry in the log. */
-export interface EntryPlace {
+export interface EntryLocation {
   /**
    * The log file (segment) that contains the entry. Startup recovery may rename the file, and
    * `path` is its name after that.
@@ -18,10 +18,10 @@ export interface EntryPlace {
 }
 
 /** Calls `visit` for each entry of a batch. */
-export function visitPlaces(
+export function visitLocations(
   { entries, offset, sizeBytes }: Batch,
   segment: { readonly path: string },
-  visit: (entry: Entry, place: EntryPlace) => void,
+  visit: (entry: Entry, location: EntryLocation) => void,
 ): void {
   let dataAt = offset + batchHeadersBytes(entries);
   for (const entry of entries) {
@@ -37,7 +37,7 @@ export function visitPlaces(
  */
 export function partAt(
   { data, type }: Entry,
-  { batchAt, batchBytes, dataAt, segment }: EntryPlace,
+  { batchAt, batchBytes, dataAt, segment }: EntryLocation,
 ): CommandStub | undefined {
   const headBytes = type === 'command' ? headBytesOf(data) : undefined;
   if (headBytes === undefined || headBytes > data.length) return undefined;

@@ -2,7 +2,7 @@ import type { Index } from '../../base/ids.ts';
 import type { Entry } from '../../raft/types.ts';
 import { crc } from '../disk/crc.ts';
 import type { ClosedSegment } from './segment-files.ts';
-import { type BatchPlace, listBatches, readBatchAt } from './segment-reader.ts';
+import { type BatchLocation, listBatches, readBatchAt } from './segment-reader.ts';
 import type { OpenedSegment } from './segments.ts';
 
 /**
@@ -11,7 +11,7 @@ import type { OpenedSegment } from './segments.ts';
  */
 export class EntryReader {
   readonly #checksum: typeof crc;
-  readonly #places = new WeakMap<ClosedSegment, readonly BatchPlace[]>();
+  readonly #locations = new WeakMap<ClosedSegment, readonly BatchLocation[]>();
 
   constructor(checksum: typeof crc = crc) {
     this.#checksum = checksum;
@@ -25,11 +25,11 @@ export class EntryReader {
     const entries: Entry[] = [];
     let readBytes = 0;
     try {
-      const places = this.#places.get(segment) ?? (await listBatches(file, segment.first));
-      this.#places.set(segment, places);
-      const start = places.findLastIndex(({ first }) => first <= from);
-      for (const place of start < 0 ? [] : places.slice(start)) {
-        const batch = await readBatchAt(file, place, this.#checksum);
+      const locations = this.#locations.get(segment) ?? (await listBatches(file, segment.first));
+      this.#locations.set(segment, locations);
+      const start = locations.findLastIndex(({ first }) => first <= from);
+      for (const location of start < 0 ? [] : locations.slice(start)) {
+        const batch = await readBatchAt(file, location, this.#checksum);
         if (batch === undefined) break;
         for (const entry of batch.entries) {
           if (entry.index < from) continue;

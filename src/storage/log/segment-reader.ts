@@ -82,16 +82,16 @@ export async function scanSegment(
 }
 
 /** A batch's offset in its segment, and the index of its first entry. */
-export interface BatchPlace {
+export interface BatchLocation {
   readonly offset: number;
   readonly first: Index;
 }
 
 /** Locates the batches of a closed segment from their headers, without verifying their data. */
-export async function listBatches(file: ReadableFile, first: Index): Promise<BatchPlace[]> {
+export async function listBatches(file: ReadableFile, first: Index): Promise<BatchLocation[]> {
   const window = new Window(file, crc, headerWindowBytes);
-  const places: BatchPlace[] = [];
-  let at: BatchPlace = { offset: segmentHeaderBytes, first };
+  const locations: BatchLocation[] = [];
+  let at: BatchLocation = { offset: segmentHeaderBytes, first };
   while (at.offset + batchHeaderBytes <= file.sizeBytes) {
     const { offset } = at;
     const count = batchCount(await window.at(offset, batchHeaderBytes), file.sizeBytes - offset);
@@ -99,17 +99,17 @@ export async function listBatches(file: ReadableFile, first: Index): Promise<Bat
     const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
     const header = await window.at(offset, headerBytes);
     if (!headerMatches(header)) break;
-    places.push(at);
+    locations.push(at);
     const next = offset + headerBytes + batchDataBytes(header);
     at = { offset: next, first: (at.first + count) as Index };
   }
-  return places;
+  return locations;
 }
 
 /** Reads one batch, or returns undefined if it is corrupt. */
 export async function readBatchAt(
   file: ReadableFile,
-  { first, offset }: BatchPlace,
+  { first, offset }: BatchLocation,
   checksum = crc,
 ): Promise<Batch | undefined> {
   const found = await readBatch(new Window(file, checksum, headerWindowBytes), offset, first);
@@ -143,12 +143,12 @@ class Window {
   readonly #file: ReadableFile;
   #bytes: Buffer = Buffer.alloc(0);
   #from = 0;
-  readonly #leastBytes: number;
+  readonly #minBytes: number;
 
-  /** @param leastBytes the minimum size of each read */
-  constructor(file: ReadableFile, checksum: typeof crc, leastBytes = windowBytes) {
+  /** @param minBytes the minimum size of each read */
+  constructor(file: ReadableFile, checksum: typeof crc, minBytes = windowBytes) {
     this.#file = file;
-    this.#leastBytes = leastBytes;
+    this.#minBytes = minBytes;
     this.checksum = checksum;
     this.sizeBytes = file.sizeBytes;
   }
@@ -159,7 +159,7 @@ class Window {
     if (start >= 0 && start + length <= this.#bytes.length) {
       return this.#bytes.subarray(start, start + length);
     }
-    const size = Math.min(Math.max(length, this.#leastBytes), this.sizeBytes - offset);
+    const size = Math.min(Math.max(length, this.#minBytes), this.sizeBytes - offset);
     // Allocate a new buffer each time, because entries already returned are views into the old one.
     const bytes = Buffer.allocUnsafeSlow(size);
     const count = await this.#file.read(bytes, offset);
@@ -172,7 +172,7 @@ class Window {
   /** Returns whether the file contains only zeros from `offset` onward. */
   async isZeroFrom(offset: number): Promise<boolean> {
     if (offset >= this.sizeBytes) return true;
-    const firstBytes = Math.min(this.#leastBytes, this.sizeBytes - offset);
+    const firstBytes = Math.min(this.#minBytes, this.sizeBytes - offset);
     if (!isZero(await this.at(offset, firstBytes))) return false;
     // The rest of the file is only compared with zeros and is never handed to the caller, so a
     // single buffer can be reused for all of these reads.

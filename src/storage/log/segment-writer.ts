@@ -3,7 +3,7 @@ import type { Entry } from '../../raft/types.ts';
 import { crc } from '../disk/crc.ts';
 import { blockBytes, type Disk, type LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
-import type { StallWatch } from '../disk/stall-watch.ts';
+import type { StallMonitor } from '../disk/stall-watch.ts';
 import { DiskFullError } from '../errors.ts';
 import {
   batchBytes,
@@ -37,7 +37,7 @@ const largeBatchBytes = 500 * 1024;
  * To make room for large batches, a segment file may be extended to this many times its
  * preallocated size.
  */
-const mostLengthening = 8;
+const maxGrowthFactor = 8;
 
 /** An open segment to which no more batches will be appended. */
 export interface FinishedSegment {
@@ -71,7 +71,7 @@ interface Current extends FinishedSegment {
 export class SegmentWriter {
   readonly #disk: Disk;
   readonly #space: Space;
-  readonly #watch: StallWatch;
+  readonly #watch: StallMonitor;
   readonly #crc: (bytes: Uint8Array, previous: number) => number;
   /**
    * The buffer for the next write, which starts with the last partial block. It is allocated for
@@ -82,7 +82,7 @@ export class SegmentWriter {
   #filled = 0;
   #current: Current | undefined;
 
-  constructor(disk: Disk, space: Space, watch: StallWatch) {
+  constructor(disk: Disk, space: Space, watch: StallMonitor) {
     this.#disk = disk;
     this.#space = space;
     this.#watch = watch;
@@ -106,7 +106,7 @@ export class SegmentWriter {
     const current = this.#current;
     if (current === undefined || !isLarge(batchBytes, current)) return false;
     const { path, sizeBytes: before, usedBytes, zeroedBytes } = current;
-    const sizeBytes = mostLengthening * zeroedBytes;
+    const sizeBytes = maxGrowthFactor * zeroedBytes;
     if (before >= sizeBytes || !leavesValidRest({ sizeBytes, usedBytes }, batchBytes)) return false;
     await this.#space.retryWhileFull(() => this.#extend(path, sizeBytes));
     current.sizeBytes = sizeBytes;

@@ -5,7 +5,7 @@ import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName } from '../directory/file-names.ts';
 import { blockBytes, type Disk, type ReadableFile, removeIfPresent } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
-import type { StallWatch } from '../disk/stall-watch.ts';
+import type { StallMonitor } from '../disk/stall-watch.ts';
 import { batchHeaderBytes, entryBytes } from './segment.ts';
 import { type ClosedSegment, closeSegmentFile, copySegmentUpTo } from './segment-files.ts';
 import { batchBytesLimit, type FinishedSegment, SegmentWriter } from './segment-writer.ts';
@@ -14,7 +14,7 @@ import { type KeptSpare, SpareSegments } from './spare-segments.ts';
 export interface SegmentsOptions {
   readonly disk: Disk;
   readonly space: Space;
-  readonly watch: StallWatch;
+  readonly watch: StallMonitor;
   readonly directory: string;
   /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes: number;

@@ -22,7 +22,7 @@ export class HeadsAhead {
   readonly #directory: string;
   readonly #covered: Index;
   readonly #waiting: NamedSegment[];
-  readonly #underWay: Read[] = [];
+  readonly #inFlight: Read[] = [];
 
   /** @param covered the last entry included in the checkpoint */
   constructor(disk: Disk, directory: string, covered: Index, segments: readonly NamedSegment[]) {
@@ -37,15 +37,15 @@ export class HeadsAhead {
    * needs a full scan.
    */
   next(): Read {
-    while (this.#underWay.length < atOnce) {
+    while (this.#inFlight.length < atOnce) {
       const segment = this.#waiting.shift();
       if (segment === undefined) break;
       const read = this.#read(segment);
       // Avoid an unhandled rejection. The error surfaces in the caller of `next`.
       read.catch(() => {});
-      this.#underWay.push(read);
+      this.#inFlight.push(read);
     }
-    return this.#underWay.shift() ?? Promise.resolve(undefined);
+    return this.#inFlight.shift() ?? Promise.resolve(undefined);
   }
 
   async #read({ first, last, name }: NamedSegment): Read {

@@ -1,7 +1,7 @@
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { isPart, sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
-import { type EntryPlace, partAt } from '../log/entry-place.ts';
+import { type EntryLocation, partAt } from '../log/entry-place.ts';
 
 /** Controls how much of the log's payload is kept in memory at startup. */
 export interface KeptData {
@@ -29,28 +29,28 @@ export class KeptEntries {
    *   Rereading them later would mean reading that transaction's pages as well.
    */
   older: (Entry | ReleasedEntry)[] = [];
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   readonly #pagesStay: boolean;
   #bytes = 0;
   #olderBytes = 0;
 
   constructor({ memoryBytes = Number.POSITIVE_INFINITY, pagesStay = false }: KeptData = {}) {
-    this.#mostBytes = memoryBytes;
+    this.#maxBytes = memoryBytes;
     this.#pagesStay = pagesStay;
   }
 
-  add(entry: Entry, place: EntryPlace): void {
-    const part = this.#pagesStay ? partAt(entry, place) : undefined;
+  add(entry: Entry, location: EntryLocation): void {
+    const part = this.#pagesStay ? partAt(entry, location) : undefined;
     if (part !== undefined) {
       this.addWithoutData(released(entry, sqlStateFormat, part));
       return;
     }
     this.entries.push(entry);
     this.#bytes += entry.data.length;
-    if (this.#bytes <= this.#mostBytes * 1.25) return;
+    if (this.#bytes <= this.#maxBytes * 1.25) return;
     // Evict in bulk, because removing the first element of a long array is slow.
     let count = 0;
-    for (let bytes = this.#bytes; bytes > this.#mostBytes; count++) {
+    for (let bytes = this.#bytes; bytes > this.#maxBytes; count++) {
       bytes -= this.entries[count]?.data.length ?? bytes;
     }
     for (const entry of this.entries.splice(0, count)) this.#release(entry, false);
@@ -80,7 +80,7 @@ export class KeptEntries {
   #release(entry: Entry, mayKeep: boolean): void {
     const { length } = entry.data;
     this.#bytes -= length;
-    const keeps = mayKeep && !isPart(entry) && this.#olderBytes + length <= this.#mostBytes;
+    const keeps = mayKeep && !isPart(entry) && this.#olderBytes + length <= this.#maxBytes;
     if (keeps) this.#olderBytes += length;
     // Copy a payload that is kept, so that it does not keep the larger read buffer alive.
     const isWhole = keeps || entry.type === 'change';

@@ -9,7 +9,7 @@ import type { ClosedSegment } from '../log/segment-files.ts';
  * The maximum amount of log before the checkpoint or snapshot that is read at startup. Reading more
  * would dominate the startup time.
  */
-export const mostBytesBefore = 16 * 1024 * 1024;
+export const maxBytesBefore = 16 * 1024 * 1024;
 
 /**
  * Returns how many bytes of the log before the checkpoint to read at startup. These entries are
@@ -17,9 +17,9 @@ export const mostBytesBefore = 16 * 1024 * 1024;
  * that are further behind are sent a snapshot.
  * @param wanted the number of such bytes that a running server retains
  */
-export function bytesBefore({ configuration }: SnapshotMeta, wanted = mostBytesBefore): number {
+export function bytesBefore({ configuration }: SnapshotMeta, wanted = maxBytesBefore): number {
   const isAlone = configuration.servers.length === 1;
-  return isAlone ? 0 : Math.min(wanted, mostBytesBefore);
+  return isAlone ? 0 : Math.min(wanted, maxBytesBefore);
 }
 
 /**

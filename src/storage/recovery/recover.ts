@@ -12,7 +12,7 @@ import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { logFinding } from './findings.ts';
 import { findHiddenGap, findMissingEnd } from './missing-end.ts';
-import { bytesBefore, mostBytesBefore } from './needed-segments.ts';
+import { bytesBefore, maxBytesBefore } from './needed-segments.ts';
 import { applyRepairs, nanosecondsOf } from './repair.ts';
 import { type Scan, type ScanOptions, scan } from './scan.ts';
 
@@ -135,7 +135,7 @@ async function scanFromSnapshot(
 ): Promise<Scan> {
   const { disk, directory, autoRecovery, clock, logger } = store;
   const { trailingBytes: retainedBytes = Number.POSITIVE_INFINITY } = store;
-  const trailingBytes = Math.min(retainedBytes, mostBytesBefore);
+  const trailingBytes = Math.min(retainedBytes, maxBytesBefore);
   const options = { ...optionsOf(store), trailingBytes };
   let found = await scan(options);
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;

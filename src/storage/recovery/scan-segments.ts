@@ -3,7 +3,7 @@ import type { Index, Term } from '../../base/ids.ts';
 import type { ReleasedEntry } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName, parseFileName } from '../directory/file-names.ts';
-import { type EntryPlace, visitPlaces } from '../log/entry-place.ts';
+import { type EntryLocation, visitLocations } from '../log/entry-place.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 import {
   closedSegments,
@@ -170,8 +170,8 @@ class LogScan implements LogScanResult {
   async #readHeads({ first, last }: NamedSegment): Promise<boolean> {
     const entries = await this.#heads?.next();
     if (entries === undefined) return false;
-    for (const { entry, place } of entries) {
-      if (place !== undefined) this.#note(entry, place);
+    for (const { entry, location } of entries) {
+      if (location !== undefined) this.#note(entry, location);
       else this.#noteOlder(entry);
     }
     this.closed.push({ first, last });
@@ -316,12 +316,12 @@ class LogScan implements LogScanResult {
     name: string,
     kind: SegmentReport['kind'],
     first: Index | undefined,
-    visit = (entry: Entry, place: EntryPlace) => this.#note(entry, place),
+    visit = (entry: Entry, location: EntryLocation) => this.#note(entry, location),
   ): Promise<SegmentScan> {
     const { disk } = this.#options;
     const segment = { path: this.#path(name) };
     const file = await disk.openForReading(segment.path);
-    const visitAll = (batch: Batch): void => visitPlaces(batch, segment, visit);
+    const visitAll = (batch: Batch): void => visitLocations(batch, segment, visit);
     try {
       const scan = await scanSegment(file, first ?? (1 as Index), visitAll, disk.crc);
       const { batches, usedBytes, end } = scan;
@@ -338,8 +338,8 @@ class LogScan implements LogScanResult {
     }
   }
 
-  #note(entry: Entry, place: EntryPlace): void {
-    if (entry.index >= this.#options.keepFrom) this.kept.add(entry, place);
+  #note(entry: Entry, location: EntryLocation): void {
+    if (entry.index >= this.#options.keepFrom) this.kept.add(entry, location);
     this.#noteTerm(entry);
   }
 

@@ -5,7 +5,7 @@ import type { Entry, Index } from '../../raft/types.ts';
 import { decodePartHead } from '../../vfs/checkpoint/part-in-log.ts';
 import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { ReadableFile } from '../disk/disk.ts';
-import { type EntryPlace, partAt, visitPlaces } from '../log/entry-place.ts';
+import { type EntryLocation, partAt, visitLocations } from '../log/entry-place.ts';
 import {
   batchCount,
   batchDataBytes,
@@ -33,7 +33,7 @@ const firstBytes = 8192;
 const shortBatchBytes = 128 * 1024;
 
 /** The maximum size of a read that spans short batches. */
-const longestReadBytes = 1024 * 1024;
+const maxReadBytes = 1024 * 1024;
 
 /** A closed segment opened for reading. */
 interface SegmentFile {
@@ -43,12 +43,12 @@ interface SegmentFile {
 }
 
 /**
- * An entry read from a segment. If `place` is set, the entry has its payload, and `place` is its
- * location in the file. If `place` is undefined, the payload was normally skipped.
+ * An entry read from a segment. If `location` is set, the entry has its payload, and `location` is its
+ * location in the file. If `location` is undefined, the payload was normally skipped.
  */
 export type ReadEntry =
-  | { readonly entry: Entry; readonly place: EntryPlace }
-  | { readonly entry: Entry | ReleasedEntry; readonly place: undefined };
+  | { readonly entry: Entry; readonly location: EntryLocation }
+  | { readonly entry: Entry | ReleasedEntry; readonly location: undefined };
 
 /** The first bytes of a batch. */
 interface BatchStart {
@@ -88,7 +88,7 @@ export async function readHeads(
   let shortBytes = 0;
   ahead = ahead.subarray(segmentHeaderBytes);
   for (let offset = segmentHeaderBytes; offset < file.sizeBytes; ) {
-    const readBytes = Math.min(firstBytes + 4 * shortBytes, longestReadBytes);
+    const readBytes = Math.min(firstBytes + 4 * shortBytes, maxReadBytes);
     const wanted = Math.min(firstBytes, file.sizeBytes - offset);
     if (ahead.length < wanted) ahead = await readFrom(file, offset, readBytes);
     const headerBytes = headerBytesOf(ahead, file.sizeBytes - offset);
@@ -130,10 +130,10 @@ function headerBytesOf(bytes: Buffer, leftBytes: number): number | undefined {
 }
 
 /** Strips an entry's payload, unless it is needed at startup. */
-function withoutData(entry: Entry, place: EntryPlace): Entry | ReleasedEntry {
+function withoutData(entry: Entry, location: EntryLocation): Entry | ReleasedEntry {
   // Copy the payload, so that it does not keep the larger read buffer alive.
   if (entry.type === 'change') return { ...entry, data: Buffer.from(entry.data) };
-  return released(entry, sqlStateFormat, partAt(entry, place));
+  return released(entry, sqlStateFormat, partAt(entry, location));
 }
 
 function startOf(
@@ -176,7 +176,7 @@ function coveredIn(
         weightBytes: sizeBytes,
         extension: knownFormats,
       },
-      place: undefined,
+      location: undefined,
     };
   });
 }
@@ -197,13 +197,13 @@ function partIn({
   const entry = isAlone ? decodeEntries(header, data, first)?.[0] : undefined;
   if (entry === undefined) return undefined;
   const dataAt = offset + header.length;
-  const place = { segment: from.segment, batchAt: offset, batchBytes: sizeBytes, dataAt };
-  const part = partAt(entry, place);
+  const location = { segment: from.segment, batchAt: offset, batchBytes: sizeBytes, dataAt };
+  const part = partAt(entry, location);
   if (part === undefined) return undefined;
   const dataBytes = dataBytesAt(header, 0);
   if (dataBytes !== part.head.length + decodePartHead(part.head).numbers.length * pageBytes) return;
   const sizes = { sizeBytes: dataBytes, weightBytes: dataBytes };
-  return [{ entry: { ...released(entry, sqlStateFormat, part), ...sizes }, place: undefined }];
+  return [{ entry: { ...released(entry, sqlStateFormat, part), ...sizes }, location: undefined }];
 }
 
 /** Verifies a batch's data and returns all of its entries. */
@@ -216,9 +216,11 @@ function wholeIn(
   const entries = decodeEntries(header, bytes.subarray(header.length), first);
   if (entries === undefined) return undefined;
   const read: ReadEntry[] = [];
-  visitPlaces({ entries, offset, sizeBytes }, from.segment, (entry, place) => {
+  visitLocations({ entries, offset, sizeBytes }, from.segment, (entry, location) => {
     const isNeeded = entry.index > covered;
-    read.push(isNeeded ? { entry, place } : { entry: withoutData(entry, place), place: undefined });
+    read.push(
+      isNeeded ? { entry, location } : { entry: withoutData(entry, location), location: undefined },
+    );
   });
   return read;
 }

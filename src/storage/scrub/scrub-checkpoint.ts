@@ -2,8 +2,8 @@ import { Blocks } from '../checkpoint/blocks.ts';
 import { checkpointBlockBytes, newestRoot, rootBlocks } from '../checkpoint/format.ts';
 import {
   type Generation,
+  pageLocationOf,
   pagesOf,
-  placeOf,
   type StoredDatabase,
 } from '../checkpoint/generation.ts';
 import { isWholeRoot, loadGeneration } from '../checkpoint/load-generation.ts';
@@ -163,7 +163,7 @@ class PagesByBlock {
     this.#numbers = new Uint32Array(last + 1);
     for (const [at, database] of this.#databases.entries()) {
       for (let number = 1; number <= database.pageCount; number++) {
-        const { block } = placeOf(database, number);
+        const { block } = pageLocationOf(database, number);
         this.#owners[block] = block === 0 ? 0 : at + 1;
         this.#numbers[block] = number;
       }
@@ -179,6 +179,6 @@ class PagesByBlock {
     const database = this.#databases[(this.#owners[block] ?? 0) - 1];
     if (database === undefined) return undefined;
     const number = this.#numbers[block] ?? 0;
-    return { database: database.name, number, checksum: placeOf(database, number).checksum };
+    return { database: database.name, number, checksum: pageLocationOf(database, number).checksum };
   }
 }

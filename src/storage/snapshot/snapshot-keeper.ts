@@ -159,10 +159,10 @@ export class SnapshotKeeper {
    * Returns whether a checkpoint would enlarge its file just when two snapshots are on disk. It must
    * not wait if it is needed to free memory, or to store large transactions.
    */
-  #shouldWait({ wantsPlaces }: PinnedState): boolean {
+  #shouldWait({ wantsLocations }: PinnedState): boolean {
     const { deltas, pages } = this.#appended;
     const isHeld = this.#deps.checkpoint.heldShare >= postponement.heldShare;
-    return this.#whole !== undefined && isHeld && wantsPlaces === undefined && deltas > pages;
+    return this.#whole !== undefined && isHeld && wantsLocations === undefined && deltas > pages;
   }
 
   #untilWholeEnds(): Promise<void> {

@@ -23,20 +23,20 @@ const busyForMs = 20;
 const restFactor = 3;
 
 /** The shortest pause that a timer can provide. */
-const shortestRestMs = 1;
+const minPauseMs = 1;
 
 /**
  * The longest pause between two steps of a snapshot. Pauses are proportional to the time that a
  * step took, which can be very long if it had to wait for the disk, so they need a cap.
  */
-export const longestRestMs = 20;
+export const maxPauseMs = 20;
 
 /**
  * A snapshot stops pausing for log writes if the log grows too fast, namely by more than this
  * fraction of the bytes that the snapshot has written so far. The log cannot be compacted until the
  * snapshot finishes, so heavy write load must not delay it.
  */
-const mostLogShare = 1 / 4;
+const maxLogShare = 1 / 4;
 
 /** Throttles a large snapshot in favor of log writes, which share its thread and disk. */
 export class SnapshotPace {
@@ -73,12 +73,12 @@ export class SnapshotPace {
         bytes += step.length;
         if (bytes < nextBreakAt) continue;
         nextBreakAt = bytes + stepBytes;
-        const isAhead = this.#logBytes - logBytesBefore < bytes * mostLogShare;
+        const isAhead = this.#logBytes - logBytesBefore < bytes * maxLogShare;
         if (!isAhead || clock.now() >= this.#busyUntil) restMs = 0;
-        if (restMs < shortestRestMs) {
+        if (restMs < minPauseMs) {
           await nextTurn(clock);
         } else {
-          await new Promise<void>((next) => clock.after(Math.min(restMs, longestRestMs), next));
+          await new Promise<void>((next) => clock.after(Math.min(restMs, maxPauseMs), next));
           restMs = 0;
         }
       }

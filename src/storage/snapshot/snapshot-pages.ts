@@ -12,7 +12,7 @@ import {
 } from './lz4-frame.ts';
 
 /** The location of a database's pages within a snapshot's uncompressed contents. */
-interface Place {
+interface PagesLocation {
   readonly at: number;
   readonly pageCount: number;
 }
@@ -26,7 +26,7 @@ export class SnapshotPages implements OwnPages {
   readonly #file: ReadableFile;
   /** The file offsets of the blocks located so far. */
   readonly #blocks = [frameHeaderBytes];
-  readonly #databases = new Map<string, Place>();
+  readonly #databases = new Map<string, PagesLocation>();
   /**
    * The offset of the first database that is not in `#databases` yet, or undefined if there are no
    * more.
@@ -71,11 +71,11 @@ export class SnapshotPages implements OwnPages {
     database: string,
     numbers: readonly number[],
   ): Promise<readonly (Uint8Array | undefined)[]> {
-    const place = await this.#find(database);
+    const location = await this.#find(database);
     const pages: (Uint8Array | undefined)[] = [];
     for (const number of numbers) {
-      const isThere = place !== undefined && number <= place.pageCount;
-      const at = (place?.at ?? 0) + (number - 1) * pageBytes;
+      const isThere = location !== undefined && number <= location.pageCount;
+      const at = (location?.at ?? 0) + (number - 1) * pageBytes;
       pages.push(isThere ? await this.#content(at, pageBytes) : undefined);
     }
     return pages;
@@ -85,7 +85,7 @@ export class SnapshotPages implements OwnPages {
     return this.#file.close();
   }
 
-  async #find(name: string): Promise<Place | undefined> {
+  async #find(name: string): Promise<PagesLocation | undefined> {
     while (!this.#databases.has(name) && this.#nextDatabase !== undefined) {
       this.#nextDatabase = await this.#readHead(this.#nextDatabase);
     }
@@ -128,7 +128,7 @@ export class SnapshotPages implements OwnPages {
 
   async #block(number: number): Promise<Buffer | undefined> {
     if (this.#last?.number === number) return this.#last.content;
-    const at = await this.#placeOf(number);
+    const at = await this.#blockOffsetOf(number);
     const word = at === undefined ? 0 : await this.#lengthWord(at);
     if (at === undefined || word === 0) return undefined;
     const bytes = Buffer.allocUnsafe(blockLength(word));
@@ -146,7 +146,7 @@ export class SnapshotPages implements OwnPages {
    * Returns the file offset of the LZ4 block with this number, found by following the blocks'
    * length fields from the start of the file. Returns undefined if there is no such block.
    */
-  async #placeOf(number: number): Promise<number | undefined> {
+  async #blockOffsetOf(number: number): Promise<number | undefined> {
     while (this.#blocks.length <= number) {
       const last = this.#blocks.at(-1) ?? frameHeaderBytes;
       const word = await this.#lengthWord(last);

@@ -46,12 +46,12 @@ export interface PageFile {
  * The maximum number of blocks per read (128 KiB). It is kept small because the main thread cannot
  * serve clients while it verifies and copies the blocks.
  */
-const longestRun = 32;
+const maxRun = 32;
 /**
  * A single read may span gaps of up to this many unneeded blocks, which is cheaper than issuing a
  * second read.
  */
-const longestGap = 8;
+const maxGap = 8;
 
 /**
  * A checkpoint whose blocks must not be overwritten yet, because pages may still be read from them.
@@ -232,7 +232,7 @@ export class CheckpointSource implements PageSource {
     if (this.#pool.sources.of(slot) !== this || this.#slots.frameOf(slot) !== 0) return;
     const block = this.#slots.blockOf(slot);
     this.#slotAt[block] = slot;
-    await this.#readRun(block, Buffer.allocUnsafe(Math.min(count, longestRun) * pageBytes));
+    await this.#readRun(block, Buffer.allocUnsafe(Math.min(count, maxRun) * pageBytes));
   }
 
   /**
@@ -241,7 +241,7 @@ export class CheckpointSource implements PageSource {
    */
   async readAhead(hasCapacity: () => boolean, pause: () => Promise<void>): Promise<void> {
     await this.listInSteps(pause);
-    const buffer = Buffer.alloc(longestRun * pageBytes);
+    const buffer = Buffer.alloc(maxRun * pageBytes);
     for (let next = this.#nonResidentFrom(1); next > 0; next = this.#nonResidentFrom(next)) {
       if (this.#closed || !hasCapacity()) return;
       next = await this.#readRun(next, buffer);
@@ -347,7 +347,7 @@ export class CheckpointSource implements PageSource {
 
   #endOfRun(first: number, longest: number): number {
     let end = first + 1;
-    for (let at = end; at < first + longest && at - end < longestGap; at++) {
+    for (let at = end; at < first + longest && at - end < maxGap; at++) {
       if (this.#isNonResident(at)) end = at + 1;
     }
     return end;

@@ -1,5 +1,5 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import { mostPagesInLog } from '../checkpoint/part-in-log.ts';
+import { maxPagesInLog } from '../checkpoint/part-in-log.ts';
 
 /*
  * At startup, the pages of large transactions are not loaded, but are read from the Raft log on
@@ -42,7 +42,7 @@ export class LogRuns {
     if (at === 0) this.memory.push(new SharedArrayBuffer(8 * words * runsPerBlock));
     const numbers = new Float64Array(this.memory.at(-1) ?? new SharedArrayBuffer(0));
     numbers.set([descriptor, batchAt, batchBytes, pagesAt, count], at * words);
-    return run * mostPagesInLog;
+    return run * maxPagesInLog;
   }
 }
 
@@ -92,8 +92,8 @@ export class LogReader {
    * Returns the page in a block, which is valid until the next call, or undefined if it is corrupt.
    */
   page(block: number): Uint8Array | undefined {
-    const number = Math.floor(block / mostPagesInLog);
-    const index = block % mostPagesInLog;
+    const number = Math.floor(block / maxPagesInLog);
+    const index = block % maxPagesInLog;
     const at = index * pageBytes;
     if (this.#run !== number) {
       const run = runAt(this.memory, number);
@@ -115,7 +115,7 @@ export class LogReader {
     block: number,
     read: (descriptor: number, target: Uint8Array, offset: number) => Promise<unknown>,
   ): Promise<void> {
-    const number = Math.floor(block / mostPagesInLog);
+    const number = Math.floor(block / maxPagesInLog);
     const run = runAt(this.memory, number);
     if (run === undefined || this.#run === number || this.#checksums.has(number)) return;
     const batch = Buffer.allocUnsafeSlow(run.batchBytes);

@@ -66,7 +66,7 @@ export interface SharedSources {
    * failed to read a page and asked the main thread for help blocks on this counter until it
    * changes.
    */
-  readonly answers: Int32Array;
+  readonly retryCounter: Int32Array;
   /** The shared memory of the table that locates pages in the Raft log files (see `LogRuns`). */
   readonly logRuns: readonly SharedArrayBuffer[];
 }
@@ -75,8 +75,8 @@ export interface SharedSources {
  * The maximum number of large transactions whose pages can be held on disk at the same time, either
  * in a spill file or in the Raft log.
  */
-const mostTransactionSources = 63;
-const idCount = checkpointSourceId + 1 + mostTransactionSources;
+const maxTransactionSources = 63;
+const idCount = checkpointSourceId + 1 + maxTransactionSources;
 
 /** The main thread's registry of open sources and the pages that they hold. */
 export class PageSources {
@@ -85,7 +85,7 @@ export class PageSources {
   readonly shared: SharedSources = {
     kinds: sharedWords(idCount),
     descriptors: sharedWords(idCount),
-    answers: sharedWords(1),
+    retryCounter: sharedWords(1),
     logRuns: this.logRuns.memory,
   };
   /** The number of pages (slots) that have a copy on disk. */
@@ -129,7 +129,7 @@ export class PageSources {
     // Publish the new location before releasing the block in the old source, since that may close
     // the source. An SQL thread that finds the old source closed is then guaranteed to see the new
     // location when it looks again.
-    slots.setPlace(slot, id, block, checksum);
+    slots.setLocation(slot, id, block, checksum);
     if (id !== noSource) this.pageCount++;
     if (idBefore !== noSource) this.pageCount--;
     this.#byId[idBefore]?.release(blockBefore);

@@ -8,17 +8,17 @@
  * checkpoints.
  */
 export class ReplayedLog {
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   #bytes = 0;
   #storedBytes = 0;
   #isOver = false;
 
   /**
-   * @param mostBytes the limit on log bytes that were replayed at startup and are not covered by a
+   * @param maxBytes the limit on log bytes that were replayed at startup and are not covered by a
    * checkpoint yet. Above it, writers must wait for a checkpoint
    */
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
   }
 
   /**
@@ -55,6 +55,6 @@ export class ReplayedLog {
   }
 
   get isTooLong(): boolean {
-    return this.#bytes - this.#storedBytes > this.#mostBytes;
+    return this.#bytes - this.#storedBytes > this.#maxBytes;
   }
 }

@@ -9,7 +9,7 @@ export const noSource = 0;
 export const checkpointSourceId = 1;
 
 /** The location of a page on disk. */
-export interface PagePlace {
+export interface PageLocation {
   /** The id of a `PageSource`. */
   readonly source: number;
   readonly block: number;
@@ -30,7 +30,7 @@ export interface SharedGroup {
    * undefined if they were not. This is the checkpoint's own array, shared rather than copied to
    * keep startup fast, and it is never modified.
    */
-  readonly firstPlaces: Uint32Array | undefined;
+  readonly firstLocations: Uint32Array | undefined;
 }
 
 /**
@@ -45,12 +45,12 @@ export class SlotGroup {
    */
   readonly frames: Int32Array;
   /** The block number and checksum of each slot, in the same layout as in a checkpoint. */
-  readonly places: Uint32Array;
+  readonly locations: Uint32Array;
   /** The id of the source that each slot's block belongs to. */
   readonly sources: Uint8Array;
   /**
    * A flag per slot, set to 1 once the slot's page has moved on disk. Its location is then in
-   * `places` rather than in the read-only `firstPlaces`.
+   * `locations` rather than in the read-only `firstLocations`.
    */
   readonly #hasMoved: Uint8Array;
 
@@ -58,20 +58,20 @@ export class SlotGroup {
     const { memory } = shared;
     this.shared = shared;
     this.frames = new Int32Array(memory, 0, slotsPerGroup);
-    this.places = new Uint32Array(memory, columnBytes, 2 * slotsPerGroup);
+    this.locations = new Uint32Array(memory, columnBytes, 2 * slotsPerGroup);
     this.sources = new Uint8Array(memory, 3 * columnBytes, slotsPerGroup);
     this.#hasMoved = new Uint8Array(memory, 3 * columnBytes + slotsPerGroup, slotsPerGroup);
   }
 
   /** Returns the array that holds a slot's current location. */
-  placesOf(index: number): Uint32Array {
-    const { firstPlaces } = this.shared;
-    const isOwn = firstPlaces === undefined || Atomics.load(this.#hasMoved, index) === 1;
-    return isOwn ? this.places : firstPlaces;
+  locationsOf(index: number): Uint32Array {
+    const { firstLocations } = this.shared;
+    const isOwn = firstLocations === undefined || Atomics.load(this.#hasMoved, index) === 1;
+    return isOwn ? this.locations : firstLocations;
   }
 
   sourceOf(index: number): number {
-    const isFirst = this.placesOf(index) !== this.places;
+    const isFirst = this.locationsOf(index) !== this.locations;
     return isFirst ? checkpointSourceId : (this.sources[index] ?? noSource);
   }
 
@@ -84,24 +84,25 @@ export class SlotGroup {
    * checksums for pages in the Raft log. The source is therefore loaded last, which rules out that
    * combination.
    */
-  loadPlace(index: number): PagePlace {
-    const places = this.placesOf(index);
-    const block = Atomics.load(places, 2 * index);
-    const checksum = Atomics.load(places, 2 * index + 1);
-    const source = places === this.places ? Atomics.load(this.sources, index) : checkpointSourceId;
+  loadLocation(index: number): PageLocation {
+    const locations = this.locationsOf(index);
+    const block = Atomics.load(locations, 2 * index);
+    const checksum = Atomics.load(locations, 2 * index + 1);
+    const source =
+      locations === this.locations ? Atomics.load(this.sources, index) : checkpointSourceId;
     return { source, block, checksum };
   }
 
   /**
    * Sets a slot's on-disk location. The source is stored first and the block last, the reverse of
-   * the order in `loadPlace`, so that a concurrent reader never pairs the old source with the new
+   * the order in `loadLocation`, so that a concurrent reader never pairs the old source with the new
    * block.
    */
-  setPlace(index: number, source: number, block: number, checksum: number): void {
+  setLocation(index: number, source: number, block: number, checksum: number): void {
     Atomics.store(this.sources, index, source);
-    Atomics.store(this.places, 2 * index + 1, checksum);
-    Atomics.store(this.places, 2 * index, block);
-    if (this.shared.firstPlaces !== undefined) Atomics.store(this.#hasMoved, index, 1);
+    Atomics.store(this.locations, 2 * index + 1, checksum);
+    Atomics.store(this.locations, 2 * index, block);
+    if (this.shared.firstLocations !== undefined) Atomics.store(this.#hasMoved, index, 1);
   }
 }
 
@@ -142,16 +143,16 @@ export class SlotTable {
 
   /**
    * Allocates `count` consecutive slots and returns the first.
-   * @param places the location of each slot's page in the checkpoint, as pairs of block number and
+   * @param locations the location of each slot's page in the checkpoint, as pairs of block number and
    * checksum. The table may keep a reference to the array, so it must never be modified
    */
-  takeRow(count: number, places?: Uint32Array): number {
+  takeRow(count: number, locations?: Uint32Array): number {
     this.#count += count;
-    if (places !== undefined && count === slotsPerGroup) return this.#takeGroup(places);
+    if (locations !== undefined && count === slotsPerGroup) return this.#takeGroup(locations);
     const first = this.#next;
     this.#next += count;
     while (this.groups.length <= groupOf(this.#next - 1)) this.#addGroup(undefined);
-    if (places !== undefined) this.#copyPlaces(first, places);
+    if (locations !== undefined) this.#copyLocations(first, locations);
     return first;
   }
 
@@ -159,34 +160,34 @@ export class SlotTable {
    * Copies the locations of new slots into the table. No atomics are needed, because no other
    * thread knows these slots yet.
    */
-  #copyPlaces(first: number, places: Uint32Array): void {
-    for (let at = 0; at < places.length; ) {
+  #copyLocations(first: number, locations: Uint32Array): void {
+    for (let at = 0; at < locations.length; ) {
       const slot = first + at / 2;
       const index = slot & groupMask;
-      const some = places.subarray(at, at + 2 * (slotsPerGroup - index));
+      const some = locations.subarray(at, at + 2 * (slotsPerGroup - index));
       const group = this.groups[slot >>> groupBits];
-      group?.places.set(some, 2 * index);
+      group?.locations.set(some, 2 * index);
       group?.sources.fill(checkpointSourceId, index, index + some.length / 2);
       at += some.length;
     }
   }
 
   /**
-   * Allocates an entire new group of slots, whose on-disk locations are given by `places`, and
+   * Allocates an entire new group of slots, whose on-disk locations are given by `locations`, and
    * returns its first slot. The group references the array instead of copying it. Any slots left
    * over in the previous group stay unused.
    */
-  #takeGroup(places: Uint32Array): number {
+  #takeGroup(locations: Uint32Array): number {
     // Skip group 0, which cannot be allocated as a whole because it contains the reserved slot 0.
     if (this.groups.length === 0) this.#addGroup(undefined);
     const first = this.groups.length * slotsPerGroup;
     this.#next = first + slotsPerGroup;
-    this.#addGroup(places);
+    this.#addGroup(locations);
     return first;
   }
 
-  #addGroup(firstPlaces: Uint32Array | undefined): void {
-    this.groups.push(new SlotGroup({ memory: new SharedArrayBuffer(groupBytes), firstPlaces }));
+  #addGroup(firstLocations: Uint32Array | undefined): void {
+    this.groups.push(new SlotGroup({ memory: new SharedArrayBuffer(groupBytes), firstLocations }));
     this.#births.push(new Births(0));
   }
 
@@ -194,7 +195,7 @@ export class SlotTable {
    * Frees a slot. Its page must already have been dropped from memory, and its on-disk location
    * cleared.
    */
-  give(slot: number): void {
+  free(slot: number): void {
     this.#count--;
     this.#free.push(slot);
   }
@@ -232,16 +233,16 @@ export class SlotTable {
 
   blockOf(slot: number): number {
     const index = slot & groupMask;
-    return this.groups[slot >>> groupBits]?.placesOf(index)[2 * index] ?? 0;
+    return this.groups[slot >>> groupBits]?.locationsOf(index)[2 * index] ?? 0;
   }
 
   checksumOf(slot: number): number {
     const index = slot & groupMask;
-    return this.groups[slot >>> groupBits]?.placesOf(index)[2 * index + 1] ?? 0;
+    return this.groups[slot >>> groupBits]?.locationsOf(index)[2 * index + 1] ?? 0;
   }
 
-  setPlace(slot: number, source: number, block: number, checksum: number): void {
-    this.groups[slot >>> groupBits]?.setPlace(slot & groupMask, source, block, checksum);
+  setLocation(slot: number, source: number, block: number, checksum: number): void {
+    this.groups[slot >>> groupBits]?.setLocation(slot & groupMask, source, block, checksum);
   }
 
   birthOf(slot: number): number {
@@ -274,7 +275,7 @@ export class SlotTable {
  * that differ. Once that map reaches this size, the group switches to an array with one version
  * number per slot.
  */
-const mostExceptions = 1024;
+const maxExceptions = 1024;
 
 /**
  * Records the database version that created each slot in a group. After startup most slots share
@@ -297,7 +298,7 @@ class Births {
   }
 
   set(index: number, version: number): void {
-    if (this.#each === undefined && this.#exceptions.size < mostExceptions) {
+    if (this.#each === undefined && this.#exceptions.size < maxExceptions) {
       this.#exceptions.set(index, version);
     } else this.#listed()[index] = version;
   }

@@ -24,7 +24,7 @@ export interface PinnedState {
    * when it calls `placed`: all pages, or only those that changed since the previous call.
    * Undefined if no locations are needed.
    */
-  readonly wantsPlaces: 'all' | 'changed' | undefined;
+  readonly wantsLocations: 'all' | 'changed' | undefined;
   /**
    * Yields the pages that have changed since the log entry `earlier`. If the state at that entry is
    * unknown, yields all pages in order instead.
@@ -37,7 +37,7 @@ export interface PinnedState {
    * Reports that this state has been written to a checkpoint, along with the locations of its pages
    * in that file.
    */
-  placed(places: NewPlaces): void;
+  placed(locations: NewLocations): void;
   /** Unpins the state. Idempotent. */
   release(): void;
 }
@@ -66,7 +66,7 @@ export class StateSnapshot implements SnapshotData {
 }
 
 /** The locations of database pages in a newly written checkpoint. `path` is the checkpoint file. */
-export interface NewPlaces {
+export interface NewLocations {
   readonly path: string;
   /**
    * For each database, `pages` is a flat array with three numbers for every page whose location has
@@ -104,7 +104,7 @@ export interface CheckpointedDatabase {
    * A flat array with two numbers for each page: its block number in the checkpoint file, and its
    * checksum. A block number of 0 means that the page was never written.
    */
-  readonly places: Uint32Array;
+  readonly locations: Uint32Array;
 }
 
 /** The checkpoint operations that the store provides to the replica. */

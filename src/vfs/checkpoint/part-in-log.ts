@@ -8,7 +8,7 @@ import type { RestInLog } from '../../raft/released-entry.ts';
  * many pages, their contents can be left in the on-disk log instead of being loaded into memory.
  * The parts that servers produce are always below this limit.
  */
-export const mostPagesInLog = 256;
+export const maxPagesInLog = 256;
 
 /**
  * The location in this server's on-disk log of the pages of one transaction part (one of the log
@@ -37,7 +37,7 @@ export function headBytesOf(command: Buffer): number | undefined {
   const at = partPositionOf(command) && timeAt(command);
   if (at === undefined || command.length < at + 3 * wordBytes) return undefined;
   const pages = command.readUInt32LE(at + 2 * wordBytes);
-  return pages > mostPagesInLog ? undefined : at + (3 + pages) * wordBytes;
+  return pages > maxPagesInLog ? undefined : at + (3 + pages) * wordBytes;
 }
 
 /**
@@ -45,9 +45,9 @@ export function headBytesOf(command: Buffer): number | undefined {
  * @throws WireError
  */
 export function decodePartHead(head: Buffer): PartHead {
-  const place = partPositionOf(head);
+  const position = partPositionOf(head);
   const at = timeAt(head);
-  if (place === undefined || at === undefined || headBytesOf(head) !== head.length) {
+  if (position === undefined || at === undefined || headBytesOf(head) !== head.length) {
     throw new WireError('this is not the start of a part');
   }
   const numbers: number[] = [];
@@ -58,5 +58,5 @@ export function decodePartHead(head: Buffer): PartHead {
     }
     numbers.push(number);
   }
-  return { ...place, timeMs: Number(head.readBigUInt64LE(at)), numbers };
+  return { ...position, timeMs: Number(head.readBigUInt64LE(at)), numbers };
 }

@@ -72,7 +72,7 @@ export class TemporaryFile {
   truncate(sizeBytes: number): number {
     this.#sizeBytes = Math.min(this.#sizeBytes, sizeBytes);
     const kept = Math.ceil(this.#sizeBytes / chunkBytes);
-    for (const chunk of this.#chunks.splice(kept)) this.#give(chunk);
+    for (const chunk of this.#chunks.splice(kept)) this.#release(chunk);
     // Zero the bytes past the new end, in case the file grows again.
     const last = this.#chunks[kept - 1];
     if (last instanceof Uint8Array) last.fill(0, this.#sizeBytes - (kept - 1) * chunkBytes);
@@ -81,15 +81,15 @@ export class TemporaryFile {
   }
 
   close(): void {
-    for (const chunk of this.#chunks.splice(0)) this.#give(chunk);
+    for (const chunk of this.#chunks.splice(0)) this.#release(chunk);
     this.#sizeBytes = 0;
     this.#scratch?.close();
     this.#scratch = undefined;
   }
 
-  #give(chunk: Uint8Array | OnDisk | undefined): void {
+  #release(chunk: Uint8Array | OnDisk | undefined): void {
     if (chunk instanceof Uint8Array) this.#space.giveMemory();
-    else if (chunk === 'counted') this.#space.give(chunkBytes);
+    else if (chunk === 'counted') this.#space.release(chunkBytes);
   }
 
   /**
@@ -102,9 +102,9 @@ export class TemporaryFile {
   }
 
   #newChunk(): Uint8Array | OnDisk | undefined {
-    const place = this.#space.takeForFile();
-    if (place === 'memory') return new Uint8Array(chunkBytes);
-    if (place !== undefined) this.#scratch ??= this.#space.openScratchFile?.();
-    return place;
+    const location = this.#space.takeForFile();
+    if (location === 'memory') return new Uint8Array(chunkBytes);
+    if (location !== undefined) this.#scratch ??= this.#space.openScratchFile?.();
+    return location;
   }
 }

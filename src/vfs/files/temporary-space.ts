@@ -99,7 +99,7 @@ export class TemporarySpace {
   }
 
   /** Releases memory reserved by `take`. */
-  give(sizeBytes: number): void {
+  release(sizeBytes: number): void {
     const chunks = Math.ceil(sizeBytes / chunkBytes);
     Atomics.sub(this.#use.own, 0, chunks);
     Atomics.sub(this.#use.all, 0, chunks);
@@ -130,7 +130,7 @@ export class TemporarySpace {
   /** Releases one of a file's in-memory chunks. */
   giveMemory(): void {
     this.#inMemory--;
-    this.give(chunkBytes);
+    this.release(chunkBytes);
   }
 
   /** Records why temporary data could not be stored, so that `takeRefusal` can report it later. */

@@ -7,7 +7,7 @@ import { TemporaryFile } from './temporary-file.ts';
 import type { TemporarySpace } from './temporary-space.ts';
 
 /** The result of a pragma that this server handles instead of SQLite. */
-export interface PragmaAnswer {
+export interface PragmaResult {
   readonly code: number;
   /** The value of the single result row, or the error message. Undefined if there is no row. */
   readonly text?: string;
@@ -28,7 +28,7 @@ export type PragmaHandler = (
   file: MainFile,
   name: string,
   argument: string | undefined,
-) => PragmaAnswer | undefined;
+) => PragmaResult | undefined;
 
 /**
  * The virtual file system (VFS) through which SQLite reads and writes databases. Each method from
@@ -200,15 +200,15 @@ export class Vfs {
     const name = latin1At(memory.bytes, namePointer).toLowerCase();
     const value = memory.readUint32(argument + 8);
     const text = value === 0 ? undefined : latin1At(memory.bytes, value);
-    const answer = this.onPragma(main, name, text);
-    if (answer === undefined) return resultCode.notFound;
-    if (answer.text !== undefined) {
-      const pointer = memory.allocate(answer.text.length + 1);
+    const result = this.onPragma(main, name, text);
+    if (result === undefined) return resultCode.notFound;
+    if (result.text !== undefined) {
+      const pointer = memory.allocate(result.text.length + 1);
       if (pointer === 0) return resultCode.noMemory;
-      Buffer.from(memory.bytes.buffer, pointer).write(`${answer.text}\0`, 'latin1');
+      Buffer.from(memory.bytes.buffer, pointer).write(`${result.text}\0`, 'latin1');
       memory.writeInt32(argument, pointer);
     }
-    return answer.code;
+    return result.code;
   }
 
   #file(file: number): MainFile | TemporaryFile {

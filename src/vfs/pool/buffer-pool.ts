@@ -6,10 +6,17 @@ import { noSource } from '../backing/slot-table.ts';
 import { type Spill, type SpillFile, TransactionSource } from '../backing/transaction-source.ts';
 import type { PageRun } from '../checkpoint/page-slice.ts';
 import { Eviction } from './eviction.ts';
-import { Frames, frameAt, framesPerSlab, type OnGivenBack, placeOf, slabOf } from './frames.ts';
+import {
+  Frames,
+  frameAt,
+  framesPerSlab,
+  type OnGivenBack,
+  positionInSlab,
+  slabOf,
+} from './frames.ts';
 import { PageChecksums } from './page-checksums.ts';
 import { PageMemory } from './page-memory.ts';
-import type { WrittenPlaces } from './transaction-buffer.ts';
+import type { WrittenLocations } from './transaction-buffer.ts';
 
 /** The number of pages evicted at a time when the pool is full. */
 const evictedTogether = 256;
@@ -34,9 +41,9 @@ export interface BufferPoolDependencies {
 export interface Adoption {
   /**
    * Allocates a buffer pool slot for one of the pages that the SQL thread wrote, and returns it.
-   * `places` lists where those pages are, and `at` is the page's index in that list.
+   * `locations` lists where those pages are, and `at` is the page's index in that list.
    */
-  take(places: WrittenPlaces, at: number): number;
+  take(locations: WrittenLocations, at: number): number;
   /**
    * Frees the page frames in the transferred memory that `take` did not claim. Must be called
    * exactly once, after the last `take`.
@@ -46,7 +53,7 @@ export interface Adoption {
 
 /**
  * The buffer pool that holds the pages of all databases. Each page is identified by a slot number,
- * which only the main thread allocates and frees. When more than `mostFrames` pages are in memory,
+ * which only the main thread allocates and frees. When more than `maxFrames` pages are in memory,
  * those that have a copy on disk (a `PageSource`) can be evicted. All others stay in memory.
  */
 export class BufferPool extends PageMemory {
@@ -134,9 +141,9 @@ export class BufferPool extends PageMemory {
     } catch (error) {
       if (!(error instanceof LostPageError)) throw error;
     }
-    const { answers } = this.sources.shared;
-    Atomics.add(answers, 0, 1);
-    Atomics.notify(answers, 0);
+    const { retryCounter } = this.sources.shared;
+    Atomics.add(retryCounter, 0, 1);
+    Atomics.notify(retryCounter, 0);
   }
 
   /**
@@ -144,7 +151,7 @@ export class BufferPool extends PageMemory {
    * do.
    */
   evictSurplus(count = evictedTogether): boolean {
-    const surplus = this.residentPages - this.mostFrames;
+    const surplus = this.residentPages - this.maxFrames;
     const evicts = surplus > 0 && this.#mayEvict();
     this.frames.keepsSpares = evicts;
     if (evicts) this.eviction.evict(Math.min(surplus, count));
@@ -246,13 +253,14 @@ export class BufferPool extends PageMemory {
     const { frames, slots } = this;
     const indexes = slabs.map((slab) => (slab === undefined ? undefined : frames.adopt(slab)));
     const taken = new Uint8Array(slabs.length * framesPerSlab + 1);
-    const here = (frame: number): number => frameAt(indexes[slabOf(frame)] ?? 0, placeOf(frame));
+    const here = (frame: number): number =>
+      frameAt(indexes[slabOf(frame)] ?? 0, positionInSlab(frame));
     return {
-      take: (places, at) => {
+      take: (locations, at) => {
         const slot = slots.take();
-        const frame = places.frames[at] ?? 0;
+        const frame = locations.frames[at] ?? 0;
         if (frame === 0) {
-          spill?.add(slot, places.spilled?.[2 * at] ?? 0, places.spilled?.[2 * at + 1]);
+          spill?.add(slot, locations.spilled?.[2 * at] ?? 0, locations.spilled?.[2 * at + 1]);
           return slot;
         }
         taken[frame] = 1;
@@ -267,13 +275,13 @@ export class BufferPool extends PageMemory {
         // collector.
         this.evictSurplus(slabs.length * framesPerSlab);
         for (let frame = slabs.length * framesPerSlab; frame > 0; frame--) {
-          if (taken[frame] === 0 && indexes[slabOf(frame)] !== undefined) frames.give(here(frame));
+          if (taken[frame] === 0 && indexes[slabOf(frame)] !== undefined) frames.free(here(frame));
         }
       },
     };
   }
 
-  protected forgetPlace(slot: number): void {
+  protected forgetLocation(slot: number): void {
     this.sources.forget(slot);
   }
 

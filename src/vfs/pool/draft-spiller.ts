@@ -62,10 +62,10 @@ export class DraftSpiller {
 
   #isBehind(): boolean {
     const left = this.#draft.slots.length - this.#written;
-    return this.#isWriting && left > 2 * framesOfTransaction(this.#memory.mostFrames);
+    return this.#isWriting && left > 2 * framesOfTransaction(this.#memory.maxFrames);
   }
 
-  #tellWaiting(): void {
+  #notifyWaiters(): void {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
@@ -79,7 +79,7 @@ export class DraftSpiller {
 
   #isDue(): boolean {
     const left = this.#draft.slots.length - this.#written;
-    return !this.#hasEnded && left > framesOfTransaction(this.#memory.mostFrames);
+    return !this.#hasEnded && left > framesOfTransaction(this.#memory.maxFrames);
   }
 
   async #write(spill: Spill): Promise<void> {
@@ -95,10 +95,10 @@ export class DraftSpiller {
       if (!isWritten) this.#hasEnded = true;
       if (this.#hasEnded) break;
       this.#moved(spill, slots, bytes);
-      if (!this.#isBehind()) this.#tellWaiting();
+      if (!this.#isBehind()) this.#notifyWaiters();
     }
     this.#isWriting = false;
-    this.#tellWaiting();
+    this.#notifyWaiters();
     if (this.#hasEnded) this.#spill?.close();
   }
 }

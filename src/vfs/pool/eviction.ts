@@ -43,12 +43,12 @@ export class Eviction {
     for (let looked = 0; looked < maxScannedFrames && left > 0; looked++) {
       this.#hand = (this.#hand + 1) % end;
       const index = Math.floor(this.#hand / framesPerSlab);
-      const place = this.#hand % framesPerSlab;
+      const position = this.#hand % framesPerSlab;
       const slab = slabs[index];
-      const slot = slab?.slots[place] ?? 0;
+      const slot = slab?.slots[position] ?? 0;
       if (slab === undefined || slot === 0) continue;
-      if (slab.used[place] === 1) slab.used[place] = 0;
-      else if (this.#evictSlot(slot, frameAt(index, place))) left--;
+      if (slab.used[position] === 1) slab.used[position] = 0;
+      else if (this.#evictSlot(slot, frameAt(index, position))) left--;
     }
   }
 
@@ -68,7 +68,7 @@ export class Eviction {
 
   #free(frame: number): void {
     if (this.#isRead(frame)) this.#read.push(frame);
-    else this.#frames.give(frame);
+    else this.#frames.free(frame);
   }
 
   #isRead(frame: number): boolean {

@@ -17,7 +17,7 @@ export const framesPerSlab = 2 ** slabBits;
 const keptFreeFrames = 16 * framesPerSlab;
 
 /** The maximum number of empty slabs kept for reuse. At 1 MiB per slab, this is 128 MiB. */
-const mostSpares = 128;
+const maxSpares = 128;
 
 /**
  * The layout of a slab's memory: first the contents of all its pages, then the slot number of each
@@ -53,7 +53,7 @@ export class Slab {
    * A stack of the positions of this slab's free frames, managed by `Frames`. Only the first
    * `freeCount` elements are valid.
    */
-  readonly freePlaces = new Uint8Array(framesPerSlab);
+  readonly freePositions = new Uint8Array(framesPerSlab);
   freeCount = 0;
   /** Views of the frames, created lazily. */
   readonly #pages: (Uint8Array | undefined)[] = new Array(framesPerSlab);
@@ -65,14 +65,14 @@ export class Slab {
   }
 
   /** Returns the 4096 bytes of a frame, and marks it as used. */
-  page(place: number): Uint8Array {
-    this.used[place] = 1;
-    return this.#pages[place] ?? this.#view(place);
+  page(position: number): Uint8Array {
+    this.used[position] = 1;
+    return this.#pages[position] ?? this.#view(position);
   }
 
-  #view(place: number): Uint8Array {
-    const page = new Uint8Array(this.memory, place * pageBytes, pageBytes);
-    this.#pages[place] = page;
+  #view(position: number): Uint8Array {
+    const page = new Uint8Array(this.memory, position * pageBytes, pageBytes);
+    this.#pages[position] = page;
     return page;
   }
 }
@@ -81,13 +81,13 @@ export function slabOf(frame: number): number {
   return (frame - 1) >>> slabBits;
 }
 
-export function placeOf(frame: number): number {
+export function positionInSlab(frame: number): number {
   return (frame - 1) & (framesPerSlab - 1);
 }
 
 /** Returns the number of the frame at a given position in a slab. */
-export function frameAt(slab: number, place: number): number {
-  return slab * framesPerSlab + place + 1;
+export function frameAt(slab: number, position: number): number {
+  return slab * framesPerSlab + position + 1;
 }
 
 /**
@@ -161,28 +161,28 @@ export class Frames {
     const index = this.#withFree.at(-1) ?? this.#allocateSlab();
     const slab = this.slabs[index];
     assert(slab !== undefined && slab.freeCount > 0, 'the slab has a free frame');
-    const place = slab.freePlaces[--slab.freeCount] ?? 0;
+    const position = slab.freePositions[--slab.freeCount] ?? 0;
     this.#freeCount--;
     if (slab.freeCount === 0) this.#withFree.pop();
-    slab.slots[place] = slot;
-    return frameAt(index, place);
+    slab.slots[position] = slot;
+    return frameAt(index, position);
   }
 
   /** Records that a frame holds a slot's page. */
   claim(frame: number, slot: number): void {
     const slab = this.slabs[slabOf(frame)];
-    if (slab !== undefined) slab.slots[placeOf(frame)] = slot;
+    if (slab !== undefined) slab.slots[positionInSlab(frame)] = slot;
   }
 
   /** Frees a frame. No thread may still be reading it. */
-  give(frame: number): void {
+  free(frame: number): void {
     const index = slabOf(frame);
     const slab = this.slabs[index];
     assert(slab !== undefined, 'a frame that was taken has a slab');
-    const place = placeOf(frame);
-    slab.slots[place] = 0;
+    const position = positionInSlab(frame);
+    slab.slots[position] = 0;
     if (slab.freeCount === 0) this.#withFree.push(index);
-    slab.freePlaces[slab.freeCount++] = place;
+    slab.freePositions[slab.freeCount++] = position;
     this.#freeCount++;
     const isEmpty = slab.freeCount === framesPerSlab;
     if (isEmpty && this.#freeCount > keptFreeFrames + framesPerSlab) this.#drop(index);
@@ -197,7 +197,7 @@ export class Frames {
       const memory = this.slabs[slabOf(frame)]?.memory;
       if (memory === undefined) throw new RangeError(`there is no frame ${frame}`);
       if (run?.memory === memory && frame === before + 1) run.count++;
-      else runs.push({ memory, start: placeOf(frame) * pageBytes, count: 1 });
+      else runs.push({ memory, start: positionInSlab(frame) * pageBytes, count: 1 });
       before = frame;
     }
     return runs;
@@ -206,7 +206,7 @@ export class Frames {
   page(frame: number): Uint8Array {
     const slab = this.slabs[slabOf(frame)];
     if (slab === undefined) throw new RangeError(`there is no frame ${frame}`);
-    return slab.page(placeOf(frame));
+    return slab.page(positionInSlab(frame));
   }
 
   /** Removes up to `count` spare slabs, to be given to another thread. */
@@ -252,7 +252,8 @@ export class Frames {
     const index = spare === undefined ? this.#add(new Slab()) : this.adopt(spare);
     const slab = this.slabs[index];
     assert(slab !== undefined, 'the slab was added');
-    for (let place = 0; place < framesPerSlab; place++) slab.freePlaces[place] = ~place;
+    for (let position = 0; position < framesPerSlab; position++)
+      slab.freePositions[position] = ~position;
     slab.freeCount = framesPerSlab;
     this.#freeCount += framesPerSlab;
     this.#withFree.push(index);
@@ -273,7 +274,7 @@ export class Frames {
 
   #drop(index: number): void {
     const slab = this.slabs[index];
-    const isKept = this.keepsSpares && this.#spares.length < mostSpares;
+    const isKept = this.keepsSpares && this.#spares.length < maxSpares;
     if (slab !== undefined && isKept) this.#spares.push(slab.memory);
     else if (slab !== undefined) this.#onGivenBack?.(slab.memory);
     this.#slabCount--;

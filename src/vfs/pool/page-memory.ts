@@ -11,7 +11,7 @@ export abstract class PageMemory {
    * The memory counts as full once it holds this many pages. New pages then displace old ones, if
    * any can be moved to disk.
    */
-  mostFrames = Number.POSITIVE_INFINITY;
+  maxFrames = Number.POSITIVE_INFINITY;
   /** How many times this thread has blocked on reading a page from disk. */
   readsFromFile = 0;
   readonly frames: Frames;
@@ -29,10 +29,10 @@ export abstract class PageMemory {
   }
 
   /** Frees a slot. No version may still refer to it. */
-  give(slot: number): void {
+  free(slot: number): void {
     this.freeFrame(slot);
-    this.forgetPlace(slot);
-    this.slots.give(slot);
+    this.forgetLocation(slot);
+    this.slots.free(slot);
   }
 
   /**
@@ -40,7 +40,7 @@ export abstract class PageMemory {
    * contain the page's old contents, so the caller must fill all of it before doing anything else.
    */
   pageForOverwrite(slot: number): Uint8Array {
-    this.forgetPlace(slot);
+    this.forgetLocation(slot);
     return this.frames.page(this.slots.frameOf(slot) || this.newFrame(slot));
   }
 
@@ -57,7 +57,7 @@ export abstract class PageMemory {
       const frame = this.frames.take(slot);
       this.frames.page(frame).set(content);
       this.slots.setFrame(slot, frame);
-      this.forgetPlace(slot);
+      this.forgetLocation(slot);
     }
   }
 
@@ -89,14 +89,14 @@ export abstract class PageMemory {
   ): PageRun[] | Promise<PageRun[]>;
 
   /** Records that a slot's page is no longer on disk. */
-  protected abstract forgetPlace(slot: number): void;
+  protected abstract forgetLocation(slot: number): void;
 
   /** Frees some frames if possible. */
   protected abstract freeSome(): void;
 
   protected isFull(): boolean {
     const { count, freeCount } = this.frames;
-    return freeCount === 0 && count >= this.mostFrames;
+    return freeCount === 0 && count >= this.maxFrames;
   }
 
   /**
@@ -117,14 +117,14 @@ export abstract class PageMemory {
     const frame = this.slots.frameOf(slot);
     if (frame === 0) return;
     this.slots.setFrame(slot, 0);
-    this.frames.give(frame);
+    this.frames.free(frame);
   }
 }
 
 /**
  * Returns how many pages of one large transaction may stay in memory when the rest can spill to
- * disk. This is a sixteenth of the pool size `mostFrames`, but at least 1024 pages (4 MiB).
+ * disk. This is a sixteenth of the pool size `maxFrames`, but at least 1024 pages (4 MiB).
  */
-export function framesOfTransaction(mostFrames: number): number {
-  return Math.max(1024, Math.floor(mostFrames / 16));
+export function framesOfTransaction(maxFrames: number): number {
+  return Math.max(1024, Math.floor(maxFrames / 16));
 }

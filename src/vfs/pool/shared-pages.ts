@@ -6,12 +6,12 @@ import {
   groupOf,
   indexIn,
   noSource,
-  type PagePlace,
+  type PageLocation,
   type SharedGroup,
   SlotGroup,
 } from '../backing/slot-table.ts';
 import type { NodeBlocks } from '../versions/page-map.ts';
-import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
+import { positionInSlab, Slab, type SlabChange, slabOf } from './frames.ts';
 
 /**
  * The updates to the main thread's page memory that another thread must apply before it reads a
@@ -109,7 +109,8 @@ export class SharedPages {
         // have been given to a different page just before. The frame number may even refer to a new
         // slab by now, while this thread still has the old one.
         const isSame = Atomics.load(group.frames, at) === frame;
-        if (isSame && slab.slots[placeOf(frame)] === slot) return slab.page(placeOf(frame));
+        if (isSame && slab.slots[positionInSlab(frame)] === slot)
+          return slab.page(positionInSlab(frame));
       }
       const page = this.#fromSource(group, slot);
       if (page !== undefined) return page;
@@ -123,23 +124,23 @@ export class SharedPages {
   #fromSource(group: SlotGroup, slot: number): Uint8Array | undefined {
     const sources = this.#sources;
     assert(sources !== undefined, 'a thread follows the main thread before it reads');
-    const place = group.loadPlace(indexIn(slot));
-    const answers = Atomics.load(sources.answers, 0);
-    const page = this.#read(sources, place) ?? this.#read(sources, place);
+    const location = group.loadLocation(indexIn(slot));
+    const retryCounter = Atomics.load(sources.retryCounter, 0);
+    const page = this.#read(sources, location) ?? this.#read(sources, location);
     // The order of the next two loads matters. Normally, a file is closed only after all of its
     // pages have moved elsewhere. So if the file is found to be closed, and the page's location is
     // then found to be unchanged, the page is lost.
-    const isClosed = Atomics.load(sources.kinds, place.source) === sourceKind.closed;
-    const { block, checksum, source } = group.loadPlace(indexIn(slot));
+    const isClosed = Atomics.load(sources.kinds, location.source) === sourceKind.closed;
+    const { block, checksum, source } = group.loadLocation(indexIn(slot));
     const hasMoved =
-      source !== place.source || block !== place.block || checksum !== place.checksum;
+      source !== location.source || block !== location.block || checksum !== location.checksum;
     // If the page has moved, retry even if the read succeeded. The old file may have been closed
     // and its id reused, in which case the data came from the wrong file.
     if (hasMoved) return undefined;
     if (page !== undefined) return page;
     if (isClosed) throw new LostPageError();
     this.#reading.ask(slot);
-    Atomics.wait(sources.answers, 0, answers);
+    Atomics.wait(sources.retryCounter, 0, retryCounter);
     return undefined;
   }
 
@@ -147,7 +148,7 @@ export class SharedPages {
    * Reads a page from disk. Returns undefined if the block does not have the expected contents. The
    * read-ahead buffer is then discarded, so that the next call reads from the disk again.
    */
-  #read(sources: SharedSources, { block, checksum, source }: PagePlace): Uint8Array | undefined {
+  #read(sources: SharedSources, { block, checksum, source }: PageLocation): Uint8Array | undefined {
     const { checksum: checksumOf, read } = this.#reading;
     const kind = Atomics.load(sources.kinds, source);
     if (kind === sourceKind.closed) return undefined;
@@ -165,7 +166,7 @@ export class SharedPages {
 }
 
 /** The number of pages to read ahead (128 KiB). */
-const longestRun = 32;
+const maxRun = 32;
 
 /**
  * A thread's read-ahead buffer. When a thread reads two consecutive pages, it probably needs the
@@ -173,7 +174,7 @@ const longestRun = 32;
  * share one file descriptor and their reads are interleaved.
  */
 class FileRun {
-  readonly #pages = Buffer.alloc(longestRun * pageBytes);
+  readonly #pages = Buffer.alloc(maxRun * pageBytes);
   #first = 0;
   #count = 0;
   #last = 0;
@@ -187,7 +188,7 @@ class FileRun {
     read: (target: Uint8Array, offset: number) => number,
   ): Uint8Array | undefined {
     if (block < this.#first || block >= this.#first + this.#count) {
-      const count = block === this.#last + 1 ? longestRun : 1;
+      const count = block === this.#last + 1 ? maxRun : 1;
       const target = this.#pages.subarray(0, count * pageBytes);
       this.#first = block;
       this.#count = 0;

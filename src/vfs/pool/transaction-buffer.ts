@@ -9,7 +9,7 @@ import { framesOfTransaction, PageMemory } from './page-memory.ts';
 const spillFileId = 1;
 
 /** The locations of the pages that a transaction wrote on an SQL thread. */
-export interface WrittenPlaces {
+export interface WrittenLocations {
   /**
    * For each page, the number of the memory frame that holds it, or 0 if the page is in the spill
    * file. Frames are numbered consecutively across all of the thread's slabs.
@@ -43,7 +43,7 @@ export class TransactionBuffer extends PageMemory {
    */
   constructor(allFrames: number, checksum: (page: Uint8Array) => number) {
     super(new Frames());
-    this.mostFrames = framesOfTransaction(allFrames);
+    this.maxFrames = framesOfTransaction(allFrames);
     this.#checksum = checksum;
   }
 
@@ -74,7 +74,7 @@ export class TransactionBuffer extends PageMemory {
   }
 
   /** Returns the locations of these slots' pages, for `BufferPool.adopt`. */
-  placesOf(slots: readonly number[]): WrittenPlaces {
+  locationsOf(slots: readonly number[]): WrittenLocations {
     const frames = new Int32Array(slots.length);
     const spilled = this.spills ? new Uint32Array(2 * slots.length) : undefined;
     for (const [at, slot] of slots.entries()) {
@@ -103,8 +103,8 @@ export class TransactionBuffer extends PageMemory {
     this.#nextBlock = 0;
   }
 
-  protected forgetPlace(slot: number): void {
-    if (this.slots.sourceOf(slot) !== noSource) this.slots.setPlace(slot, noSource, 0, 0);
+  protected forgetLocation(slot: number): void {
+    if (this.slots.sourceOf(slot) !== noSource) this.slots.setLocation(slot, noSource, 0, 0);
   }
 
   /** Spills the pages of one slab. Returns false if they could not be written. */
@@ -121,10 +121,15 @@ export class TransactionBuffer extends PageMemory {
     // Free the frames in reverse order. The allocator reuses the most recently freed frame first,
     // so the next pages then get ascending frames again. That keeps them contiguous, so that the
     // main thread can later read the transaction in a few large runs.
-    for (let place = framesPerSlab - 1; place >= 0; place--) {
-      const slot = slab.slots[place] ?? 0;
+    for (let position = framesPerSlab - 1; position >= 0; position--) {
+      const slot = slab.slots[position] ?? 0;
       if (slot === 0) continue;
-      this.slots.setPlace(slot, spillFileId, first + place, this.#checksum(slab.page(place)));
+      this.slots.setLocation(
+        slot,
+        spillFileId,
+        first + position,
+        this.#checksum(slab.page(position)),
+      );
       this.freeFrame(slot);
     }
     return true;

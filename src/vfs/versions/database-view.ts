@@ -10,7 +10,7 @@ import type {
 import { deletedDatabasePage, schemaCookieOf } from '../page-one.ts';
 import { type PageCapacity, PageStore, type PageStoreLimits } from '../page-store.ts';
 import type { SharedPages } from '../pool/shared-pages.ts';
-import { TransactionBuffer, type WrittenPlaces } from '../pool/transaction-buffer.ts';
+import { TransactionBuffer, type WrittenLocations } from '../pool/transaction-buffer.ts';
 import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
 import { Version } from './version.ts';
@@ -43,7 +43,7 @@ export interface WrittenPages {
   readonly spill?: Spill | undefined;
 }
 
-export interface WrittenTransaction extends WrittenPlaces {
+export interface WrittenTransaction extends WrittenLocations {
   readonly pages: Int32Array;
   readonly pageCount: number;
   /**
@@ -55,7 +55,7 @@ export interface WrittenTransaction extends WrittenPlaces {
 }
 
 /** A transaction whose pages are still in its thread's memory. */
-interface OwnTransaction extends Omit<WrittenTransaction, keyof WrittenPlaces> {
+interface OwnTransaction extends Omit<WrittenTransaction, keyof WrittenLocations> {
   readonly slots: readonly number[];
 }
 
@@ -185,7 +185,7 @@ export class DatabaseView implements PagedDatabase {
     const { spills } = memory;
     const transactions = written.map(({ slots, ...rest }) => ({
       ...rest,
-      ...memory.placesOf(slots),
+      ...memory.locationsOf(slots),
     }));
     const base = this.#base;
     return { slabs: memory.handOver(), transactions, base, spills };

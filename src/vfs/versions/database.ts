@@ -424,9 +424,9 @@ export class Database implements PagedDatabase {
     const { memory, nodes } = this.store;
     const birth = thing > 0 ? memory.slots.birthOf(thing) : (nodes.births[-thing] ?? 0);
     if (this.#pinned.keep(thing, { birth, death })) return;
-    if (thing < 0) nodes.give(-thing);
+    if (thing < 0) nodes.free(-thing);
     else {
-      memory.give(thing);
+      memory.free(thing);
       this.#pages--;
     }
   }

@@ -90,7 +90,7 @@ export class PageNodes {
   }
 
   /** Frees a node. No version may still refer to it. */
-  give(node: number): void {
+  free(node: number): void {
     this.#free.push(node);
   }
 

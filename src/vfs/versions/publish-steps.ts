@@ -107,7 +107,7 @@ function checkRoom({ store }: Database, pages: number): void {
  */
 export function* publishCheckpointed(
   database: Database,
-  { pageCount, places }: CheckpointedDatabase,
+  { pageCount, locations }: CheckpointedDatabase,
   source: CheckpointSource,
 ): PublishSteps {
   const { memory } = database.store;
@@ -117,17 +117,17 @@ export function* publishCheckpointed(
     // allocate a whole group of slots at once, and its pages fill whole nodes of the page map,
     // which is the fastest case for both.
     const end = Math.min(pageCount + 1, from - (from % slotsPerGroup) + slotsPerGroup);
-    let page = endOfRow(places, from, end);
+    let page = endOfRow(locations, from, end);
     const first = memory.slots.takeRow(
       page - from,
-      places.subarray(2 * (from - 1), 2 * (page - 1)),
+      locations.subarray(2 * (from - 1), 2 * (page - 1)),
     );
     source.addNew(first, page - from);
     if (from === 1) draft.put(1, first);
     const second = Math.max(from, 2);
     if (page > second) draft.putRow(second, first + second - from, page - second);
     // Skip pages that were never written, since they are not in the file.
-    while (page < end && places[2 * (page - 1)] === 0) page++;
+    while (page < end && locations[2 * (page - 1)] === 0) page++;
     from = page;
     yield undefined;
   }
@@ -136,11 +136,11 @@ export function* publishCheckpointed(
 
 /**
  * Returns the number of the first page at or after `from` that was never written (its block in
- * `places` is 0), or `end` if there is none. This runs at startup, so it uses the built-in
+ * `locations` is 0), or `end` if there is none. This runs at startup, so it uses the built-in
  * `indexOf`, which is fast even before V8 has optimized the calling code.
  */
-function endOfRow(places: Uint32Array, from: number, end: number): number {
-  const row = places.subarray(2 * (from - 1), 2 * (end - 1));
+function endOfRow(locations: Uint32Array, from: number, end: number): number {
+  const row = locations.subarray(2 * (from - 1), 2 * (end - 1));
   let at = row.indexOf(0);
   // The odd indexes hold checksums, which may happen to be 0 too, so skip them.
   while (at % 2 === 1) at = row.indexOf(0, at + 1);

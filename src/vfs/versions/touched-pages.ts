@@ -12,14 +12,14 @@ export type TouchedWords = Map<number, number>;
  * The maximum number of pages changed by other sessions that are checked for a conflict with this
  * transaction. Checking more would take too long, so a conflict is assumed instead.
  */
-const mostChangedPages = 10_000;
+const maxChangedPages = 10_000;
 
 /**
  * If the bitmap of touched pages has at most this many 32-bit words, conflicts are found by
  * checking whether each touched page has changed. For so few pages, that is faster than listing all
  * changed pages, which reads whole nodes of the page map.
  */
-const mostWordsToLookUp = 32;
+const maxWordsToLookUp = 32;
 
 /** Page numbers start at 1, so 0 is free to record that a statement has read the current time. */
 export const clockPage = 0;
@@ -60,7 +60,7 @@ export class TouchedPages {
     version: Version,
     since: number,
   ): number {
-    const areFew = !this.#isUnknown && this.words.size <= mostWordsToLookUp;
+    const areFew = !this.#isUnknown && this.words.size <= maxWordsToLookUp;
     const changed = areFew
       ? this.#inOrder().filter(
           (page) => page !== clockPage && hasChanged(store, version, since, page),
@@ -68,7 +68,7 @@ export class TouchedPages {
       : changedPages(store, version, since);
     let count = 0;
     for (const page of changed) {
-      if (this.has(page) || ++count > mostChangedPages) return page;
+      if (this.has(page) || ++count > maxChangedPages) return page;
     }
     return 0;
   }

@@ -118,13 +118,13 @@ export class VersionDraft {
 
   /** Abandons the draft and frees its pages. */
   discard(): void {
-    for (const slot of this.slots) this.#store.memory.give(slot);
+    for (const slot of this.slots) this.#store.memory.free(slot);
     this.forget();
   }
 
   /** Abandons the draft without freeing its pages, which the caller still owns. */
   forget(): void {
-    for (const node of this.tree.bornNodes) this.#store.nodes.give(node);
+    for (const node of this.tree.bornNodes) this.#store.nodes.free(node);
     this.slots.length = 0;
     this.tree.bornNodes.length = 0;
   }

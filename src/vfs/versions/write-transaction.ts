@@ -147,6 +147,6 @@ export class WriteTransaction {
     const slot = this.#slots.get(number);
     if (slot === undefined) return;
     this.#slots.delete(number);
-    this.#memory.give(slot);
+    this.#memory.free(slot);
   }
 }

@@ -12,14 +12,14 @@ const engine = loadEngine('sqlite-wasm')();
 export const schemaQueries = engine;
 
 function python(argumentsIn, input = '') {
-  const folder = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));
+  const directory = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));
   try {
     const script = join(import.meta.dirname, 'native.py');
     const options = { input, maxBuffer: 1 << 29, encoding: 'utf8' };
-    const output = execFileSync('python3', [script, folder, ...argumentsIn(folder)], options);
+    const output = execFileSync('python3', [script, directory, ...argumentsIn(directory)], options);
     return output.trimEnd().split('\n');
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -48,9 +48,9 @@ export function nativeContentOf(image) {
   const bytes = Buffer.alloc(image.pageCount * 4096);
   for (let page = 1; page <= image.pageCount; page++)
     image.copyPage(page, bytes, (page - 1) * 4096);
-  const [line] = python((folder) => {
-    writeFileSync(join(folder, 'given.db'), bytes);
-    return [join(folder, 'given.db')];
+  const [line] = python((directory) => {
+    writeFileSync(join(directory, 'given.db'), bytes);
+    return [join(directory, 'given.db')];
   });
   return JSON.parse(line);
 }

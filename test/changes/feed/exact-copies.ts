@@ -18,7 +18,7 @@ export class ExactCopies {
   readonly #t: Test;
   readonly #database: string;
   readonly #addresses: readonly string[];
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #random: Random;
   readonly #consumers: { follower: Follower; tables: string[] | null; lines: string[] }[] = [];
 
@@ -26,13 +26,13 @@ export class ExactCopies {
     t: Test,
     database: string,
     addresses: readonly string[],
-    folder: string,
+    directory: string,
     seed: number,
   ) {
     this.#t = t;
     this.#database = database;
     this.#addresses = addresses;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#random = seededRandom(seed);
   }
 
@@ -67,7 +67,12 @@ export class ExactCopies {
    * write.
    */
   dump(n: number): Promise<void> {
-    return command(this.#addresses.join(), 'dump', this.#database, join(this.#folder, `${n}.db`));
+    return command(
+      this.#addresses.join(),
+      'dump',
+      this.#database,
+      join(this.#directory, `${n}.db`),
+    );
   }
 
   /**
@@ -79,12 +84,12 @@ export class ExactCopies {
     for (const { follower, lines, tables } of this.#consumers) {
       await follower.until(`"new":{"n":${lastCheckpoint}}`);
       await follower.stop();
-      const file = join(this.#folder, `feed${readers.length}`);
+      const file = join(this.#directory, `feed${readers.length}`);
       await writeFile(file, lines.join('\n'));
       readers.push({ file, tables });
     }
     const script = join(import.meta.dirname, 'consumer.py');
-    const consumer = promisify(execFile)('python3', [script, this.#folder]);
+    const consumer = promisify(execFile)('python3', [script, this.#directory]);
     consumer.child.stdin.end(JSON.stringify(readers));
     return JSON.parse((await consumer).stdout);
   }

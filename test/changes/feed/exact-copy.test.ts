@@ -44,7 +44,7 @@ async function run(connection: SqlConnection, statements: readonly string[]): Pr
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
   t.test(`a consumer that follows the manual has an exact copy (COPY_SEED=${seed})`, async (t) => {
     const random = seededRandom(seed);
-    const folder = await temporaryDirectory(t);
+    const directory = await temporaryDirectory(t);
     const database = `copied${seed}`;
     const { start, next, names } = programOf(seed, random);
     const connection = await SqlConnection.open(port, database);
@@ -53,7 +53,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await run(connection, ['PRAGMA foreign_keys=OFF', 'CREATE TABLE checkpoints (n)', ...start]);
     await switchFeed(address, database);
 
-    const copies = new ExactCopies(t, database, [address], folder, seed);
+    const copies = new ExactCopies(t, database, [address], directory, seed);
     await copies.add();
     await copies.add([names[0]]);
     for (let count = 0; count < 3; count++) await copies.addRandom(names);

@@ -2,7 +2,7 @@ import { cp, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseCursor } from '../../../src/changes/feed/cursor.ts';
-import { FeedFolder } from '../../../src/changes/feed/folder.ts';
+import { FeedDirectory } from '../../../src/changes/feed/folder.ts';
 import { batchOf } from '../../../src/changes/feed/lines.ts';
 import { selectEvents } from '../../../src/changes/feed/payload.ts';
 import { decodeRecords } from '../../../src/changes/feed/record.ts';
@@ -20,8 +20,8 @@ async function load(t, damage = async () => {}, source = fixture) {
   await cp(source, directory, { recursive: true });
   await damage(join(directory, 'changes'));
   const failures = [];
-  const folder = new FeedFolder(directory, (_, error) => failures.push(error.message));
-  return { feeds: await folder.load(), failures };
+  const dir = new FeedDirectory(directory, (_, error) => failures.push(error.message));
+  return { feeds: await dir.load(), failures };
 }
 
 t.test('format 1 of the feed gives the lines that its server has sent', async (t) => {
@@ -81,12 +81,12 @@ t.test('line separators that format 1 has stored are escaped when they are read'
 });
 
 t.test('an index with another digit, and a short file, are reported and not used', async (t) => {
-  const changed = await load(t, async (folder) => {
-    const path = join(folder, 'index.json');
+  const changed = await load(t, async (directory) => {
+    const path = join(directory, 'index.json');
     await writeFile(path, (await readFile(path, 'utf8')).replace('"to":', '"to":1'));
   });
   t.same(changed, { feeds: [], failures: ['the index has a wrong checksum'] });
-  const short = await load(t, (folder) => truncate(join(folder, '1'), 100));
+  const short = await load(t, (directory) => truncate(join(directory, '1'), 100));
   t.same(short.feeds[0].segments, []);
   t.same(short.failures, ['the file ends too early']);
 });

@@ -62,7 +62,7 @@ async function load(address, database, statements, file) {
 }
 
 /** Writes a final row, waits for it to arrive, and compares the copy with native SQLite. */
-async function finish(reader, database, addresses, folder) {
+async function finish(reader, database, addresses, directory) {
   const last = [
     'CREATE TABLE IF NOT EXISTS last(x PRIMARY KEY)',
     "REPLACE INTO last VALUES ('the end')",
@@ -70,14 +70,14 @@ async function finish(reader, database, addresses, folder) {
   await runOnce(addresses, database, last);
   await reader.until('the end');
   await reader.stop();
-  await reader.check(addresses.join(','), folder);
+  await reader.check(addresses.join(','), directory);
 }
 
 t.test(
   `copies made of the feed equal native SQLite, while servers die and lose their disks (FEED_SEED=${seed})`,
   async (t) => {
     const random = seededRandom(seed);
-    const folder = await temporaryDirectory(t);
+    const directory = await temporaryDirectory(t);
     const snapshots = ['--snapshot-threshold', '30', '--snapshot-trailing', '30'];
     const servers = await Listed.of(t, 3, ['--memory', '4MiB', ...snapshots]);
     await servers.startAll();
@@ -91,7 +91,7 @@ t.test(
         all,
         name,
         [`PRAGMA auto_vacuum=${autoVacuum}`, ...start],
-        join(folder, `${name}.0`),
+        join(directory, `${name}.0`),
       );
       programs[name] = steps.filter(Array.isArray);
     }
@@ -107,7 +107,7 @@ t.test(
     await runOnce(addresses, 'migrated', ['CREATE TABLE IF NOT EXISTS checkpoints (n)']);
     await run(addresses, 'migrated', migrate(migrations.start));
     await switchFeed(all, 'migrated');
-    const copies = new ExactCopies(t, 'migrated', addresses, folder, seed);
+    const copies = new ExactCopies(t, 'migrated', addresses, directory, seed);
     await copies.add();
     for (let count = 0; count < 2; count++) await copies.addRandom(migratedNames);
 
@@ -139,7 +139,7 @@ t.test(
     await servers.kill(addresses.indexOf(leader));
     await runOnce(addresses, 'large', ['UPDATE t SET n = n + 1 WHERE id % 4 = 0']);
     await servers.start(addresses.indexOf(leader));
-    await load(all, 'plain', randomProgram(random, 0).steps[0], join(folder, 'plain.1'));
+    await load(all, 'plain', randomProgram(random, 0).steps[0], join(directory, 'plain.1'));
     // Replace every server in turn with an empty one, so that no remaining server was present when
     // the first commits were made.
     const firstIndex = Math.min(
@@ -168,7 +168,7 @@ t.test(
 
     for (const [at, reader] of readers.entries()) {
       const name = names[at];
-      await finish(reader, name, addresses, folder);
+      await finish(reader, name, addresses, directory);
       t.pass(`${name}: ${reader.changes} changes over ${reader.connections} connections`);
       const [first, ...others] = await Promise.all(
         addresses.map((address) => linesAfter(address, name, reader.firstCursor, 'the end')),

@@ -50,10 +50,10 @@ export class Rebuilder extends Follower {
   }
 
   /** Throws unless the copy matches what native SQLite reads from a dump. */
-  async check(address, folder) {
-    const file = join(folder, `${this.database}.db`);
+  async check(address, directory) {
+    const file = join(directory, `${this.database}.db`);
     await command(address, 'dump', this.database, file);
-    const script = [join(import.meta.dirname, '../diff/native.py'), folder, file, 'base64'];
+    const script = [join(import.meta.dirname, '../diff/native.py'), directory, file, 'base64'];
     const content = JSON.parse(execFileSync('python3', script, { maxBuffer: 1 << 29 }));
     const { sqlite_sequence, ...tables } = content.tables;
     this.copy.check({ ...content, tables });

@@ -89,8 +89,8 @@ export async function cursorNow(address, database) {
 }
 
 export async function sql(address, database, body) {
-  const answer = await ask(`http://${address}/${database}`, { body });
-  if (answer.status !== 200) throw new Error(`${body}: ${answer.body}`);
+  const response = await ask(`http://${address}/${database}`, { body });
+  if (response.status !== 200) throw new Error(`${body}: ${response.body}`);
 }
 
 export async function command(address, ...args) {

@@ -35,14 +35,14 @@ async function first<T>(items: AsyncIterable<T>): Promise<T | undefined> {
  * Connects to a fake server that sends one of these responses on each connection, and then closes
  * it.
  */
-async function scripted(t: Test, answers: readonly string[]) {
+async function scripted(t: Test, responses: readonly string[]) {
   const requests: string[] = [];
-  const answer = (socket: Socket) => (bytes: Buffer) => {
-    socket.end(answers[requests.length] ?? '');
+  const respond = (socket: Socket) => (bytes: Buffer) => {
+    socket.end(responses[requests.length] ?? '');
     requests.push(String(bytes).split(' ')[1] ?? '');
   };
   const listener = createServer((socket) =>
-    socket.on('error', () => {}).once('data', answer(socket)),
+    socket.on('error', () => {}).once('data', respond(socket)),
   );
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const { port } = listener.address() as AddressInfo;
@@ -201,15 +201,15 @@ t.test(
   'it works in an embedded server, and with certificates, passwords and tokens',
   ciOnly,
   async (t) => {
-    const folder = await temporaryDirectory(t);
-    const authority = await TestAuthority.create(folder);
+    const directory = await temporaryDirectory(t);
+    const authority = await TestAuthority.create(directory);
     const { files, flags, texts } = await authority.issue('server', true);
     const shop = await authority.issue('shop', false);
     const signer = new TokenSigner();
-    const [, keyFile = ''] = signer.flagsWith(join(folder, 'key'));
+    const [, keyFile = ''] = signer.flagsWith(join(directory, 'key'));
     const password = 'se:cr.ét';
     const hash = hashPassword(password, { cost: 5, blockSize: 8, parallelism: 1 });
-    const access = join(folder, 'access.yaml');
+    const access = join(directory, 'access.yaml');
     writeFileSync(
       access,
       `server: server\nshop: { app: read }\nann: { app: read, password: "${hash}" }`,
@@ -217,7 +217,7 @@ t.test(
     const { startServer } = await packageModule('server');
     const embedded = await startServer({
       address: `127.0.0.1:${await freePort()}`,
-      dataDir: join(folder, 'data'),
+      dataDir: join(directory, 'data'),
       tlsCert: files.cert,
       tlsKey: files.key,
       tlsCa: files.ca,

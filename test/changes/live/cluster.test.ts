@@ -61,7 +61,7 @@ t.test('three servers', async (t) => {
       const client = await on(cluster.addresses[i % 3] ?? '');
       await client.until(/rows/);
       t.equal(client.lines[0], lineOf(n));
-      client.answer.destroy();
+      client.response.destroy();
     }
   });
 

@@ -25,9 +25,9 @@ t.teardown(() => server.kill());
 const base = `http://${server.address}`;
 
 async function run(database: string, body: unknown): Promise<string> {
-  const answer = await ask(`${base}/db/${database}`, { body });
-  if (answer.status !== 200) throw new Error(answer.body);
-  return answer.body;
+  const response = await ask(`${base}/db/${database}`, { body });
+  if (response.status !== 200) throw new Error(response.body);
+  return response.body;
 }
 const live = (t: Test, database: string, body: unknown, query = '') =>
   Subscriber.open(t, `${base}/${database}/live${query}`, body);
@@ -64,7 +64,7 @@ t.test('a line comes at once, and another one for each other result', async (t) 
   await run('app', "UPDATE t SET v = iif(id = 1, 9007199254740993, x'00ff')");
   await all.until(/AP8/);
 
-  t.equal(all.answer.headers['content-type'], 'application/x-ndjson');
+  t.equal(all.response.headers['content-type'], 'application/x-ndjson');
   t.strictSame(all.lines, [
     '{"rows":[]}',
     '{"rows":[{"id":2,"v":"a\\n"}]}',
@@ -96,7 +96,7 @@ t.test('it takes values and formats as /app does, and serves EventSource', async
     () => 'a heartbeat',
   );
   t.match(events.all.join('\n'), /^data: {"rows":\[{"a":"x"}\]}\n\n/m);
-  t.match(events.answer.headers, {
+  t.match(events.response.headers, {
     'content-type': 'text/event-stream',
     'access-control-allow-origin': page,
   });
@@ -119,7 +119,7 @@ t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB'
   for (const client of [...clients, whole]) await client.until(/^{"columns"/);
   t.ok(whole.lines[0]?.length > 1_000_000);
   t.ok(clients.every(({ lines }) => lines[0] === whole.lines[0]));
-  const received = () => clients.reduce((sum, { answer }) => sum + answer.socket.bytesRead, 0);
+  const received = () => clients.reduce((sum, { response }) => sum + response.socket.bytesRead, 0);
   const before = received();
   await run('patches', "UPDATE t SET n = 1, pad = x'ff' WHERE id = 42");
   const patch =
@@ -128,7 +128,7 @@ t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB'
   t.ok(received() - before < 100_000, `${received() - before} bytes`);
   await whole.until(/^{"columns".*\[42,1,/);
 
-  for (const { answer } of clients.slice(1)) answer.destroy();
+  for (const { response } of clients.slice(1)) response.destroy();
   await run('patches', 'ALTER TABLE t RENAME COLUMN n TO m');
   await clients[0]?.until(/^{"columns":\["id","m","pad"\]/);
 });
@@ -153,7 +153,7 @@ t.test('a reader of patches that falls behind still ends up with the right rows'
           .join() === wanted,
       () => wanted,
     );
-  slow.answer.pause();
+  slow.response.pause();
   // While the slow subscriber is paused, cycle through values so that earlier results recur, and
   // make more changes than the server retains patches for.
   for (let i = 1; i < 30; i++) {
@@ -163,7 +163,7 @@ t.test('a reader of patches that falls behind still ends up with the right rows'
       () => `result ${i}`,
     );
   }
-  slow.answer.resume();
+  slow.response.resume();
   for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
   t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
 });
@@ -182,8 +182,8 @@ t.test('bad requests get an error, and nothing is written', async (t) => {
     [`${numbers(20)} SELECT zeroblob(1000000) FROM n`, 'RESPONSE_TOO_LARGE'],
   ] as const;
   for (const [body, code] of refusals) {
-    const answer = await ask(`${base}/app/live`, { body });
-    t.match([answer.status, JSON.parse(answer.body).code], [400, code], JSON.stringify(body));
+    const response = await ask(`${base}/app/live`, { body });
+    t.match([response.status, JSON.parse(response.body).code], [400, code], JSON.stringify(body));
   }
   for (const query of ['format=csv', 'heartbeat=1ms', 'heartbeat=soon']) {
     t.equal((await ask(`${base}/app/live?${query}`, { body: 'SELECT 1' })).status, 400, query);
@@ -307,18 +307,18 @@ t.test('a client that does not read holds up nobody, and then gets the last resu
   const [slow, quick] = [await live(t, 'slow', sql), await live(t, 'slow', sql)];
   const endless = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
   endless.end(`${numbers(1e12)} SELECT count(*) FROM n`);
-  slow.answer.pause();
+  slow.response.pause();
   for (let n = 1; n <= 20; n++) {
     await run('slow', `UPDATE t SET n = ${n}`);
     await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
   }
   t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
-  slow.answer.resume();
+  slow.response.resume();
   await slow.until(/^{"rows":\[{"n":20,/);
   t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
 
   endless.destroy();
-  for (const { answer } of [slow, quick]) answer.destroy();
+  for (const { response } of [slow, quick]) response.destroy();
   await until(
     async () =>
       (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
@@ -332,8 +332,8 @@ t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly,
   await untilOpen(0);
   const sent = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
   t.teardown(() => sent.destroy());
-  const [answer] = await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
-  t.equal(answer.statusCode, 200, 'the subscription has begun');
+  const [response] = await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
+  t.equal(response.statusCode, 200, 'the subscription has begun');
   t.equal(await open(), 1);
   // Lower the stall timeout only now that the result is ready, because it would also have applied
   // while the server was formatting the rows.
@@ -359,9 +359,9 @@ t.test('operators see a subscription, and end it', async (t) => {
 t.test(
   'a subscription ends with the right to read, and others of the query continue',
   async (t) => {
-    const folder = await temporaryDirectory(t);
+    const directory = await temporaryDirectory(t);
     const signer = new TokenSigner();
-    const file = join(folder, 'access.yaml');
+    const file = join(directory, 'access.yaml');
     const password = hashPassword('secret', { cost: 5, blockSize: 8, parallelism: 1 });
     const grant = (rights: Record<string, string>) => {
       const entries = Object.entries(rights).map(
@@ -374,7 +374,7 @@ t.test(
     const clock = new StoppableClock();
     const guarded = await startDaemon({
       directory: await temporaryDirectory(t),
-      flags: [...signer.flagsWith(join(folder, 'key')), ...more],
+      flags: [...signer.flagsWith(join(directory, 'key')), ...more],
       preload: clock.preload,
     });
     t.teardown(() => guarded.kill());
@@ -399,8 +399,8 @@ t.test(
     t.equal(await holder.ending(), 'LOGIN_NEEDED');
 
     await as('cid:secret');
-    const { answer } = await as('cid:secret');
-    t.equal(answer.statusCode, 503, 'beyond --max-subscriptions');
+    const { response } = await as('cid:secret');
+    t.equal(response.statusCode, 503, 'beyond --max-subscriptions');
 
     await write('INSERT INTO t VALUES (1)');
     grant({ bob: 'other', cid: 'app' });

@@ -69,8 +69,8 @@ t.test('a patch turns any result into the next one, and is shorter than that', a
   // Occasionally use a 90 kB value, which is long enough that the scan for row boundaries has to
   // pause in the middle of it.
   const anyValue = () => (random(300) === 0 ? text('\\"]'.repeat(30_000)) : values[random(12)]);
-  const anyRows = (most: number) =>
-    Array.from({ length: random(most) }, () => row(random(5), anyValue()));
+  const anyRows = (max: number) =>
+    Array.from({ length: random(max) }, () => row(random(5), anyValue()));
   let patches = 0;
   for (let round = 0; round < 200; round++) {
     const rows = anyRows(60);

@@ -26,7 +26,7 @@ const footers = [['Closing balance', '1.300,00 EUR'], ['Total', '12'], ['Source:
 function randomFile(random) {
   const pick = (list) => list[random.int(0, list.length - 1)];
   const chance = (percent) => random.int(1, 100) <= percent;
-  const some = (most, make) => Array.from({ length: random.int(0, most) }, make);
+  const some = (max, make) => Array.from({ length: random.int(0, max) }, make);
   const delimiter = pick([',', ';', '\t', '|']);
   const decimal = pick(['.', ',']);
   const thousands = pick(['none', 'none', decimal === '.' ? ',' : '.', "'"]);

@@ -10,11 +10,11 @@ import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 
 /** Starts a server, and opens a connection that imports into table `t` of its database `app`. */
 export async function importerFor(t) {
-  const folder = await temporaryDirectory(t);
+  const directory = await temporaryDirectory(t);
   const { address } = await daemonFor(t);
   const connection = await DatabaseConnection.open(await Connection.open(address), 'app');
   t.teardown(() => connection.close());
-  const path = join(folder, 'file');
+  const path = join(directory, 'file');
   const exec = (sql, values = []) => connection.exec(sql, values);
   const select = async (sql) => {
     const all = [];

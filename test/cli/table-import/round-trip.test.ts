@@ -87,11 +87,11 @@ t.test('random tables come back the same from every format that can be imported'
         format,
         'SELECT * FROM source',
       ]);
-      const answer = await fetch(`http://${address}/app?format=${format}`, {
+      const response = await fetch(`http://${address}/app?format=${format}`, {
         method: 'POST',
         body: 'SELECT * FROM source',
       });
-      for (const text of new Set([out, await answer.text()])) {
+      for (const text of new Set([out, await response.text()])) {
         const { error } = await load(
           text,
           format === 'csv' ? { null: '' } : {},

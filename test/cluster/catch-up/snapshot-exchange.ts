@@ -38,7 +38,7 @@ export async function exchange(
   const clock = { ...hurriedClock, after: () => ({ cancel: () => {} }) };
   const assembly = new SnapshotAssembly(
     { ...header, kind: 'offerSnapshot', offer: 1 },
-    (answer) => offer.answered(answer),
+    (response) => offer.responded(response),
     use,
   );
   const write = async (sent: SnapshotMessage): Promise<void> => {
@@ -53,7 +53,7 @@ export async function exchange(
     header,
     write,
     offer: 1,
-    answerTimeoutMs: 1000,
+    responseTimeoutMs: 1000,
   });
   const receiving = store.receiveSnapshot(meta, (own) => assembly.content(own));
   let wholeBytes = 0;

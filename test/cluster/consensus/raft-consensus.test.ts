@@ -4,7 +4,7 @@ import type { Clock } from '../../../src/base/clock.ts';
 import type { Index, Instant, ServerId, Term } from '../../../src/base/ids.ts';
 import {
   RaftConsensus,
-  type RaftQuestion,
+  type RaftRequest,
   type RaftRequests,
 } from '../../../src/cluster/consensus/raft-consensus.ts';
 import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
@@ -32,26 +32,26 @@ const idleMachine: StateMachine = {
 };
 
 /**
- * Creates a fake Raft that only records each request in `questions`, leaving the test to supply the
+ * Creates a fake Raft that only records each request in `queries`, leaving the test to supply the
  * response. A request's ticket (its id) is its index in that array.
  */
 function fakeRaft() {
-  const questions: RaftQuestion[] = [];
+  const queries: RaftRequest[] = [];
   const requests: RaftRequests = {
     propose: () => {
       throw new Error('no proposals');
     },
-    ask: (question) => questions.push(question) - 1,
+    ask: (question) => queries.push(question) - 1,
     leaseHeld: () => true,
   };
-  return { questions, requests };
+  return { queries, requests };
 }
 
 /**
  * Creates a leader's consensus object, and records the transitions that its state machine receives.
  */
 function bench() {
-  const { questions, requests } = fakeRaft();
+  const { queries, requests } = fakeRaft();
   const transitions: Transition[] = [];
   const machine = {
     ...idleMachine,
@@ -59,13 +59,13 @@ function bench() {
   };
   const consensus = new RaftConsensus({ self: 1n as ServerId, machine, requests });
   consensus.transition(leading);
-  return { consensus, questions, transitions };
+  return { consensus, queries, transitions };
 }
 
 t.test('the machine learns of a transfer before Raft does, and learns when it fails', async (t) => {
-  const { consensus, questions, transitions } = bench();
+  const { consensus, queries, transitions } = bench();
   const transfer = consensus.transfer(undefined);
-  t.same(questions, [{ type: 'transfer', to: undefined }]);
+  t.same(queries, [{ type: 'transfer', to: undefined }]);
   t.equal(transitions.at(-1)?.transferring, true);
   t.equal(consensus.latest.transferring, true);
 
@@ -77,10 +77,10 @@ t.test('the machine learns of a transfer before Raft does, and learns when it fa
 t.test(
   'after a successful transfer the machine learns only that leadership has ended',
   async (t) => {
-    const { consensus, questions, transitions } = bench();
+    const { consensus, queries, transitions } = bench();
     const transfer = consensus.transfer(2n as ServerId);
     const index = 0 as Index;
-    consensus.settle({ ticket: questions.length - 1, outcome: 'done', index });
+    consensus.settle({ ticket: queries.length - 1, outcome: 'done', index });
     consensus.transition({ ...leading, state: 'follower', leader: undefined, ready: false });
     await transfer;
     t.same(
@@ -95,11 +95,11 @@ t.test(
 );
 
 t.test('with two transfers at once, writes continue when both have failed', async (t) => {
-  const { consensus, questions } = bench();
+  const { consensus, queries } = bench();
   const first = consensus.transfer(undefined);
   const second = consensus.transfer(undefined);
   for (const [at, transfer] of [second, first].entries()) {
-    const ticket = questions.length - 1 - at;
+    const ticket = queries.length - 1 - at;
     consensus.settle({ ticket, outcome: 'refused', why: 'serverNotLeader' });
     await t.rejects(transfer);
     t.equal(consensus.latest.transferring, at === 0);
@@ -116,10 +116,10 @@ t.test('a leader proposes nothing after its own removal or demotion', async (t) 
     [{ kind: 'assign', id: other, role: 'spare' }, false],
   ];
   for (const [change, last] of changes) {
-    const { consensus, questions } = bench();
+    const { consensus, queries } = bench();
     const changed = consensus.change(change);
     t.equal(consensus.latest.transferring, last, JSON.stringify(change, printable));
-    const ticket = questions.length - 1;
+    const ticket = queries.length - 1;
     consensus.settle({ ticket, outcome: 'refused', why: 'changeInProgress' });
     await t.rejects(changed);
     t.equal(consensus.latest.transferring, false);
@@ -138,7 +138,7 @@ t.test(
       ...idleMachine,
       restore: () => new Promise((resolve) => ends.push(resolve)),
     };
-    const { questions, requests } = fakeRaft();
+    const { queries, requests } = fakeRaft();
     const consensus = new RaftConsensus({ self: 1n as ServerId, machine, requests });
     const entryAt = (index: number): Applied => ({
       entry: { index: index as Index, term: leading.term, type: 'command', data: command },
@@ -161,7 +161,7 @@ t.test(
     for (const index of [5, 20, 31]) {
       const read = consensus.confirmLeadership().then(() => confirmed.push(index));
       t.teardown(() => read);
-      const ticket = questions.length - 1;
+      const ticket = queries.length - 1;
       consensus.settle({ ticket, outcome: 'done', index: index as Index });
     }
     await nextTurn();

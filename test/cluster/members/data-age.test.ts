@@ -6,7 +6,7 @@ function world() {
   const clock = new VirtualClock();
   const machine = { appliedIndex: 5, follows: true, leadingTerm: undefined as number | undefined };
   const state = { lease: false };
-  const answers: ((entry: { index: number }) => void)[] = [];
+  const responses: ((entry: { index: number }) => void)[] = [];
   const age = new DataAge({
     clock,
     machine,
@@ -15,22 +15,22 @@ function world() {
       confirmLeadership: () => Promise.reject(new Error('no quorum')),
       leaseHeld: () => state.lease,
     },
-    newestEntry: () => new Promise((resolve) => answers.push(resolve as never)),
+    newestEntry: () => new Promise((resolve) => responses.push(resolve as never)),
   } as never);
   const runUntil = async (ms: number) => {
     await Promise.resolve();
     while (clock.runNext(ms));
   };
-  return { age, answers, machine, runUntil, state };
+  return { age, responses, machine, runUntil, state };
 }
 
 t.test('a follower counts from its request, once it has applied the response', async (t) => {
-  const { age, answers, machine, runUntil } = world();
+  const { age, responses, machine, runUntil } = world();
   await runUntil(100);
   age.start();
   await runUntil(2500);
-  t.equal(answers.length, 1, 'a slow leader is not asked again');
-  answers[0]?.({ index: 6 });
+  t.equal(responses.length, 1, 'a slow leader is not asked again');
+  responses[0]?.({ index: 6 });
   await runUntil(2600);
   t.equal(age.currentAt, Number.NEGATIVE_INFINITY);
   machine.appliedIndex = 6;

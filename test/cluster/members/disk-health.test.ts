@@ -14,7 +14,7 @@ const now = 100_000 as Instant;
 
 function peer(
   id: number,
-  answerMs: number | undefined,
+  responseMs: number | undefined,
   rest: Partial<PeerStatus> = {},
 ): PeerStatus {
   return {
@@ -26,9 +26,9 @@ function peer(
     next: 5001 as Index,
     heardAt: now,
     followedAt: now,
-    wentBack: false,
+    lostEntries: false,
     isWitness: false,
-    answerMs,
+    responseMs,
     lacksSpace: false,
     ...rest,
   };
@@ -62,7 +62,7 @@ t.test('a successor is a voter that responds and has nearly all committed entrie
     ['a voter that receives a snapshot', { state: 'snapshot' }],
     ['a voter that does not answer', { heardAt: (now - electionTimeoutMs) as Instant }],
     ['a voter that lacks many entries', { match: 3000 as Index }],
-    ['a voter that has acknowledged no entry of this leader', { answerMs: undefined }],
+    ['a voter that has acknowledged no entry of this leader', { responseMs: undefined }],
     ['a voter with a full disk', { lacksSpace: true }],
   ];
   for (const [what, rest] of unfit) {
@@ -82,7 +82,7 @@ function watched(t: Test, slowForMs = 5000) {
     appendMs: 0.5,
     /** Whether clients are writing, in which case each latency measurement differs slightly. */
     writes: true,
-    answerMs: 0.5,
+    responseMs: 0.5,
     leads: true,
     fails: false,
     transfers: [] as number[],
@@ -111,7 +111,7 @@ function watched(t: Test, slowForMs = 5000) {
     },
     status: async () => {
       const heardAt = clock.now();
-      const raft = leader(peer(2, world.answerMs, { heardAt }), peer(3, 90, { heardAt }));
+      const raft = leader(peer(2, world.responseMs, { heardAt }), peer(3, 90, { heardAt }));
       if (world.writes) differenceMs += 1e-6;
       return { raft, appendMs: world.appendMs + differenceMs } as unknown as RaftNodeStatus;
     },

@@ -25,7 +25,7 @@ async function compared(...others: readonly string[]): Promise<string[]> {
       if (sum === '-') throw new Error('no response');
       return { member: { fingerprint: { index: 256, sum } } } as Report;
     },
-    onWrong: (most) => found.push(`not as ${most}`),
+    onWrong: (max) => found.push(`not as ${max}`),
     clock,
     logger: { error: (_: object, text: string) => found.push(text) } as unknown as Logger,
   });

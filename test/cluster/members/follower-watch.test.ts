@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Index, Instant, ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
-import { FollowerWatch, logsOfMembers } from '../../../src/cluster/members/follower-watch.ts';
+import { FollowerMonitor, logsOfMembers } from '../../../src/cluster/members/follower-watch.ts';
 import type { PeerStatus, RaftStatus } from '../../../src/raft/status.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
@@ -17,9 +17,9 @@ function peer(id: number, rest: Partial<PeerStatus>): PeerStatus {
     next: 91 as Index,
     heardAt: 0 as Instant,
     followedAt: 0 as Instant,
-    wentBack: false,
+    lostEntries: false,
     isWitness: false,
-    answerMs: 1,
+    responseMs: 1,
     lacksSpace: false,
     ...rest,
   };
@@ -63,7 +63,7 @@ t.test(
         lines.push(`${level} ${server}: ${text}`);
       };
     let followedAt: Instant | undefined;
-    const watch = new FollowerWatch({
+    const watch = new FollowerMonitor({
       electionTimeoutMs,
       clock,
       status: async () => {

@@ -20,7 +20,7 @@ async function stopWith(...failures) {
         if (failure !== undefined) throw DqliteError.of(failure);
       },
     },
-    place: { until: async () => {} },
+    raftState: { until: async () => {} },
     logger: { ...nullLogger, warn: () => outcome.warnings++ },
   });
   return outcome;

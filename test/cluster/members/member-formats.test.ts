@@ -29,7 +29,7 @@ function setUp(members: Map<string, number | undefined>, count: number) {
       const { id } = world.servers.find((one) => one.address === address) ?? server(0);
       return { id, address, version: '', state: 'member', formats: members.get(address) };
     },
-    onAnswer: (all) => {
+    onFormatsKnown: (all) => {
       world.all = all;
     },
   });
@@ -60,10 +60,10 @@ t.test('new formats wait for the last member', async (t) => {
   await pass(10_000);
   t.ok(world.all);
   members.clear();
-  formats.placeChanged();
+  formats.raftStateChanged();
   t.ok(world.all, 'a member that goes away later knows them, too');
   world.servers.push(server(4));
-  formats.placeChanged();
+  formats.raftStateChanged();
   t.notOk(world.all, 'a new member has not answered yet');
   formats.stop();
 });

@@ -7,7 +7,7 @@ const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'vo
 const deltas = { isOn: true, areStored: true, snapshotIndex: 0, mismatchIndex: 0 };
 
 t.test('the leader writes deltas only while every member accepts them', async (t) => {
-  const answers = { 2: 'on', 3: 'old' };
+  const responses = { 2: 'on', 3: 'old' };
   const latest = { state: 'follower', configuration: { servers: [1, 2, 3].map(server) } };
   let now = 0;
   const agreement = new DeltaAgreement({
@@ -17,15 +17,15 @@ t.test('the leader writes deltas only while every member accepts them', async (t
     latest: () => latest,
     onMismatch: () => {},
     report: async (address) => {
-      const answer = answers[address] ?? 'down';
-      if (answer === 'down') throw new Error('it is down');
-      if (answer === 'C') return undefined;
-      const member = answer === 'old' ? {} : { deltas: { ...deltas, isOn: answer === 'on' } };
+      const response = responses[address] ?? 'down';
+      if (response === 'down') throw new Error('it is down');
+      if (response === 'C') return undefined;
+      const member = response === 'old' ? {} : { deltas: { ...deltas, isOn: response === 'on' } };
       return { id: BigInt(address), member };
     },
   });
   const after = async (change: object): Promise<boolean> => {
-    Object.assign(answers, change);
+    Object.assign(responses, change);
     now += 10_000;
     agreement.poll();
     await setImmediate();
@@ -33,12 +33,12 @@ t.test('the leader writes deltas only while every member accepts them', async (t
   };
   await after({ 3: 'on' });
   latest.state = 'leader';
-  answers[3] = 'down';
+  responses[3] = 'down';
   agreement.poll();
   t.notOk(agreement.isUnanimous, 'a new leader asks again first');
   t.ok(await after({}), 'it remembers a member that is down');
-  for (const answer of ['off', 'old', 'C']) {
-    t.notOk(await after({ 3: answer }), answer);
+  for (const response of ['off', 'old', 'C']) {
+    t.notOk(await after({ 3: response }), response);
     t.ok(await after({ 3: 'on' }));
   }
   latest.configuration.servers.push(server(4));

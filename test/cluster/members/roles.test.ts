@@ -65,7 +65,7 @@ function membersOf(text: string): MemberView[] {
       id: BigInt(i + 1) as ServerId,
       address: `10.0.0.${i + 1}:9001`,
       role,
-      answers: !silent,
+      responds: !silent,
       acknowledges: role !== 'spare' && !silent,
       lost,
       silentMs: lost ? 10_000 : 0,
@@ -96,7 +96,7 @@ function settle(text: string, wanted = targets): string[] {
     const { id } = change.member;
     members = members.map((member) =>
       member.id === id
-        ? { ...member, role: change.role, acknowledges: change.role !== 'spare' && member.answers }
+        ? { ...member, role: change.role, acknowledges: change.role !== 'spare' && member.responds }
         : member,
     );
   }

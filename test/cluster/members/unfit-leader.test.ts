@@ -15,11 +15,11 @@ function leader() {
     transfers: 0,
     fails: false,
     stoppedBecause: undefined as string | undefined,
-    place: { ready: true, transferring: false } as Partial<Transition>,
+    raftState: { ready: true, transferring: false } as Partial<Transition>,
     /** Changes the server's Raft state, and resolves once `UnfitLeader` has handled the change. */
     async become(change: Partial<Transition>): Promise<void> {
-      world.place = { ...world.place, ...change };
-      unfitLeader.placeChanged();
+      world.raftState = { ...world.raftState, ...change };
+      unfitLeader.raftStateChanged();
       await new Promise((resolve) => setImmediate(resolve));
     },
     async pass(ms: number): Promise<void> {
@@ -33,7 +33,7 @@ function leader() {
     stoppedBecause: () => world.stoppedBecause,
     consensus: {
       get latest() {
-        return world.place as Transition;
+        return world.raftState as Transition;
       },
       transfer: async () => {
         world.transfers++;

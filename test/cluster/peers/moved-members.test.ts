@@ -16,9 +16,12 @@ const server = (id: number, address = `10.0.0.${id}:9001`): Sender => ({
 const [a, b, c] = [server(1), server(2), server(3)];
 
 /**
- * Sets up server 1's view of the cluster. `answers` holds the running servers, keyed by address.
+ * Sets up server 1's view of the cluster. `responses` holds the running servers, keyed by address.
  */
-function worldWith(answers: Readonly<Record<string, Introduction>>, list: readonly string[] = []) {
+function worldWith(
+  responses: Readonly<Record<string, Introduction>>,
+  list: readonly string[] = [],
+) {
   const clock = new TestClock();
   const asked: string[] = [];
   const moved = new MovedMembers({
@@ -26,17 +29,17 @@ function worldWith(answers: Readonly<Record<string, Introduction>>, list: readon
     listed: async () => list,
     limits,
     clock,
-    questions: {
+    queries: {
       identity: async (address) => {
         asked.push(address);
-        const found = answers[address];
+        const found = responses[address];
         if (found === undefined) throw new Error('no response');
         return found;
       },
     },
   });
   moved.cluster = cluster;
-  moved.placeChanged(placeWith([a, b, c]));
+  moved.raftStateChanged(placeWith([a, b, c]));
   return { clock, moved, asked };
 }
 
@@ -85,13 +88,13 @@ t.test('without a leader, members are looked for in the list', async (t) => {
   t.notOk(asked.includes(a.address));
 
   const led: Transition = { ...placeWith([a, b, c]), leader: b };
-  moved.placeChanged(led);
+  moved.raftStateChanged(led);
   await pass();
   const before = asked.length;
   await pass();
   t.equal(asked.length, before, 'with a leader nobody is looked for');
 
-  moved.placeChanged({
+  moved.raftStateChanged({
     ...led,
     configuration: placeWith([a, server(2, 'newer:1'), c]).configuration,
   });
@@ -105,7 +108,7 @@ t.test('a member that has got the old address of another is still where it was f
   // Raft swaps them like this when server 3 restarts at server 2's address (see `move` in
   // src/raft/events.ts).
   const [second, third] = [server(2, c.address), server(3, b.address)];
-  moved.placeChanged(placeWith([a, second, third]));
+  moved.raftStateChanged(placeWith([a, second, third]));
   t.equal(moved.addressOf(second), 'new:1');
   moved.found(b.id, second.address);
   t.equal(moved.addressOf(second), second.address);
@@ -115,7 +118,7 @@ t.test('a member that has got the old address of another is still where it was f
 t.test('a server does not listen to messages for the former owner of its address', async (t) => {
   const { peers, warnings } = worldFor(t, {}, { self: a });
   peers.useCluster(cluster);
-  peers.placeChanged(placeWith([a, b, c]));
+  peers.raftStateChanged(placeWith([a, b, c]));
   const arrive = (sender: Introduction): PassThrough => {
     const stream = new PassThrough();
     peers.adopt(stream, sender, Buffer.alloc(0));

@@ -11,7 +11,7 @@ import type { Sender, Transition } from '../../../src/raft/events.ts';
 import { placeWith, TestClock, turns } from './peer-world.ts';
 
 /** Each server's response, keyed by address. A server without an entry does not respond. */
-interface Answers {
+interface Responses {
   readonly [address: string]: { members: readonly Sender[]; leader?: Sender };
 }
 
@@ -30,7 +30,7 @@ const limits = peerLimits(3000);
 
 /**
  * Server 1's `PeerAdmission` and a record of its decisions. The other servers respond according to
- * `answers`.
+ * `responses`.
  */
 class World {
   readonly clock = new TestClock();
@@ -38,12 +38,12 @@ class World {
   readonly asked: string[] = [];
   readonly admitted: Sender[] = [];
   readonly refused: bigint[] = [];
-  answers: Answers = {};
+  responses: Responses = {};
 
   constructor(t: Test, deps: Partial<AdmissionDependencies> = {}) {
-    const answer = (address: string, signal: AbortSignal) =>
-      new Promise<Answers[string]>((resolve, reject) => {
-        const known = this.answers[address];
+    const respond = (address: string, signal: AbortSignal) =>
+      new Promise<Responses[string]>((resolve, reject) => {
+        const known = this.responses[address];
         if (known !== undefined) resolve(known);
         signal.addEventListener('abort', () => reject(new Error('no response')));
       });
@@ -52,12 +52,12 @@ class World {
       join: [],
       limits,
       clock: this.clock,
-      questions: {
+      queries: {
         members: async (address, signal) => {
           this.asked.push(address);
-          return (await answer(address, signal)).members;
+          return (await respond(address, signal)).members;
         },
-        leader: async (address, signal) => (await answer(address, signal)).leader,
+        leader: async (address, signal) => (await respond(address, signal)).leader,
         identity: () => Promise.reject(new Error('not asked here')),
       },
       moved: { cluster: undefined, hasMoved: async () => false },
@@ -69,7 +69,7 @@ class World {
   }
 
   knows(members: readonly Sender[], state?: Transition['state']): this {
-    this.admission.placeChanged(placeWith(members, state));
+    this.admission.raftStateChanged(placeWith(members, state));
     return this;
   }
 
@@ -118,7 +118,7 @@ t.test(
   async (t) => {
     const world = new World(t).knows([a, b, c]);
     // Server 2 is the leader, but it has failed and does not respond.
-    world.answers = { [c.address]: { members: [a, b, c, d] } };
+    world.responses = { [c.address]: { members: [a, b, c, d] } };
     await world.arrive(d);
     t.same(world.admitted, [d], 'without any delay');
     await world.arrive(d);
@@ -129,7 +129,7 @@ t.test(
 
 t.test('when the known members do not name a new member, the leader is asked', async (t) => {
   const world = new World(t).knows([a, b]);
-  world.answers = {
+  world.responses = {
     [b.address]: { members: [a, b], leader: c },
     [c.address]: { members: [a, b, c, d], leader: c },
   };
@@ -139,8 +139,12 @@ t.test('when the known members do not name a new member, the leader is asked', a
 
 t.test('a server that the leader does not name is refused', async (t) => {
   const world = new World(t).knows([a, b, c]);
-  const answer = { members: [a, b, c], leader: b };
-  world.answers = { [b.address]: answer, [c.address]: answer, [d.address]: { members: [a, d] } };
+  const response = { members: [a, b, c], leader: b };
+  world.responses = {
+    [b.address]: response,
+    [c.address]: response,
+    [d.address]: { members: [a, d] },
+  };
   t.ok((await world.arrive(d)).destroyed);
   t.same(world.refused, [d.id]);
   t.notOk(world.asked.includes(d.address), 'the refused server itself is not asked');
@@ -161,7 +165,7 @@ t.test('when all members were replaced, the newcomer itself is asked after a whi
   // The cluster has replaced all the members that this server knows. One of them, `c`, is still
   // running and reports the old membership, because it has received no entries since it was demoted
   // to a spare.
-  world.answers = { [c.address]: { members: [a, b, c] }, [d.address]: { members: [a, d, e] } };
+  world.responses = { [c.address]: { members: [a, b, c] }, [d.address]: { members: [a, d, e] } };
   await world.arrive(d);
   await world.pass(limits.noLeaderTimeoutMs - 1000);
   t.same(world.admitted, []);
@@ -173,7 +177,7 @@ t.test('when all members were replaced, the newcomer itself is asked after a whi
 t.test('a server that waits to be added asks each newcomer itself', async (t) => {
   const world = new World(t).knows([]);
   const spelled = server(1, 'one.example:9001');
-  world.answers = {
+  world.responses = {
     [d.address]: { members: [spelled, d] },
     [e.address]: { members: [b, e] },
   };
@@ -186,7 +190,7 @@ t.test('a server that waits to be added asks each newcomer itself', async (t) =>
 
 t.test('a server that joins a cluster asks the servers of --join', async (t) => {
   const world = new World(t, { join: [b.address] }).knows([]);
-  world.answers = { [b.address]: { members: [a, b, c], leader: c } };
+  world.responses = { [b.address]: { members: [a, b, c], leader: c } };
   await world.arrive(c);
   t.same(world.admitted, [c]);
   t.notOk(world.asked.includes(c.address));
@@ -197,7 +201,7 @@ t.test(
   async (t) => {
     const world = new World(t).knows([a, b, c], 'leader');
     const [spelled, added, other] = ['two.example:1', 'three.example:1', 'other.example:1'];
-    world.answers = {
+    world.responses = {
       [spelled]: { members: [a, b, c] },
       // This member has just been added, and has no log yet.
       [added]: { members: [] },
@@ -249,7 +253,7 @@ t.test('a server is only the member that its certificate names', async (t) => {
 
   // An impostor claims that member 3 has moved to the impostor's address, and responds accordingly.
   const moved = new World(t).knows([a, b, c], 'follower');
-  moved.answers = { '10.0.0.2:9001': { members: [a, b, c], leader: a } };
+  moved.responses = { '10.0.0.2:9001': { members: [a, b, c], leader: a } };
   await moved.arrive({ id: c.id, address: '10.0.0.2:9001', hosts: ['10.0.0.2'] });
   await moved.pass(10_000);
   t.same(moved.admitted, []);

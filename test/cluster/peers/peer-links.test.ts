@@ -144,13 +144,13 @@ t.test(
     const queuedBytes = 1 << 20;
     const world = worldFor(t, { queuedBytes });
     const to = { id: 2n as ServerId, address: peer.address };
-    let most = 0;
+    let max = 0;
     for (let i = 0; i < 400; i++) {
       world.peers.send({ to, message: append(1, 64 * 1024) });
-      most = Math.max(most, world.peers.status()[0]?.queuedBytes ?? 0);
+      max = Math.max(max, world.peers.status()[0]?.queuedBytes ?? 0);
       await turns(1);
     }
-    t.ok(most <= queuedBytes, `${most} bytes`);
+    t.ok(max <= queuedBytes, `${max} bytes`);
     t.ok(world.unreachable.length > 0);
 
     await pass(world, peerLimits(3000).writeTimeoutMs * 1.5);
@@ -301,8 +301,8 @@ t.test('a socket moves to another thread without losing bytes', async (t) => {
     const [bytes] = await once(moved ?? client, 'data');
     t.equal(String(bytes), 'after');
     moved?.write('answer');
-    const [answer] = await once(client, 'data');
-    t.equal(String(answer), 'answer');
+    const [response] = await once(client, 'data');
+    t.equal(String(response), 'answer');
     moved?.destroy();
     await once(client, 'close');
   }

@@ -129,7 +129,7 @@ export function adopt(
   sender: Sender,
   leftover: Buffer = Buffer.alloc(0),
 ): void {
-  peers.placeChanged(placeWith([sender]));
+  peers.raftStateChanged(placeWith([sender]));
   peers.adopt(stream, sender, leftover);
 }
 

@@ -231,7 +231,7 @@ t.test(
     const world = worldFor(t, { unfinishedBytes: 2.5 * size });
     const members = [2, 3, 4].map((id) => ({ id: BigInt(id) as ServerId, address: `m${id}:1` }));
     const leader = members[1];
-    world.peers.placeChanged({ ...placeWith(members), leader });
+    world.peers.raftStateChanged({ ...placeWith(members), leader });
     const streams = members.map((member) => {
       const stream = new PassThrough();
       world.peers.adopt(stream, member, Buffer.alloc(0));
@@ -381,9 +381,9 @@ t.test(
       transferring: false,
       configuration,
     } as const;
-    world.peers.placeChanged({ ...place, term: snapshotHeader.term });
+    world.peers.raftStateChanged({ ...place, term: snapshotHeader.term });
     t.notOk(stream.destroyed);
-    world.peers.placeChanged({ ...place, term: (snapshotHeader.term + 1) as Term });
+    world.peers.raftStateChanged({ ...place, term: (snapshotHeader.term + 1) as Term });
     t.ok(stream.destroyed);
   },
 );

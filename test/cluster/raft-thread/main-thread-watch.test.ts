@@ -1,22 +1,22 @@
 import t from 'tap';
-import { MainThreadWatch } from '../../../src/cluster/raft-thread/main-thread-watch.ts';
+import { MainThreadWatchdog } from '../../../src/cluster/raft-thread/main-thread-watch.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
 /**
  * Creates a watchdog with a one-second limit, for a simulated main thread. The thread responds to
- * the watchdog if `answers` is true, and uses `per100Ms` milliseconds of CPU time in every 100 ms.
+ * the watchdog if `responses` is true, and uses `per100Ms` milliseconds of CPU time in every 100 ms.
  * The server is the leader from `leadsFromMs` on.
  */
-function watched(answers: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
+function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
   const clock = new VirtualClock();
   const seen = { hangs: 0, asked: 0 };
-  const watch = new MainThreadWatch({
+  const watch = new MainThreadWatchdog({
     clock,
     limitMs: 1000,
     leads: () => clock.now() >= leadsFromMs,
-    ask: (answered) => {
+    ask: (responded) => {
       seen.asked++;
-      if (answers) answered();
+      if (responses) responded();
     },
     activity: () => ({ processorMs: (clock.now() / 100) * per100Ms, sleeps }),
     hangs: () => seen.hangs++,

@@ -217,7 +217,7 @@ export class TestServer {
       if (frame === undefined) return;
       const request = decodeRequest(frame);
       if (request.kind !== 'connect') {
-        socket.write(this.#answerOf(request));
+        socket.write(this.#responseOf(request));
         return;
       }
       socket.off('data', onData);
@@ -234,7 +234,7 @@ export class TestServer {
    * Builds the response to a CLUSTER or LEADER request. Servers use these client requests to ask
    * each other for the members.
    */
-  #answerOf({ kind }: { readonly kind: string }): Buffer {
+  #responseOf({ kind }: { readonly kind: string }): Buffer {
     const { configuration, leader } = this.host.consensus.latest;
     const writer = new Writer();
     if (kind === 'cluster') responses.write(writer, { kind: 'servers', ...configuration });

@@ -19,7 +19,7 @@ async function twoConnections() {
   const state = { nowMs: 0, sent: 0 };
   const clock = new VirtualClock();
   clock.now = () => state.nowMs as Instant;
-  const answerGroup = new ResponseBatcher(clock);
+  const responseBatcher = new ResponseBatcher(clock);
   const { gateway } = new Harness();
   const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -27,16 +27,16 @@ async function twoConnections() {
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
     const [accepted] = (await once(server, 'connection')) as [Socket];
     const connection = new ClientConnection(accepted, originOf(accepted), {
-      answerGroup,
+      responseBatcher,
       gateway,
       startReading: readStatically,
       logger: pino({ level: 'silent' }),
       adoptPeer: () => {},
       refusalOf: () => undefined,
       speaksHttp: () => undefined,
-      speaksOther: () => undefined,
+      onOtherProtocol: () => undefined,
       identify: () => anybody,
-      busyPoll: { asked: () => {}, answered: () => state.sent++ },
+      busyPoll: { asked: () => {}, responded: () => state.sent++ },
     });
     t.teardown(() => void client.destroy());
     return { client, connection, write: (text: string) => connection.write(Buffer.from(text)) };

@@ -46,7 +46,7 @@ class Loop {
   /** Simulates a request that is answered immediately. */
   request(): void {
     this.poll.asked();
-    this.poll.answered();
+    this.poll.responded();
   }
 }
 
@@ -91,7 +91,7 @@ t.test('the event loop sleeps while a request waits for other threads or servers
   t.ok(loop.pass(0.03) >= 2);
   loop.poll.asked();
   t.ok(loop.pass(5) <= 1, 'the request is not answered yet');
-  loop.poll.answered();
+  loop.poll.responded();
   t.ok(loop.pass(0.05) >= 4, 'the next request may follow');
   loop.request();
   loop.othersWork = true;
@@ -121,12 +121,12 @@ t.test('a connection reports each request and each response', async (t) => {
     adoptPeer: () => t.fail('the client is not a server'),
     refusalOf: () => undefined,
     speaksHttp: () => undefined,
-    speaksOther: () => {
+    onOtherProtocol: () => {
       throw new Error("the client speaks dqlite's protocol");
     },
     startReading: readStatically,
-    busyPoll: { asked: () => reported.push('asked'), answered: () => reported.push('answered') },
-    answerGroup: new ResponseBatcher(new VirtualClock()),
+    busyPoll: { asked: () => reported.push('asked'), responded: () => reported.push('responded') },
+    responseBatcher: new ResponseBatcher(new VirtualClock()),
     logger: pino({ level: 'silent' }),
   });
   t.teardown(() => {
@@ -136,7 +136,7 @@ t.test('a connection reports each request and each response', async (t) => {
   });
   client.write(Buffer.concat([handshake, request.open('db')]));
   await once(client, 'data');
-  t.same(reported, ['asked', 'answered']);
+  t.same(reported, ['asked', 'responded']);
 });
 
 t.test('with one processor the event loop stays awake only if --busy-poll is given', (t) => {

@@ -69,8 +69,8 @@ t.test('a client whose message is too large can read the error', async (t) => {
   const received: Buffer[] = [];
   socket.on('data', (bytes) => received.push(bytes)).resume();
   await new Promise((resolve, reject) => socket.once('end', resolve).once('error', reject));
-  const answers = Buffer.concat(received);
-  const failure = failureOf(answers.subarray(24));
+  const responses = Buffer.concat(received);
+  const failure = failureOf(responses.subarray(24));
   t.equal(
     failure.message,
     `the message is too large: ${message.length} bytes, and --max-message-size allows 65536`,
@@ -88,10 +88,10 @@ t.test('incomplete messages of forty clients stay within --max-client-memory', a
   // clients must be rejected.
   let refused = 0;
   while (refused < 33) {
-    const answers = clients.map(({ wire }) => wire.receive(1));
-    for (const answer of await Promise.all(answers)) {
-      if (answer.kind !== 'message') continue;
-      t.match(failureOf(answer.bytes.subarray(8)), { code: 7, message: /--max-client-memory/ });
+    const responses = clients.map(({ wire }) => wire.receive(1));
+    for (const response of await Promise.all(responses)) {
+      if (response.kind !== 'message') continue;
+      t.match(failureOf(response.bytes.subarray(8)), { code: 7, message: /--max-client-memory/ });
       refused++;
     }
   }

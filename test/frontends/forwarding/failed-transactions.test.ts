@@ -72,9 +72,9 @@ const aborts = {
   'a limit': (run) => run('INSERT INTO accounts VALUES (3, zeroblob(12000000))'),
   async 'a lock that a long write does not get'(run) {
     await other.exec('BEGIN EXCLUSIVE');
-    const answer = await run(`UPDATE accounts SET n = (${long})`);
+    const response = await run(`UPDATE accounts SET n = (${long})`);
     await other.exec('ROLLBACK');
-    return answer;
+    return response;
   },
 };
 

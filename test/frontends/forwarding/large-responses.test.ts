@@ -3,7 +3,7 @@ import t from 'tap';
 import type { LinkUser } from '../../../src/frontends/forwarding/link.ts';
 import { noReader, WireSession } from '../../../src/frontends/forwarding/wire-session.ts';
 import { MemoryQueue } from '../../../src/gateway/waiting/memory-queue.ts';
-import { heededFlag } from '../../../src/protocol/open-flags.ts';
+import { supportedFlag } from '../../../src/protocol/open-flags.ts';
 import { noParameters } from '../../../src/protocol/parameters.ts';
 import { type Response, responses } from '../../../src/protocol/responses.ts';
 import { Writer } from '../../../src/protocol/words.ts';
@@ -37,7 +37,7 @@ t.test('a large response is only received once there is memory for its copies', 
   const start = async (name: string, bodyBytes: number) => {
     const link = { reserve: queue.reserve, send() {}, close() {}, drained() {} };
     const session = await WireSession.open((user: LinkUser) => {
-      const described = heededFlag.describedRows | heededFlag.toldState;
+      const described = supportedFlag.describedRows | supportedFlag.toldState;
       user.received(encoded({ kind: 'database', database: 0, described }));
       return link;
     }, 'app');

@@ -98,12 +98,12 @@ t.test('a transaction whose database a header names continues on another server'
   let baton = null;
   for (const [i, text] of ['BEGIN', 'CREATE TABLE named (v)', 'COMMIT'].entries()) {
     const body = { baton, requests: [execute(text)] };
-    const answer = await ask(`http://${cluster.addresses[i]}/v3/pipeline`, {
+    const response = await ask(`http://${cluster.addresses[i]}/v3/pipeline`, {
       headers: { 'x-namespace': 'a/b?' },
       body,
     });
-    t.match(answer, { status: 200, body: /"type":"ok"/ });
-    ({ baton } = JSON.parse(answer.body));
+    t.match(response, { status: 200, body: /"type":"ok"/ });
+    ({ baton } = JSON.parse(response.body));
   }
   t.match(await ask(`http://${cluster.addresses[0]}/a%2Fb%3F`, { body: 'SELECT * FROM named' }), {
     status: 200,

@@ -18,8 +18,8 @@ import { ask, HranaSocket } from '../../support/web-client.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const file = join(folder, 'access.yaml');
+const directory = await temporaryDirectory(t);
+const file = join(directory, 'access.yaml');
 const password = hashPassword('let me do', { cost: 5, blockSize: 8, parallelism: 1 });
 writeFileSync(file, `nobody: admin\nboss: { role: admin, password: "${password}" }`);
 const auth = 'boss:let me do';
@@ -129,8 +129,9 @@ t.test(
 );
 
 t.test('--http has a certificate of its own, which is read again when it is renewed', async (t) => {
-  const cluster = await (await TestAuthority.create(join(folder, 'own'))).issue('server', true);
-  const issue = async () => (await TestAuthority.create(join(folder, 'public'))).issue('web', true);
+  const cluster = await (await TestAuthority.create(join(directory, 'own'))).issue('server', true);
+  const issue = async () =>
+    (await TestAuthority.create(join(directory, 'public'))).issue('web', true);
   const first = await issue();
   const port = await freePort();
   const { address } = await daemonFor(t, [

@@ -9,12 +9,12 @@ import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const uploads = join(folder, 'uploads');
+const directory = await temporaryDirectory(t);
+const uploads = join(directory, 'uploads');
 mkdirSync(uploads);
 const server = await startServer({
   ...daemonCommand({
-    directory: join(folder, 'data'),
+    directory: join(directory, 'data'),
     port: await freePort(),
     flags: ['--max-temporary-size', '16MiB'],
   }),
@@ -29,12 +29,12 @@ async function put(name, body, headers = {}) {
 }
 
 async function contentOf(name) {
-  const path = join(folder, 'downloaded.db');
+  const path = join(directory, 'downloaded.db');
   writeFileSync(path, Buffer.from(await (await fetch(urlOf(name))).arrayBuffer()));
   return contentOfFile(path);
 }
 
-const original = join(folder, 'original.db');
+const original = join(directory, 'original.db');
 sqlite(
   original,
   'PRAGMA page_size=1024; PRAGMA journal_mode=WAL; CREATE TABLE t (a, b); CREATE INDEX i ON t (b);',

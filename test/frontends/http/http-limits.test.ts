@@ -52,8 +52,8 @@ t.test('the client that holds the most is evicted to make room for another', asy
   const stream = new LibsqlStream(url);
   for (let id = 0; id < 13; id++) await store(stream, id);
   t.equal((await ask(url, `SELECT 1 -- ${megabyte.repeat(5)}\n`)).status, 200);
-  const [answer] = await stream.send({ type: 'execute', stmt: { sql_id: 0 } }, { type: 'close' });
-  t.match(answer, { code: 'BUSY', message: /--max-client-memory/ });
+  const [response] = await stream.send({ type: 'execute', stmt: { sql_id: 0 } }, { type: 'close' });
+  t.match(response, { code: 'BUSY', message: /--max-client-memory/ });
   await untilFreed();
 });
 
@@ -130,11 +130,11 @@ t.test('beyond a limit a request is refused, and has no effect', async (t) => {
 t.test('responses count against the memory, also names of columns', async (t) => {
   const stream = new LibsqlStream(url);
   await stream.send({ type: 'store_sql', sql_id: 1, sql: `SELECT 1 AS ${megabyte}` });
-  const answers = await stream.send(...Array(30).fill({ type: 'execute', stmt: { sql_id: 1 } }), {
+  const responses = await stream.send(...Array(30).fill({ type: 'execute', stmt: { sql_id: 1 } }), {
     type: 'close',
   });
-  t.equal(answers[0].result.cols[0].name.length, 1e6);
-  t.match(answers[29], { code: /TOO_LARGE/ });
+  t.equal(responses[0].result.cols[0].name.length, 1e6);
+  t.match(responses[29], { code: /TOO_LARGE/ });
   await untilFreed();
 });
 

@@ -13,12 +13,12 @@ import * as wire from '../../support/wire.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const authority = await TestAuthority.create(folder);
+const directory = await temporaryDirectory(t);
+const authority = await TestAuthority.create(directory);
 const server = await authority.issue('server', true);
 const shop = await authority.issue('shop', false);
 const quick = { cost: 5, blockSize: 8, parallelism: 1 };
-const file = join(folder, 'access.yaml');
+const file = join(directory, 'access.yaml');
 replaceFile(
   file,
   `
@@ -55,10 +55,10 @@ function ask(port: number, { login, token, certificate }: Sender, path: string, 
     ...(login && { auth: login }),
   };
   return new Promise<string>((resolve, reject) => {
-    const sent = request(options, async (answer) => {
+    const sent = request(options, async (response) => {
       let text = '';
-      for await (const chunk of answer) text += chunk;
-      resolve(`${answer.statusCode} ${text}`);
+      for await (const chunk of response) text += chunk;
+      resolve(`${response.statusCode} ${text}`);
     });
     sent.on('error', reject);
     sent.end(typeof body === 'string' ? body : body && JSON.stringify(body));
@@ -157,9 +157,9 @@ t.test('a new password in the file disconnects who knows only the old one', asyn
   t.teardown(() => boss.destroy());
   const outcome = async (message: Buffer): Promise<string> => {
     boss.send(message);
-    const answer = await boss.receive(60_000);
-    if (answer.kind !== 'message') return answer.kind;
-    return answer.bytes[4] === 0 ? failureOf(answer.bytes.subarray(8)).message : 'done';
+    const response = await boss.receive(60_000);
+    if (response.kind !== 'message') return response.kind;
+    return response.bytes[4] === 0 ? failureOf(response.bytes.subarray(8)).message : 'done';
   };
   boss.send(wire.handshake);
   const logIn = wire.frame(1, Buffer.concat([wire.text('boss'), wire.text('old')]), 129);
@@ -192,6 +192,6 @@ t.test('users work on while somebody tries many passwords', async (t) => {
   for (const sender of [{ login }, { certificate: shop }, { login }, { certificate: shop }]) {
     t.match(await run(port, sender, 'INSERT INTO t VALUES (1)'), /^200 .*"affected_row_count":1/);
   }
-  const answers = await Promise.all(flood);
-  t.ok(answers.every((answer) => /^(401|429) /.test(answer)));
+  const responses = await Promise.all(flood);
+  t.ok(responses.every((response) => /^(401|429) /.test(response)));
 });

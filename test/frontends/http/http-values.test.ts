@@ -10,7 +10,7 @@ import { ask, execute, LibsqlStream } from '../../support/libsql.ts';
 import { savedForms } from '../../support/saved-files.ts';
 
 const daemon = await daemonFor(t);
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const url = `http://${daemon.address}/app`;
 const json = { 'content-type': 'application/json' };
 
@@ -45,13 +45,13 @@ t.test('numbers in JSON arrive as they were written', async (t) => {
   });
   const pipeline = (value) =>
     `{"requests": [{"type": "execute", "stmt": {"sql": "SELECT ?", "args": [${value}]}}]}`;
-  const answer = async (value) => (await ask(`${url}/v2/pipeline`, pipeline(value))).body;
+  const respond = async (value) => (await ask(`${url}/v2/pipeline`, pipeline(value))).body;
   t.match(
-    await answer('{"type": "integer", "value": 9007199254740993}'),
+    await respond('{"type": "integer", "value": 9007199254740993}'),
     '"value":"9007199254740993"',
   );
-  t.match(await answer('{"type": "float", "value": 5.0}'), '{"type":"float","value":5}');
-  t.match(await answer('{"type": "blob", "base64": "hello, world"}'), 'is not valid base64');
+  t.match(await respond('{"type": "float", "value": 5.0}'), '{"type":"float","value":5}');
+  t.match(await respond('{"type": "blob", "base64": "hello, world"}'), 'is not valid base64');
 });
 
 t.test('a value that cannot arrive as it is gets a message with the cause', async (t) => {
@@ -97,7 +97,7 @@ t.test('a body gives the same result in every encoding', async (t) => {
 });
 
 t.test('a comment never swallows the lines that curl -d has joined', async (t) => {
-  const file = join(folder, 'script.sql');
+  const file = join(directory, 'script.sql');
   const curl = async (flag, sql, ...more) => {
     await writeFile(file, sql);
     return (await promisify(execFile)('curl', ['-s', flag, `@${file}`, ...more, url])).stdout;
@@ -177,8 +177,8 @@ t.test('only INSERT, UPDATE and DELETE count rows', async (t) => {
 t.test('of concurrent drops one succeeds, and no database is left', async (t) => {
   const place = `http://${daemon.address}/v1/namespaces/dropped`;
   await fetch(`${place}/create`, { method: 'POST' });
-  const answers = await Promise.all([1, 2, 3, 4].map(() => fetch(place, { method: 'DELETE' })));
-  t.strictSame(answers.map(({ status }) => status).sort(), [200, 404, 404, 404]);
+  const responses = await Promise.all([1, 2, 3, 4].map(() => fetch(place, { method: 'DELETE' })));
+  t.strictSame(responses.map(({ status }) => status).sort(), [200, 404, 404, 404]);
   t.equal((await fetch(`${place}/settings`)).status, 404);
 });
 
@@ -235,17 +235,17 @@ t.test('the header Accept is read by its weights and its order', async (t) => {
 
 t.test('several results are one response in each format', async (t) => {
   const sql = "SELECT 1 id, 2 id; SELECT '=1 ' a UNION ALL SELECT NULL";
-  const answer = async (format) => (await ask(`${url}?format=${format}`, sql)).body;
-  t.strictSame(JSON.parse(await answer('json')), [
+  const respond = async (format) => (await ask(`${url}?format=${format}`, sql)).body;
+  t.strictSame(JSON.parse(await respond('json')), [
     [{ 'id:1': 1, id: 2 }],
     [{ a: '=1 ' }, { a: null }],
   ]);
-  t.strictSame(JSON.parse(await answer('arrays')), [
+  t.strictSame(JSON.parse(await respond('arrays')), [
     { columns: ['id', 'id'], rows: [[1, 2]] },
     { columns: ['a'], rows: [['=1 '], [null]] },
   ]);
-  t.equal(await answer('csv'), 'id,id\n1,2\n\na\n=1 \n\n');
-  t.equal(await answer('spreadsheet'), '\ufeffid,id\n1,2\n\na\n"\'=1 "\n\n');
+  t.equal(await respond('csv'), 'id,id\n1,2\n\na\n=1 \n\n');
+  t.equal(await respond('spreadsheet'), '\ufeffid,id\n1,2\n\na\n"\'=1 "\n\n');
 });
 
 t.test('a long cell leaves whole through every route', async (t) => {

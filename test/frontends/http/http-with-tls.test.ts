@@ -92,12 +92,12 @@ async function halfClosing(
       client.end(bytes);
     });
   }
-  let answer = '';
+  let response = '';
   client.on('data', (piece) => {
-    answer += piece;
+    response += piece;
   });
   await once(client, 'end');
-  return answer;
+  return response;
 }
 
 t.test(
@@ -123,11 +123,11 @@ t.test(
     ];
     for (const version of ['plain', 'TLSv1.2', 'TLSv1.3'] as const) {
       for (const [port, bytes, wanted] of cases) {
-        const answers: string[] = [];
+        const responses: string[] = [];
         for (let i = 0; i < 5; i++) {
-          answers.push(await halfClosing(server.processId, port, version, bytes));
+          responses.push(await halfClosing(server.processId, port, version, bytes));
         }
-        t.match(answers, Array(5).fill(wanted), version);
+        t.match(responses, Array(5).fill(wanted), version);
       }
     }
     t.strictSame(errorLines(server), []);

@@ -65,8 +65,8 @@ t.test(
   async (t) => {
     const port = await freePort();
     await daemonFor(t, ['--http', `0.0.0.0:${port}`]);
-    const answer = await ask(`http://${outside}:${port}/api/status`);
-    t.match(answer, { status: 403, body: { code: 'TLS_NEEDED' } });
+    const response = await ask(`http://${outside}:${port}/api/status`);
+    t.match(response, { status: 403, body: { code: 'TLS_NEEDED' } });
     t.match(await ask(`http://127.0.0.1:${port}/api/status`), { status: 200 });
   },
 );

@@ -16,13 +16,13 @@ t.test('the port for clients speaks HTTP, too', async (t) => {
   socket.on('data', (bytes) => {
     received += bytes;
   });
-  for (let answers = 1; answers <= 2; answers++) {
+  for (let responses = 1; responses <= 2; responses++) {
     // The first byte selects the protocol, even if it arrives on its own.
     socket.write(head.slice(0, 1));
     await new Promise((resolve) => setImmediate(resolve));
     socket.write(`${head.slice(1)}\r\n`);
     await until(
-      () => received.split('"dataDir"').length === answers + 1,
+      () => received.split('"dataDir"').length === responses + 1,
       () => received,
     );
   }

@@ -23,25 +23,25 @@ t.test(
     t.match(await ask(`${base}/app`, { body }), { status: 200 });
     const downloads = await Promise.all(
       ['app/dump', 'v1/namespaces/app/file'].map(async (path) => {
-        const [answer] = await once(get(`${base}/${path}`, { agent: false }), 'response');
-        return { answer, path };
+        const [response] = await once(get(`${base}/${path}`, { agent: false }), 'response');
+        return { response, path };
       }),
     );
     // Set the timeout only now, because it also applies while the server prepares a response.
     const limit = { method: 'PUT', body: '200' };
     t.match(await ask(`${base}/api/settings/queryStallTimeout`, limit), { status: 200 });
-    for (const { answer, path } of downloads) {
+    for (const { response, path } of downloads) {
       // A client that is not reading cannot see the close, so check the server's socket in the
       // kernel's table.
       const established = new RegExp(
-        `:${hex(server.port)} \\w+:${hex(answer.socket.localPort)} 01 `,
+        `:${hex(server.port)} \\w+:${hex(response.socket.localPort)} 01 `,
       );
       await until(
         // A single read of the table can skip a row while other processes close their sockets.
         () => [1, 2, 3].every(() => !established.test(readFileSync(table, 'utf8'))),
         () => `the end of ${path}`,
       );
-      await t.rejects(finished(answer.resume()), /aborted/, `${path} is visibly incomplete`);
+      await t.rejects(finished(response.resume()), /aborted/, `${path} is visibly incomplete`);
     }
     t.strictSame(errorLines(server), []);
   },

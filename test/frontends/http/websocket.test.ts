@@ -41,12 +41,12 @@ t.test('streams are connections, whose requests run in order', async (t) => {
   await client.request({ type: 'open_stream', stream_id: 2 });
   await client.request({ type: 'sequence', stream_id: 1, sql: 'CREATE TABLE t (v); BEGIN' });
   const stmt = { sql_id: 5, args: [{ type: 'integer', value: '1' }] };
-  const answers = await Promise.all([
+  const responses = await Promise.all([
     client.request({ type: 'store_sql', sql_id: 5, sql: 'INSERT INTO t VALUES (?)' }),
     ...Array.from({ length: 1100 }, () => client.request({ type: 'execute', stream_id: 1, stmt })),
     client.request({ type: 'close_sql', sql_id: 5 }),
   ]);
-  const rowids = answers.slice(1, -1).map(({ result }) => Number(result.last_insert_rowid));
+  const rowids = responses.slice(1, -1).map(({ result }) => Number(result.last_insert_rowid));
   t.strictSame(
     rowids,
     rowids.map((_, i) => i + 1),
@@ -80,10 +80,10 @@ t.test('a cursor gives more than one response may hold, and can be closed early'
   t.equal(await client.value('SELECT 1'), 'MALFORMED');
   const entries = [];
   for (let done = false; !done; ) {
-    const answer = await fetch();
-    if (answer.entries.length > 500) t.fail('too many entries');
-    entries.push(...answer.entries);
-    done = answer.done;
+    const response = await fetch();
+    if (response.entries.length > 500) t.fail('too many entries');
+    entries.push(...response.entries);
+    done = response.done;
   }
   t.equal(entries.filter(({ row }) => row?.[0].value === 'é'.repeat(1000)).length, 3000);
   t.strictSame(
@@ -139,7 +139,7 @@ t.test(
     // Send all requests at once, before the server can apply backpressure.
     const raw = (deaf.socket as unknown as { _socket: Socket })._socket;
     raw.cork();
-    const answers = Array.from({ length: 100 }, () =>
+    const responses = Array.from({ length: 100 }, () =>
       deaf.value(`SELECT printf('%.1000000c', 'x')`),
     );
     void deaf.value('COMMIT');
@@ -151,7 +151,9 @@ t.test(
       () => server.log(),
     );
     deaf.socket.resume();
-    const whole = (await Promise.all(answers)).filter((answer) => answer.length === 1_000_000);
+    const whole = (await Promise.all(responses)).filter(
+      (response) => response.length === 1_000_000,
+    );
     t.ok(whole.length < 50, `${whole.length} answers have waited in memory`);
     for (const { socket } of [deaf, other]) socket.close();
   },

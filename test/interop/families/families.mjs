@@ -6,8 +6,8 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
-const [, , folder, orm, url, count] = process.argv;
-const load = createRequire(join(folder, 'package.json'));
+const [, , directory, orm, url, count] = process.argv;
+const load = createRequire(join(directory, 'package.json'));
 
 /** Each function connects, and returns a function that creates one family. */
 const orms = {

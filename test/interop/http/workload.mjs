@@ -10,8 +10,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 
-const [, , folder, name, url] = process.argv;
-const load = createRequire(join(folder, 'package.json'));
+const [, , directory, name, url] = process.argv;
+const load = createRequire(join(directory, 'package.json'));
 
 /**
  * Each client's workload: `setUp` exercises its features, and `insert` writes one row to the table

@@ -7,8 +7,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const [, , folder, url, authToken, file] = process.argv;
-const { createClient } = createRequire(join(folder, 'package.json'))('@libsql/client');
+const [, , directory, url, authToken, file] = process.argv;
+const { createClient } = createRequire(join(directory, 'package.json'))('@libsql/client');
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 
 if (file !== undefined) {

@@ -24,10 +24,10 @@ const commands = {
 
 for await (const line of createInterface(process.stdin)) {
   const [command, ...words] = line.split(' ');
-  const answer = await commands[command](words.join(' ')).then(
+  const response = await commands[command](words.join(' ')).then(
     () => 'ok',
     (error) => `error ${JSON.stringify(error.message)}`,
   );
-  process.stdout.write(`${answer}\n`);
+  process.stdout.write(`${response}\n`);
 }
 client.close();

@@ -2,7 +2,7 @@ import { type LibsqlRequest, statement as libsqlStatement } from '../../support/
 import { isText } from '../program.ts';
 import type { Statement, Value } from '../statements.ts';
 import { type FrontEnd, failureOfHttp, type Seen, type Told, textOf } from '../told.ts';
-import { type HttpAnswer, type Place, post } from './place.ts';
+import { type HttpResponse, type Place, post } from './place.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: the judge validates the responses
 type Json = any;
@@ -102,10 +102,10 @@ export class LibsqlFrontEnd implements FrontEnd {
   }
 
   async #cursor(statements: readonly Statement[]): Promise<Told[]> {
-    const answer = await this.#post('cursor', { batch: batchOf(statements) });
-    if (answer.status !== 200) return [{ statements, ...failureOfAnswer(answer) }];
-    const [head, ...entries] = linesOf(answer);
-    this.#baton = answer.isWhole ? head.baton : null;
+    const response = await this.#post('cursor', { batch: batchOf(statements) });
+    if (response.status !== 200) return [{ statements, ...failureOfResponse(response) }];
+    const [head, ...entries] = linesOf(response);
+    this.#baton = response.isWhole ? head.baton : null;
     const told: Told[] = [];
     let rows: Json[] = [];
     for (const entry of entries) {
@@ -121,7 +121,7 @@ export class LibsqlFrontEnd implements FrontEnd {
           { statements: statements.slice(told.length), ...failureOfHttp(entry.error) },
         ];
     }
-    if (told.length === statements.length && answer.isWhole) return told;
+    if (told.length === statements.length && response.isWhole) return told;
     return [
       ...told,
       {
@@ -138,17 +138,17 @@ export class LibsqlFrontEnd implements FrontEnd {
    */
   async #dropCursor(): Promise<Told | undefined> {
     const batch = batchOf([{ sql: manyRows }]);
-    const answer = await this.#post('cursor', { batch }, (text) => text.includes('\n'));
-    const [head, entry] = answer.status === 200 ? linesOf(answer) : [];
-    if (head === undefined) return { statements: [], ...failureOfAnswer(answer) };
+    const response = await this.#post('cursor', { batch }, (text) => text.includes('\n'));
+    const [head, entry] = response.status === 200 ? linesOf(response) : [];
+    if (head === undefined) return { statements: [], ...failureOfResponse(response) };
     this.#baton = head.baton;
     return entry?.error && { statements: [], ...failureOfHttp(entry.error) };
   }
 
   async #pipeline(requests: readonly LibsqlRequest[]) {
-    const answer = await this.#post('pipeline', { requests });
-    if (answer.status !== 200 || !answer.isWhole) return failureOfAnswer(answer);
-    const { baton, results } = JSON.parse(answer.body);
+    const response = await this.#post('pipeline', { requests });
+    if (response.status !== 200 || !response.isWhole) return failureOfResponse(response);
+    const { baton, results } = JSON.parse(response.body);
     this.#baton = baton;
     return results as Json[];
   }
@@ -157,7 +157,7 @@ export class LibsqlFrontEnd implements FrontEnd {
    * Posts a request with the current baton (the stream's continuation token), which is valid for
    * one request only.
    */
-  #post(path: string, body: object, isEnough?: (text: string) => boolean): Promise<HttpAnswer> {
+  #post(path: string, body: object, isEnough?: (text: string) => boolean): Promise<HttpResponse> {
     const baton = this.#baton;
     this.#baton = null;
     return post(this.#place, `/v3/${path}`, { baton, ...body }, isEnough);
@@ -177,14 +177,14 @@ function batchOf(statements: readonly Statement[]) {
   return { steps };
 }
 
-function linesOf({ body }: HttpAnswer): Json[] {
+function linesOf({ body }: HttpResponse): Json[] {
   return body
     .split('\n')
     .slice(0, -1)
     .map((line) => JSON.parse(line));
 }
 
-function failureOfAnswer({ body, isWhole }: HttpAnswer) {
+function failureOfResponse({ body, isWhole }: HttpResponse) {
   return isWhole
     ? failureOfHttp(JSON.parse(body))
     : ({ outcome: 'unknown', error: 'no whole answer' } as const);

@@ -15,7 +15,7 @@ export interface Place {
 }
 
 /** An HTTP response. A status of 0 means that no response arrived. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly body: string;
   /** False if the connection closed before the body was complete. */
@@ -31,14 +31,14 @@ export async function post(
   path: string,
   body: string | object,
   isEnough = (_: string) => false,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const { addresses } = servers;
   for (let at = random.int(0, addresses.length - 1); ; at++) {
     const url = `http://${addresses[at % addresses.length]}/${database}${path}`;
-    const answer = await postTo(url, body, isEnough);
-    if (answer === undefined) continue;
+    const response = await postTo(url, body, isEnough);
+    if (response === undefined) continue;
     note(`to server ${(at % addresses.length) + 1}`);
-    return answer;
+    return response;
   }
 }
 
@@ -48,7 +48,7 @@ function postTo(url: string, body: string | object, isEnough: (text: string) => 
   const type = isText ? 'text/plain' : 'application/json';
   // With `Connection: close`, the request would never take the fast path.
   const headers = { connection: 'keep-alive', 'content-type': type };
-  return new Promise<HttpAnswer | undefined>((resolve) => {
+  return new Promise<HttpResponse | undefined>((resolve) => {
     // Use a new connection: the server may have just closed an idle one, which would leave the
     // request in doubt although no fault was injected.
     const sent = request(url, { method: 'POST', headers, agent: false }, (response) => {

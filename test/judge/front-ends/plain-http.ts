@@ -46,9 +46,9 @@ export class PlainHttpFrontEnd implements FrontEnd {
     );
     const statements = withTransactions(asked);
     if (!isWhole) return [{ statements, outcome: 'unknown', error: 'no whole answer' }];
-    const answer = JSON.parse(body);
-    if (status !== 200) return [{ statements, mustCommit: true, ...failureOfHttp(answer) }];
-    const results = (asked.length === 1 ? [answer] : answer).map(seenOf);
+    const response = JSON.parse(body);
+    if (status !== 200) return [{ statements, mustCommit: true, ...failureOfHttp(response) }];
+    const results = (asked.length === 1 ? [response] : response).map(seenOf);
     const seen = statements.map((one) => (one === begin || one === commit ? {} : results.shift()));
     return [{ statements, mustCommit: true, outcome: 'done', seen }];
   }

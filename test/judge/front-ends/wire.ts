@@ -1,4 +1,4 @@
-import { NoAnswer, type SqlConnection, WireFailure } from '../../support/sql-connection.ts';
+import { NoResponse, type SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { request } from '../../support/wire.ts';
 import { decodeRows } from '../../support/wire-rows.ts';
 import { isText } from '../program.ts';
@@ -100,7 +100,7 @@ export function valuesOf(rows: readonly (readonly unknown[])[]): Value[][] {
 
 function failureOf(error: unknown): Failure {
   if (error instanceof WireFailure) return failureOfWire(error.code, error.message);
-  if (error instanceof NoAnswer)
+  if (error instanceof NoResponse)
     return { outcome: 'unknown', error: `no answer: ${error.message}` };
   throw error;
 }

@@ -5,7 +5,7 @@ import t from 'tap';
 import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { ciOnly } from '../../support/settings.ts';
 
-const folder = join(import.meta.dirname, '../../../native-aio');
+const directory = join(import.meta.dirname, '../../../native-aio');
 const noCargo = spawnSync('cargo', ['--version']).status === 0 ? false : 'cargo is not installed';
 
 t.setTimeout(900_000);
@@ -22,7 +22,10 @@ const checks: readonly [fact: string, command: string, ...args: string[]][] = [
 
 t.test('the addon', { skip: noCargo || ciOnly.skip }, async (t) => {
   for (const [fact, command, ...args] of checks) {
-    const { status, stderr, stdout } = spawnSync(command, args, { cwd: folder, encoding: 'utf8' });
+    const { status, stderr, stdout } = spawnSync(command, args, {
+      cwd: directory,
+      encoding: 'utf8',
+    });
     t.equal(status, 0, status === 0 ? fact : `${fact}: ${stdout}${stderr}`);
   }
 });
@@ -34,7 +37,7 @@ t.test('each platform has an npm package with the version of the addon', (t) => 
     const [cpu, , , libc] = target.split('-');
     return `linux-${cpu === 'aarch64' ? 'arm64' : 'x64'}-${libc}`;
   });
-  t.same(readdirSync(join(folder, 'npm')).sort(), platforms.sort());
+  t.same(readdirSync(join(directory, 'npm')).sort(), platforms.sort());
   for (const platform of platforms) {
     t.match(json(join('npm', platform, 'package.json')), {
       name: `${main.name}-${platform}`,
@@ -42,7 +45,7 @@ t.test('each platform has an npm package with the version of the addon', (t) => 
       main: `native-aio.${platform}.node`,
     });
   }
-  const cargo = readFileSync(join(folder, 'Cargo.toml'), 'utf8');
+  const cargo = readFileSync(join(directory, 'Cargo.toml'), 'utf8');
   t.match(cargo, `version = "${main.version}"`);
   t.end();
 });
@@ -53,11 +56,12 @@ t.test(
   'a prebuilt addon in npm/ is loaded where none was built, unless it has another version',
   { skip: addon === undefined && 'there is no addon here' },
   (t) => {
-    const name = readdirSync(folder).find((file) => file.endsWith('.node')) ?? '';
+    const name = readdirSync(directory).find((file) => file.endsWith('.node')) ?? '';
     const platform = name.split('.')[1] ?? '';
     const copy = t.testdir({ npm: { [platform]: {} } });
-    for (const file of ['index.js', 'package.json']) cpSync(join(folder, file), join(copy, file));
-    cpSync(join(folder, name), join(copy, 'npm', platform, name));
+    for (const file of ['index.js', 'package.json'])
+      cpSync(join(directory, file), join(copy, file));
+    cpSync(join(directory, name), join(copy, 'npm', platform, name));
     const script = `process.stdout.write(String(require('${copy}').reason))`;
     const load = () => spawnSync(process.execPath, ['-e', script], { encoding: 'utf8' }).stdout;
     t.equal(load(), 'undefined');
@@ -71,5 +75,5 @@ t.test(
 );
 
 function json(path: string): Record<string, unknown> {
-  return JSON.parse(readFileSync(join(folder, path), 'utf8')) as Record<string, unknown>;
+  return JSON.parse(readFileSync(join(directory, path), 'utf8')) as Record<string, unknown>;
 }

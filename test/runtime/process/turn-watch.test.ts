@@ -1,11 +1,11 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Instant } from '../../../src/base/ids.ts';
-import { type LongTurn, TurnWatch, watchTurns } from '../../../src/runtime/process/turn-watch.ts';
+import { type LongTurn, TurnMonitor, watchTurns } from '../../../src/runtime/process/turn-watch.ts';
 
 /** A thread that the test simulates. */
 class PlayedThread {
-  readonly watch: TurnWatch;
+  readonly watch: TurnMonitor;
   #nowMs = 0;
   #ranMs = 0;
   #waitedMs = 0;
@@ -13,7 +13,7 @@ class PlayedThread {
   looks = 0;
 
   constructor(hasTimes = true) {
-    this.watch = new TurnWatch({
+    this.watch = new TurnMonitor({
       clock: {
         now: () => this.#nowMs as Instant,
         after: (delayMs, run) => {
@@ -115,7 +115,7 @@ t.test('without the times of the kernel the reason is not known', (t) => {
 t.test('a timer that fires early makes a turn of no length', (t) => {
   let nowMs = 0;
   let fire = (): void => {};
-  const watch = new TurnWatch({
+  const watch = new TurnMonitor({
     clock: {
       now: () => nowMs as Instant,
       after: (delayMs, run) => {

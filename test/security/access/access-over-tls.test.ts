@@ -25,15 +25,15 @@ const ANSWER_MS = 20_000;
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const authority = await TestAuthority.create(folder);
+const directory = await temporaryDirectory(t);
+const authority = await TestAuthority.create(directory);
 const names = Object.keys(roles) as Role[];
 const certificates = Object.fromEntries(
   await Promise.all(
     names.map(async (name) => [name, await authority.issue(name, name === 'server')]),
   ),
 ) as Record<Role, TestCertificate>;
-const file = join(folder, 'access.yaml');
+const file = join(directory, 'access.yaml');
 replaceFile(file, accessFile);
 const daemon = await daemonFor(t, [...certificates.server.flags, '--access', file]);
 
@@ -48,7 +48,7 @@ for (const name of ['shop', 'payroll']) {
 }
 
 /** Returns the first response, or `closed` if the server closed the connection without one. */
-async function answerOf(connection: WireConnection): Promise<string> {
+async function responseOf(connection: WireConnection): Promise<string> {
   const received = await connection.receive(ANSWER_MS);
   if (received.kind !== 'message') return received.kind;
   const [type, schema] = received.bytes.subarray(4);
@@ -71,12 +71,12 @@ t.test('over TLS, each kind of request is refused to those who may not send it',
       if (first !== true && readers.includes(role)) {
         for (const before of [request.open('shop'), request.prepare('SELECT * FROM t')]) {
           connection.send(before);
-          await answerOf(connection);
+          await responseOf(connection);
         }
       }
       connection.send(send);
-      const answer = await answerOf(connection);
-      t.equal(!isRefusal(answer), allowed.includes(role), `${role}: ${name}: ${answer}`);
+      const response = await responseOf(connection);
+      t.equal(!isRefusal(response), allowed.includes(role), `${role}: ${name}: ${response}`);
       connection.destroy();
     }
   }
@@ -129,7 +129,7 @@ t.test('a server that has lost its role is disconnected', async (t) => {
   const admin = await wire(certificates.admin);
   const address = '127.0.0.1:1';
   admin.send(request.add(77, address));
-  t.equal(await answerOf(admin), 'done');
+  t.equal(await responseOf(admin), 'done');
 
   const connection = await wire(member);
   connection.send(frame(11, Buffer.concat([uint64(77), text(address)])));

@@ -142,8 +142,8 @@ t.test('a changed access file applies to open connections, under load', async (t
   const load = Array.from({ length: 8 }, async () => {
     const writer = await SqlConnection.open(daemon.port, 'shop');
     for (;;) {
-      const answer = await outcome(writer.exec('INSERT INTO t VALUES (1)'));
-      if (answer !== 'done' || stopped) return answer;
+      const response = await outcome(writer.exec('INSERT INTO t VALUES (1)'));
+      if (response !== 'done' || stopped) return response;
     }
   });
   await until(

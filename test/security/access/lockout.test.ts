@@ -73,8 +73,8 @@ t.test('a flood of wrong passwords shuts out its own address only', async (t) =>
     new Promise<number | string | undefined>((resolve) => {
       const { port } = daemon;
       const options = { host: '127.0.0.1', port, localAddress, path: '/shop/v2', agent: false };
-      request({ ...options, auth: `grafana:${password}` }, (answer) => {
-        resolve(answer.resume().statusCode);
+      request({ ...options, auth: `grafana:${password}` }, (response) => {
+        resolve(response.resume().statusCode);
       })
         .on('error', ({ code }: NodeJS.ErrnoException) => resolve(code))
         .end();

@@ -21,9 +21,9 @@ import { StoppableClock } from '../stoppable-clock.ts';
 
 t.setTimeout(600_000);
 
-const folder = await temporaryDirectory(t);
+const directory = await temporaryDirectory(t);
 const signer = new TokenSigner();
-const keyFile = join(folder, 'keys.pub');
+const keyFile = join(directory, 'keys.pub');
 const flags = [...signer.flagsWith(keyFile), '--jwt-audience', 'db,https://db.example.com'];
 const clock = new StoppableClock();
 const { preload } = clock;
@@ -102,13 +102,13 @@ t.test('every route answers each kind of token as it should', async (t) => {
     const got: string[] = [];
     for (const token of Object.values(tokens)) {
       const client = await HranaSocket.open(`ws://${server.address}/app`);
-      const answers = await Promise.all([
+      const responses = await Promise.all([
         client.hello(token),
         client.request({ type: 'open_stream', stream_id: 1 }),
         client.value('SELECT v FROM t LIMIT 1'),
         client.value('INSERT INTO t VALUES (1)'),
       ]);
-      got.push(answers[0].code ?? `${answers[2]}: ${answers[3] ?? 'written'}`);
+      got.push(responses[0].code ?? `${responses[2]}: ${responses[3] ?? 'written'}`);
       client.socket.close();
     }
     written++;
@@ -176,12 +176,12 @@ t.test(
     ];
     for (const [claims, wanted] of cases) {
       const token = typeof claims === 'string' ? claims : signer.token(claims);
-      const answers = [
+      const responses = [
         await sql(token, 'app', 'SELECT 1', follower),
         await sql(token, 'app', 'UPDATE t SET v = v', follower),
         await sql(token, 'other', 'SELECT 1', follower),
       ];
-      t.equal(answers.map(({ status }) => status).join(' '), wanted, JSON.stringify(claims));
+      t.equal(responses.map(({ status }) => status).join(' '), wanted, JSON.stringify(claims));
     }
   },
 );
@@ -252,7 +252,7 @@ t.test('streams end with their token, and a new hello keeps a WebSocket', async 
 });
 
 t.test('the commands make keys and tokens, and a running server changes its keys', async (t) => {
-  const key = join(folder, 'new.key');
+  const key = join(directory, 'new.key');
   t.match(await dqlited(['access', 'key', key]), { code: 0 });
   t.equal(statSync(key).mode & 0o777, 0o600);
   t.match(await dqlited(['access', 'key', key]), { code: 2, err: /exists/ });
@@ -264,7 +264,7 @@ t.test('the commands make keys and tokens, and a running server changes its keys
   const { exp, iat, p } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString());
   t.strictSame([Math.round((exp - iat) / 86_400), p], [30, { ro: { ns: ['app'] } }]);
 
-  const [raw] = (await readTokenKeys([join(folder, 'new.pub')])).keys();
+  const [raw] = (await readTokenKeys([join(directory, 'new.pub')])).keys();
   const statusOf = async (one: string) => (await sql(one, 'app', 'SELECT 1')).status;
   replaceFile(keyFile, `${signer.pem}\n${raw}\n`);
   await until(
@@ -286,7 +286,7 @@ t.test('the commands make keys and tokens, and a running server changes its keys
       '--auth-token',
       token,
       'app',
-      join(folder, 'app.db'),
+      join(directory, 'app.db'),
     ]),
     { code: 0 },
   );
@@ -319,18 +319,18 @@ t.test('the commands make keys and tokens, and a running server changes its keys
 });
 
 t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
-  const authority = await TestAuthority.create(folder);
+  const authority = await TestAuthority.create(directory);
   const [server, ops] = [
     await authority.issue('server', true),
     await authority.issue('ops', false),
   ];
-  const file = join(folder, 'access.yaml');
+  const file = join(directory, 'access.yaml');
   const password = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
   replaceFile(file, `ops: admin\nnobody: admin\nshop: { app: write, password: "${password}" }`);
   for (const more of [[], ['--access', file]]) {
     const { address } = await daemonFor(t, [
       ...server.flags,
-      ...signer.flagsWith(join(folder, 'tls.pub')),
+      ...signer.flagsWith(join(directory, 'tls.pub')),
       ...more,
     ]);
     const { ca } = server.texts;
@@ -373,7 +373,7 @@ t.test('a leader of a release without tokens gives their holders no rights', ciO
   });
   t.teardown(() => old.kill());
   await sql(undefined, 'app', 'CREATE TABLE t (v)', old);
-  const joining = [...signer.flagsWith(join(folder, 'old.pub')), '--join', old.address];
+  const joining = [...signer.flagsWith(join(directory, 'old.pub')), '--join', old.address];
   const young = await startDaemon({
     directory: await temporaryDirectory(t),
     id: 2,

@@ -9,32 +9,32 @@ import { temporaryDirectory } from '../../support/daemon.ts';
 const execute = promisify(execFile);
 
 /** Returns a function that runs `dqlited cert ...` on the given certificate directory. */
-function certOn(folder: string) {
+function certOn(directory: string) {
   return ([command = '', ...args]: readonly string[]) =>
-    dqlited(['cert', command, '--dir', folder, ...args]);
+    dqlited(['cert', command, '--dir', directory, ...args]);
 }
 
 async function openssl(...args: readonly string[]): Promise<string> {
   return (await execute('openssl', args)).stdout;
 }
 
-async function folderWith(t: Test, ...hosts: string[]) {
-  const folder = join(await temporaryDirectory(t), 'certs');
-  const cert = certOn(folder);
+async function directoryWith(t: Test, ...hosts: string[]) {
+  const directory = join(await temporaryDirectory(t), 'certs');
+  const cert = certOn(directory);
   t.match(await cert(['init', ...hosts]), { code: 0 });
-  return { folder, cert, verify: verifierOf(folder) };
+  return { directory, cert, verify: verifierOf(directory) };
 }
 
 /** Returns a function that has OpenSSL verify a certificate as strictly as Python 3.13 does. */
-function verifierOf(folder: string) {
+function verifierOf(dir: string) {
   return (directory: string, ...options: string[]) => {
-    const file = join(folder, directory, 'tls.crt');
-    return openssl('verify', '-x509_strict', '-CAfile', join(folder, 'ca.crt'), ...options, file);
+    const file = join(dir, directory, 'tls.crt');
+    return openssl('verify', '-x509_strict', '-CAfile', join(dir, 'ca.crt'), ...options, file);
   };
 }
 
 t.test('OpenSSL accepts every certificate for what it is for', async (t) => {
-  const { verify } = await folderWith(t, '10.0.0.1:9001', 'db2,10.0.0.2', '::1');
+  const { verify } = await directoryWith(t, '10.0.0.1:9001', 'db2,10.0.0.2', '::1');
 
   await verify('10.0.0.1', '-purpose', 'sslserver', '-verify_ip', '10.0.0.1');
   await verify('db2', '-purpose', 'sslserver', '-verify_ip', '10.0.0.2');
@@ -50,53 +50,59 @@ t.test('OpenSSL accepts every certificate for what it is for', async (t) => {
 t.test(
   'the first DNS name is the same in all certificates, and the CA stands behind them',
   async (t) => {
-    const { folder } = await folderWith(t, 'db1');
+    const { directory } = await directoryWith(t, 'db1');
 
     for (const name of ['db1', 'ops']) {
-      const file = join(folder, name, 'tls.crt');
+      const file = join(directory, name, 'tls.crt');
       const names = await openssl('x509', '-in', file, '-noout', '-ext', 'subjectAltName');
       t.match(names, /^\s+DNS:dqlited/m);
-      t.ok(readFileSync(file, 'utf8').endsWith(readFileSync(join(folder, 'ca.crt'), 'utf8')));
+      t.ok(readFileSync(file, 'utf8').endsWith(readFileSync(join(directory, 'ca.crt'), 'utf8')));
     }
   },
 );
 
 t.test('only the owner can read private keys', async (t) => {
-  const { folder } = await folderWith(t, 'db1');
+  const { directory } = await directoryWith(t, 'db1');
 
   for (const key of ['ca.key', 'db1/tls.key', 'ops/tls.key']) {
-    t.equal(statSync(join(folder, key)).mode & 0o777, 0o600, key);
+    t.equal(statSync(join(directory, key)).mode & 0o777, 0o600, key);
   }
 });
 
 t.test('a CA and the keys that it has signed are never overwritten', async (t) => {
-  const { cert, folder } = await folderWith(t, 'db1');
-  const before = readFileSync(join(folder, 'ca.key'), 'utf8');
+  const { cert, directory } = await directoryWith(t, 'db1');
+  const before = readFileSync(join(directory, 'ca.key'), 'utf8');
 
   t.match(await cert(['init', 'db2']), { code: 2, err: /already has a CA/ });
   t.match(await cert(['issue', '--server', 'db1']), { code: 2, err: /already exists/ });
 
-  t.equal(readFileSync(join(folder, 'ca.key'), 'utf8'), before);
+  t.equal(readFileSync(join(directory, 'ca.key'), 'utf8'), before);
 });
 
 t.test('users and further servers get certificates of the same CA', async (t) => {
-  const { cert, folder, verify } = await folderWith(t, 'db1');
+  const { cert, directory, verify } = await directoryWith(t, 'db1');
 
-  t.match(await cert(['issue', 'shop']), { code: 0, out: `${join(folder, 'shop')}\n` });
+  t.match(await cert(['issue', 'shop']), { code: 0, out: `${join(directory, 'shop')}\n` });
   t.match(await cert(['issue', '--server', 'db4']), { code: 0 });
 
   await verify('shop', '-purpose', 'sslclient');
   await verify('db4', '-purpose', 'sslserver', '-verify_hostname', 'db4');
-  const subject = await openssl('x509', '-in', join(folder, 'shop/tls.crt'), '-noout', '-subject');
+  const subject = await openssl(
+    'x509',
+    '-in',
+    join(directory, 'shop/tls.crt'),
+    '-noout',
+    '-subject',
+  );
   t.match(subject, /CN ?= ?shop$/m);
   t.match(await cert(['issue', 'server']), { code: 2, err: /--server HOST/ });
   t.match(await cert(['issue', '../up']), { code: 2, err: /a name must consist/ });
 });
 
 t.test('a renewed certificate has the same names and the same key', async (t) => {
-  const { cert, folder, verify } = await folderWith(t, 'db1,::1,10.0.0.1');
-  const file = join(folder, 'db1/tls.crt');
-  const [key, old] = [join(folder, 'db1/tls.key'), readFileSync(file, 'utf8')];
+  const { cert, directory, verify } = await directoryWith(t, 'db1,::1,10.0.0.1');
+  const file = join(directory, 'db1/tls.crt');
+  const [key, old] = [join(directory, 'db1/tls.key'), readFileSync(file, 'utf8')];
 
   t.match(await cert(['renew']), { code: 0, out: /db1 is valid until/ });
 
@@ -111,10 +117,10 @@ t.test('a renewed certificate has the same names and the same key', async (t) =>
 });
 
 t.test('show prints what OpenSSL prints', async (t) => {
-  const { cert, folder } = await folderWith(t, 'db1');
-  const file = join(folder, 'db1/tls.crt');
+  const { cert, directory } = await directoryWith(t, 'db1');
+  const file = join(directory, 'db1/tls.crt');
 
-  const text = (await cert(['show', join(folder, 'db1')])).out;
+  const text = (await cert(['show', join(directory, 'db1')])).out;
   const [shown] = JSON.parse((await cert(['show', '--json', file])).out);
 
   const printed = await openssl(
@@ -133,20 +139,23 @@ t.test('show prints what OpenSSL prints', async (t) => {
   t.match(shown, { name: 'server', hosts: ['db1'], issuer, fingerprint });
   t.same(new Date(shown.validUntil), new Date(until));
   t.ok(text.includes(fingerprint));
-  t.match(await cert(['show', join(folder, 'ca.key')]), { code: 2, err: /holds no certificate/ });
+  t.match(await cert(['show', join(directory, 'ca.key')]), {
+    code: 2,
+    err: /holds no certificate/,
+  });
   t.match(await cert(['show', 'nowhere']), { code: 2, err: /there is no file nowhere/ });
 });
 
 t.test(
   'while the CA is changed, everybody trusts those who are a step behind or ahead',
   async (t) => {
-    const { cert, folder } = await folderWith(t, 'db1');
-    const states = [join(folder, '../state0')];
-    cpSync(folder, states[0] ?? '', { recursive: true });
+    const { cert, directory } = await directoryWith(t, 'db1');
+    const states = [join(directory, '../state0')];
+    cpSync(directory, states[0] ?? '', { recursive: true });
     for (const step of [1, 2, 3]) {
       t.match(await cert(['rotate']), { code: 0, err: new RegExp(`Step ${step} of 3`) });
-      const state = join(folder, `../state${step}`);
-      cpSync(folder, state, { recursive: true });
+      const state = join(directory, `../state${step}`);
+      cpSync(directory, state, { recursive: true });
       states.push(state);
     }
 
@@ -160,7 +169,7 @@ t.test(
     const [before = '', after = ''] = [states.at(0), states.at(-1)];
     await t.rejects(verify(after, before), 'the old CA is no longer trusted');
     t.match(await cert(['issue', 'shop']), { code: 0 });
-    const file = join(folder, 'shop/tls.crt');
+    const file = join(directory, 'shop/tls.crt');
     await openssl('verify', '-CAfile', join(after, 'db1/ca.crt'), file);
   },
 );

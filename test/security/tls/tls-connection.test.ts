@@ -258,14 +258,14 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     });
     const { client, network, errors, closed } = ends;
     const writer = writerFor(ends.reading);
-    let answers = '';
+    let responses = '';
     client.on('data', (bytes: Buffer) => {
-      answers += bytes.toString();
+      responses += bytes.toString();
     });
     const ended = once(client, 'end');
     network.socket.write(await network.capture((done) => client.end('last', done)));
     await Promise.all([ended, closed]);
-    t.equal(answers, 'answer to last');
+    t.equal(responses, 'answer to last');
     t.strictSame(errors, []);
   });
 

@@ -13,9 +13,9 @@ import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
 
-const folder = await temporaryDirectory(t);
-const authority = await TestAuthority.create(join(folder, 'ours'));
-const stranger = await TestAuthority.create(join(folder, 'theirs'));
+const directory = await temporaryDirectory(t);
+const authority = await TestAuthority.create(join(directory, 'ours'));
+const stranger = await TestAuthority.create(join(directory, 'theirs'));
 const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 
@@ -174,18 +174,18 @@ async function firstMessage(): Promise<Buffer> {
 t.test('a thousand handshakes that never end do not disturb other clients', async (t) => {
   const daemon = await daemonFor(t, [...server.flags, '--max-handshakes', '5']);
   const first = await firstMessage();
-  let answers = 0;
+  let responses = 0;
   const flood = Array.from({ length: 1000 }, () => {
     const options = { host: '127.0.0.1', port: daemon.port, localAddress: '127.0.0.2' };
     const socket = createConnection(options, () => socket.write(first));
-    socket.once('data', () => answers++);
+    socket.once('data', () => responses++);
     return socket.on('error', () => {});
   });
   await until(
-    () => answers > 0,
+    () => responses > 0,
     () => 'an answer',
   );
   for (let i = 0; i < 10; i++) t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
-  t.ok(answers < 500, `${answers} handshakes went first`);
+  t.ok(responses < 500, `${responses} handshakes went first`);
   for (const socket of flood) socket.destroy();
 });

@@ -14,8 +14,8 @@ const parts =
 function* patterns(count) {
   const random = seededRandom(1);
   const pick = (items) => items[random.int(0, items.length - 1)];
-  const several = (items, most) =>
-    Array.from({ length: random.int(0, most) }, () => pick(items)).join('');
+  const several = (items, max) =>
+    Array.from({ length: random.int(0, max) }, () => pick(items)).join('');
   for (let found = 0; found < count; ) {
     const pattern = several(parts, 8);
     try {
@@ -79,8 +79,8 @@ t.test('a pattern that would take too long or too much memory is refused', async
     `[${'[:'.repeat(20_000)}a]`,
     `[+-[:alpha:]${'a{999}'.repeat(200)}]`,
   ]) {
-    const answer = await client.query("SELECT '' REGEXP ?", pattern);
-    t.match(answer, /^failure 1 REGEXP pattern too large/, pattern.slice(0, 30));
+    const response = await client.query("SELECT '' REGEXP ?", pattern);
+    t.match(response, /^failure 1 REGEXP pattern too large/, pattern.slice(0, 30));
   }
   const words = Array.from({ length: 5000 }, (_, i) => `word${i}`).join('|');
   t.equal(await client.query("SELECT 'word4321' REGEXP ?", `^(${words})$`), '1');

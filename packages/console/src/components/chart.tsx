@@ -39,12 +39,12 @@ export function Chart({ clipsOutliers = false, lines, print, times, title }: Cha
   );
   const axisTop = useRef(top);
   axisTop.current = top;
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | undefined>(undefined);
   const scheme = matchMedia('(prefers-color-scheme: dark)').matches;
   // The colours are read only once, so recreate the chart when the colour scheme changes.
   useEffect(() => {
-    const element = place.current;
+    const element = container.current;
     if (element === null) return;
     const made = new uPlot(
       optionsOf(lines, print, () => axisTop.current, element),
@@ -88,7 +88,7 @@ export function Chart({ clipsOutliers = false, lines, print, times, title }: Cha
           })}
         </ul>
       </figcaption>
-      <div ref={place} class="plot" />
+      <div ref={container} class="plot" />
     </figure>
   );
 }

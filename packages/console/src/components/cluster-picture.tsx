@@ -2,14 +2,14 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Member, Status } from '../api.ts';
 import { number } from '../format.ts';
 import { hasShortId, nameOf, shortAddress } from '../server-names.ts';
-import { troubleOf } from '../state.ts';
+import { problemOf } from '../state.ts';
 
 interface PictureProps {
   readonly status: Status;
   readonly writesPerSecond: number;
 }
 
-interface Place {
+interface Point {
   readonly x: number;
   readonly y: number;
 }
@@ -36,7 +36,7 @@ export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
   const rows = Math.ceil(others.length / row);
   const top = first === undefined ? 0 : 120;
   const height = Math.max(card.height + 20, top + rows * 96 - 10);
-  const places = others.map((_, i): Place => {
+  const positions = others.map((_, i): Point => {
     const inRow = Math.min(row, others.length - Math.floor(i / row) * row);
     const start = (width - COLUMN * inRow) / 2;
     return { x: start + COLUMN * ((i % row) + 0.5), y: top + Math.floor(i / row) * 96 + 38 };
@@ -54,14 +54,14 @@ export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
           <Link
             key={member.id}
             from={centre}
-            to={places[i] ?? centre}
+            to={positions[i] ?? centre}
             member={member}
             writesPerSecond={status.state === 'leader' ? writesPerSecond : 0}
           />
         ))}
       {first && <Card member={first} at={centre} status={status} />}
       {others.map((member, i) => (
-        <Card key={member.id} member={member} at={places[i] ?? centre} status={status} />
+        <Card key={member.id} member={member} at={positions[i] ?? centre} status={status} />
       ))}
     </svg>
   );
@@ -73,12 +73,12 @@ function Link({
   to,
   writesPerSecond,
 }: {
-  from: Place;
-  to: Place;
+  from: Point;
+  to: Point;
   member: Member;
   writesPerSecond: number;
 }) {
-  const isBroken = troubleOf(member) !== undefined;
+  const isBroken = problemOf(member) !== undefined;
   const [x, y] = [from.x, from.y + card.height / 2];
   const way = { '--x': `${to.x - x}px`, '--y': `${to.y - card.height / 2 - y}px` };
   // A higher write rate is shown as more dots rather than faster ones, so that the eye can follow
@@ -104,12 +104,12 @@ function dotsFor(writesPerSecond: number): number {
   return writesPerSecond < 0.5 ? 0 : Math.min(8, 1 + Math.round(Math.log10(writesPerSecond) * 2));
 }
 
-function Card({ at, member, status }: { at: Place; member: Member; status: Status }) {
+function Card({ at, member, status }: { at: Point; member: Member; status: Status }) {
   const { address, id, role } = member;
   const isLeader = id === status.leader?.id;
-  const trouble = troubleOf(member);
-  const tone = isLeader ? 'leader' : trouble === undefined ? 'works' : 'broken';
-  const line = trouble ?? (isLeader ? 'leader' : lagOf(member, status));
+  const problem = problemOf(member);
+  const tone = isLeader ? 'leader' : problem === undefined ? 'works' : 'broken';
+  const line = problem ?? (isLeader ? 'leader' : lagOf(member, status));
   return (
     <g
       class={`server ${tone}`}
@@ -149,7 +149,7 @@ function lagOf({ connected, matchIndex, role }: Member, { lastIndex, leader }: S
  * One line of text on a card. Long text is shortened in the middle, and condensed if it still does
  * not fit.
  */
-function Line({ kind, text, x, y }: Place & { kind: string; text: string }) {
+function Line({ kind, text, x, y }: Point & { kind: string; text: string }) {
   const element = useRef<SVGTextElement>(null);
   const width = card.width - x - 10;
   const half = Math.floor(width / MIN_CHARACTER_WIDTH / 2);

@@ -57,12 +57,12 @@ function languageOf(schema: SQLNamespace) {
  * there but not in the main document.
  */
 export function Editor({ changed, run, schema, text }: EditorProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | undefined>(undefined);
   const calls = useRef({ changed, run });
   calls.current = { changed, run };
   useEffect(() => {
-    const parent = place.current;
+    const parent = container.current;
     if (parent === null) return;
     const root = parent.shadowRoot ?? parent.attachShadow({ mode: 'open' });
     const state = EditorState.create({
@@ -101,7 +101,7 @@ export function Editor({ changed, run, schema, text }: EditorProps) {
       effects: language.reconfigure(sql({ dialect: SQLite, schema, upperCaseKeywords: true })),
     });
   }, [schema]);
-  return <div class="editor" ref={place} />;
+  return <div class="editor" ref={container} />;
 }
 
 /**

@@ -5,7 +5,7 @@ import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { number, time } from '../format.ts';
 import { nameOf } from '../server-names.ts';
-import { troubleOf } from '../state.ts';
+import { problemOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
 
 interface Change {
@@ -80,8 +80,8 @@ export function Members({ live: { status }, viewer }: PageProps) {
 }
 
 function MemberState({ member }: { member: Member }) {
-  const trouble = troubleOf(member);
-  return <span class={trouble === undefined ? 'good' : 'bad'}>{trouble ?? 'healthy'}</span>;
+  const problem = problemOf(member);
+  return <span class={problem === undefined ? 'good' : 'bad'}>{problem ?? 'healthy'}</span>;
 }
 
 function lagOf({ matchIndex }: Member, { lastIndex }: Status): string {

@@ -180,9 +180,9 @@ function problemOf(error: Error, statements: readonly Statement[]): string {
   const { failed, message, wasOpen } = error;
   if (failed === undefined) return `${message}, so the open transaction was rolled back.`;
   if (statements.length === 1) return message;
-  const place = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
+  const location = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
   const rolledBack = wasOpen ? ', and its open transaction was rolled back' : '';
-  return `${place}: ${message}. The script stopped there${rolledBack}.`;
+  return `${location}: ${message}. The script stopped there${rolledBack}.`;
 }
 
 /** Returns a database's tables with their columns, and a function that reloads them. */

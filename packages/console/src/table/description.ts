@@ -89,9 +89,9 @@ export async function describe(
       references,
     }),
   );
-  const keyPlaces = shown.map((column) => Number(column[2]));
+  const keyPositions = shown.map((column) => Number(column[2]));
   const key = columns
-    .map(({ name }, at) => ({ name, place: keyPlaces[at] ?? 0 }))
+    .map(({ name }, at) => ({ name, place: keyPositions[at] ?? 0 }))
     .filter(({ place }) => place > 0)
     .sort((a, b) => a.place - b.place);
   const taken = allColumns.map(([column]) => column?.toLowerCase());

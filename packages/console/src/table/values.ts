@@ -28,11 +28,11 @@ export type Fragment = Statement;
 
 /**
  * Returns an SQL expression that encodes `value` losslessly. A string or blob is encoded as its
- * size, followed by at most `mostBytes` of its contents.
+ * size, followed by at most `maxBytes` of its contents.
  */
-export function encodedSql(value: string, mostBytes?: number): string {
+export function encodedSql(value: string, maxBytes?: number): string {
   const bytes = `CAST(${value} AS BLOB)`;
-  const start = mostBytes === undefined ? bytes : `substr(${bytes}, 1, ${mostBytes})`;
+  const start = maxBytes === undefined ? bytes : `substr(${bytes}, 1, ${maxBytes})`;
   const content = `iif(typeof(${value}) IN ('text', 'blob'), length(${bytes}) || ':' || hex(${start}), quote(${value}))`;
   return `typeof(${value}) || ':' || ${content}`;
 }
@@ -41,10 +41,10 @@ export function encodedSql(value: string, mostBytes?: number): string {
  * Like `encodedSql`, but appends a digest to a value that it truncates, so that the encoding also
  * changes when the omitted part does.
  */
-export function encodedSqlWithDigest(value: string, mostBytes: number): string {
+export function encodedSqlWithDigest(value: string, maxBytes: number): string {
   const bytes = `CAST(${value} AS BLOB)`;
-  const digest = `iif(length(${bytes}) > ${mostBytes}, ':' || hex(sha256(${bytes})), '')`;
-  return `${encodedSql(value, mostBytes)} || ${digest}`;
+  const digest = `iif(length(${bytes}) > ${maxBytes}, ':' || hex(sha256(${bytes})), '')`;
+  return `${encodedSql(value, maxBytes)} || ${digest}`;
 }
 
 /** Returns whether `encodedSqlWithDigest` appended a digest to this value. */

@@ -5,12 +5,16 @@ import type { Work } from '../../../runtime/slices/time-slice.ts';
  * A location in a string, in characters. `position` is zero-based, and `line` and `column` are
  * one-based.
  */
-export type Place = { readonly position: number; readonly line: number; readonly column: number };
+export type TextLocation = {
+  readonly position: number;
+  readonly line: number;
+  readonly column: number;
+};
 
 const PIECE_BYTES = 16 * 1024;
 
 /** Converts a byte offset in UTF-8 text to a location. */
-export function* locationOf(text: Buffer, offset: number): Work<Place> {
+export function* locationOf(text: Buffer, offset: number): Work<TextLocation> {
   const before = text.subarray(0, offset);
   let [position, line, lineStart] = [0, 1, 0];
   for (let start = 0; start < before.length; ) {

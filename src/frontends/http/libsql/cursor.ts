@@ -5,7 +5,7 @@ import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Rows, RowsReader } from '../../forwarding/wire-session.ts';
-import { type AnswerSize, answerTooLarge } from '../sql/answer-size.ts';
+import { type ResponseSize, responseTooLarge } from '../sql/answer-size.ts';
 import { toClientError } from '../sql/told-error.ts';
 import { untilDrained } from '../until-read.ts';
 import { runStatement } from './arguments.ts';
@@ -31,8 +31,8 @@ export interface CursorOptions {
    * The maximum amount of output to buffer if the client sends its next request without reading the
    * rest of this response.
    */
-  readonly maxAnswerBytes: number;
-  readonly size: AnswerSize;
+  readonly maxResponseBytes: number;
+  readonly size: ResponseSize;
 }
 
 /**
@@ -72,7 +72,7 @@ export class CursorLines implements StepRunner {
     try {
       await runBatch(this.#session, steps, this);
     } catch (error) {
-      this.#add(`{"type":"error","error":${this.#told(error)}}`);
+      this.#add(`{"type":"error","error":${this.#errorJson(error)}}`);
     } finally {
       this.#response.off('close', leave);
     }
@@ -120,7 +120,7 @@ export class CursorLines implements StepRunner {
     if (this.#isDropped && this.#hadTransaction && !this.#session.inTransaction)
       this.#session.markTransactionLost();
     this.#begin(step);
-    this.#add(`{"type":"step_error","step":${step},"error":${this.#told(error)}}`);
+    this.#add(`{"type":"step_error","step":${step},"error":${this.#errorJson(error)}}`);
   }
 
   rewind(step: number): boolean {
@@ -143,7 +143,7 @@ export class CursorLines implements StepRunner {
     else if (onlyReads(this.#sql)) this.#session.stopRead();
   }
 
-  #told(error: unknown): string {
+  #errorJson(error: unknown): string {
     return JSON.stringify(toClientError(error, this.#options.extendedCodes));
   }
 
@@ -154,10 +154,10 @@ export class CursorLines implements StepRunner {
 
   async #addRows(head: Text, rows: Rows['rows']): Promise<void> {
     if (this.#isDropped) return;
-    const { maxAnswerBytes } = this.#options;
+    const { maxResponseBytes } = this.#options;
     const { signal } = this.#hurried;
-    const isFull = signal.aborted && this.#response.writableLength > maxAnswerBytes;
-    if (isFull && !mayWrite(this.#sql)) throw answerTooLarge(maxAnswerBytes);
+    const isFull = signal.aborted && this.#response.writableLength > maxResponseBytes;
+    if (isFull && !mayWrite(this.#sql)) throw responseTooLarge(maxResponseBytes);
     const lines = rows.map((row) => enclosed('{"type":"row","row":', rowText(row), '}\n'));
     await writeText({ write: (piece) => this.#write(piece) }, joined([head, ...lines], ''));
   }

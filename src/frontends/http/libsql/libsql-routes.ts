@@ -14,7 +14,7 @@ import { failureOf } from '../plain/failure.ts';
 import type { Route, RoutePattern } from '../route.ts';
 import type { Spool } from '../spool.ts';
 import { addSeenHeader, freshnessOf } from '../sql/accepted-age.ts';
-import { AnswerSize } from '../sql/answer-size.ts';
+import { ResponseSize } from '../sql/answer-size.ts';
 import { toClientError } from '../sql/told-error.ts';
 import { whileConnected } from '../sql/while-connected.ts';
 import { stepsFrom } from './batch.ts';
@@ -46,7 +46,7 @@ export interface LibsqlDependencies {
    */
   readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string;
   /** The maximum size of a response. */
-  readonly maxAnswerBytes: number;
+  readonly maxResponseBytes: number;
   /** The value of --max-message-size. */
   readonly maxMessageBytes: number;
   readonly spool: Spool;
@@ -63,15 +63,15 @@ export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
   const pipeline =
     (version: number) =>
     (exchange: Exchange): Promise<void> =>
-      answerPipeline(exchange, version, streams, deps);
-  const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, deps);
+      servePipeline(exchange, version, streams, deps);
+  const cursor = (exchange: Exchange): Promise<void> => serveCursor(exchange, streams, deps);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');
   const once = (type: 'execute' | 'batch'): Route => ({
     method: 'POST',
     path: `/v1/${type}`,
     allowsDatabaseName: true,
     needs: 'login',
-    handle: (exchange) => answerOnce(exchange, type, streams, deps),
+    handle: (exchange) => serveOnce(exchange, type, streams, deps),
   });
   return mountUnderDatabases([
     { method: 'GET', path: '/v1', allowsDatabaseName: true, needs: 'login', handle: spoken },
@@ -116,7 +116,7 @@ async function ownBody(
 }
 
 /** Handles version 1 of the protocol, in which each request runs on its own stream. */
-async function answerOnce(
+async function serveOnce(
   exchange: Exchange,
   type: string,
   streams: Streams,
@@ -130,7 +130,7 @@ async function answerOnce(
   session.isEarlyHrana = true;
   try {
     session.beginRequest(freshnessOf(exchange));
-    const size = new AnswerSize(deps.maxAnswerBytes, memory);
+    const size = new ResponseSize(deps.maxResponseBytes, memory);
     const options = { size, memory, extendedCodes: deps.extendedCodes };
     const action = await inSlices(actionOf({ ...body, type }, stream, options));
     const text = await whileConnected(exchange, session, async () => action());
@@ -146,13 +146,13 @@ async function answerOnce(
   }
 }
 
-async function answerPipeline(
+async function servePipeline(
   exchange: Exchange,
   version: number,
   streams: Streams,
   deps: LibsqlDependencies,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes } = deps;
+  const { extendedCodes, maxResponseBytes } = deps;
   const opening = openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
@@ -164,7 +164,7 @@ async function answerPipeline(
   stream.session.isEarlyHrana = version < 3;
   stream.session.beginRequest(accepted);
   const { memory } = exchange;
-  const size = new AnswerSize(maxAnswerBytes, memory);
+  const size = new ResponseSize(maxResponseBytes, memory);
   const results = await whileConnected(exchange, stream.session, () =>
     runPipeline(stream, requests, {
       size,
@@ -179,12 +179,12 @@ async function answerPipeline(
   return exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
 }
 
-async function answerCursor(
+async function serveCursor(
   exchange: Exchange,
   streams: Streams,
   deps: LibsqlDependencies,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes } = deps;
+  const { extendedCodes, maxResponseBytes } = deps;
   const { memory, trip } = exchange;
   const opening = openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, streams, deps);
@@ -209,11 +209,11 @@ async function answerCursor(
     return `{"baton":"${baton}","base_url":null}\n`;
   };
   const response = exchange.responseBody('application/json');
-  const size = new AnswerSize(maxAnswerBytes, memory);
+  const size = new ResponseSize(maxResponseBytes, memory);
   const lines = new CursorLines(response, session, {
     firstLine,
     extendedCodes,
-    maxAnswerBytes: deps.maxMessageBytes,
+    maxResponseBytes: deps.maxMessageBytes,
     size,
   });
   memory.onEviction = () => trip.abort(evicted());

@@ -9,7 +9,7 @@ import { noReader } from '../../forwarding/wire-session.ts';
 import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
-import type { AnswerSize } from '../sql/answer-size.ts';
+import type { ResponseSize } from '../sql/answer-size.ts';
 import { runScript } from '../sql/run-script.ts';
 import { toClientError } from '../sql/told-error.ts';
 import { runStatement } from './arguments.ts';
@@ -28,7 +28,7 @@ export interface Stream {
 }
 
 export interface PipelineOptions {
-  readonly size: AnswerSize;
+  readonly size: ResponseSize;
   readonly memory: HeldMemory;
   /** See `toClientError`. */
   readonly extendedCodes: boolean;
@@ -75,7 +75,8 @@ export async function runPipeline(
   options: PipelineOptions,
 ): Promise<Text[]> {
   const results: Text[] = [];
-  const told = (error: unknown): string => `{"type":"error","error":${errorText(error, options)}}`;
+  const errorJson = (error: unknown): string =>
+    `{"type":"error","error":${errorText(error, options)}}`;
   const actions: Action[] = [];
   const run = async (i: number): Promise<void> => {
     try {
@@ -86,7 +87,7 @@ export async function runPipeline(
       results[i] = enclosed('{"type":"ok","response":', response, '}');
     } catch (error) {
       if (error instanceof TransactionLost) throw error;
-      results[i] = told(error);
+      results[i] = errorJson(error);
     }
   };
   const rewind = (step: number): boolean => {
@@ -98,7 +99,7 @@ export async function runPipeline(
   } catch (error) {
     if (!(error instanceof TransactionLost)) throw error;
     // The remaining requests may depend on the lost transaction, so none of them is executed.
-    const text = told(error);
+    const text = errorJson(error);
     for (let i = 0; i < requests.length; i++) results[i] ??= text;
     stream.closed ||= requests.some((request) => (request as Fields | null)?.type === 'close');
   }

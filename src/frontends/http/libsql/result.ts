@@ -1,7 +1,7 @@
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
-import type { AnswerSize } from '../sql/answer-size.ts';
+import type { ResponseSize } from '../sql/answer-size.ts';
 import { stringText, valueText } from './values.ts';
 
 const SHORT_LENGTH = 256;
@@ -38,7 +38,7 @@ export function statisticsText({ rowsAffected }: Ran, rowCount: number, startedA
 
 /** Collects the result of one statement. */
 export class ResultText implements RowsReader {
-  readonly #size: AnswerSize;
+  readonly #size: ResponseSize;
   readonly #wantsRows: boolean;
   /** The JSON of the result, up to the most recent row. */
   #pieces: Text[] = [];
@@ -46,7 +46,7 @@ export class ResultText implements RowsReader {
   #rowCount = 0;
   readonly #startedAt = performance.now();
 
-  constructor(size: AnswerSize, wantsRows: boolean) {
+  constructor(size: ResponseSize, wantsRows: boolean) {
     this.#size = size;
     this.#wantsRows = wantsRows;
   }

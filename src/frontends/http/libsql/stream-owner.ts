@@ -64,12 +64,12 @@ export async function forwardRequest(
   // the stream, so that it notices too.
   response.once('close', () => socket.destroy());
   const lost = (): HttpError => aborted('the server that has this stream was lost');
-  const [answer] = (await once(outgoing, 'response').catch(() => {
+  const [reply] = (await once(outgoing, 'response').catch(() => {
     throw lost();
   })) as [IncomingMessage];
   outgoing.on('error', () => trip.abort(lost()));
-  const seen = answer.headers[seenHeader];
+  const seen = reply.headers[seenHeader];
   if (seen !== undefined) response.setHeader(seenHeader, seen);
-  response.statusCode = answer.statusCode ?? 500;
-  answer.on('error', () => trip.abort(lost())).pipe(exchange.responseBody('application/json'));
+  response.statusCode = reply.statusCode ?? 500;
+  reply.on('error', () => trip.abort(lost())).pipe(exchange.responseBody('application/json'));
 }

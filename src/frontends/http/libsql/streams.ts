@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { ServerId } from '../../../base/ids.ts';
-import { holderKey, isShutOut } from '../../../gateway/ports/access.ts';
+import { hasNoAccess, holderKey } from '../../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { ClientSession } from '../../forwarding/client-session.ts';
@@ -125,7 +125,7 @@ export class Streams {
     if (baton === null || baton === undefined) return this.#open(opening);
     const { content, id } = partsOfBaton(baton);
     const opener = this.#waiting.get(id)?.stream.session.opening.identity;
-    if (opener !== undefined && isShutOut(opener)) this.#release(id);
+    if (opener !== undefined && hasNoAccess(opener)) this.#release(id);
     const waiting = this.#waiting.get(id)?.stream;
     const resting = this.#resting.get(id);
     const owner = waiting?.session.opening ?? resting?.opening ?? opening;
@@ -221,7 +221,7 @@ export class Streams {
     const now = performance.now();
     for (const [id, { since, stream }] of this.#waiting) {
       const hasExpired = now - since > this.#idleTimeoutMs(stream);
-      if (hasExpired || isShutOut(stream.session.opening.identity)) this.#release(id);
+      if (hasExpired || hasNoAccess(stream.session.opening.identity)) this.#release(id);
     }
     if (this.#waiting.size > 0) return;
     clearInterval(this.#timer);

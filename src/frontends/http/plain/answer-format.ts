@@ -40,14 +40,15 @@ function acceptedFormat(header = '*/*'): RowFormat {
   const candidates = offers.flatMap(({ format, ranges }) => {
     // The most specific range decides: `text/csv;q=0, */*` excludes CSV.
     for (const [vagueness, range] of ranges.entries()) {
-      const place = listed.findIndex(({ name }) => name === range);
-      if (place >= 0) return [{ format, vagueness, place, weight: listed[place]?.weight ?? 0 }];
+      const position = listed.findIndex(({ name }) => name === range);
+      if (position >= 0)
+        return [{ format, vagueness, position, weight: listed[position]?.weight ?? 0 }];
     }
     return [];
   });
   const [best] = candidates
     .filter(({ weight }) => weight > 0)
-    .sort((a, b) => b.weight - a.weight || a.vagueness - b.vagueness || a.place - b.place);
+    .sort((a, b) => b.weight - a.weight || a.vagueness - b.vagueness || a.position - b.position);
   return best?.format ?? 'json';
 }
 

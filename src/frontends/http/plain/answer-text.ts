@@ -4,7 +4,7 @@ import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
 import { STEP_WORK, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
-import type { AnswerSize } from '../sql/answer-size.ts';
+import type { ResponseSize } from '../sql/answer-size.ts';
 import { untilDrained } from '../until-read.ts';
 
 /** The fixed amount of work that each write counts as, in addition to the cost per character. */
@@ -28,13 +28,13 @@ export interface Mark {
 /** Buffers the results of several statements, as bytes outside the JavaScript heap or on disk. */
 export class HeldText implements ResultTarget {
   readonly isTerminal = false;
-  readonly #size: AnswerSize;
+  readonly #size: ResponseSize;
   readonly #pieces: (Buffer | Text)[] = [];
   /** The text written after the last of `#pieces`. */
   #tail = '';
   #startOfResult = this.mark;
 
-  constructor(size: AnswerSize) {
+  constructor(size: ResponseSize) {
     this.#size = size;
   }
 

@@ -31,14 +31,14 @@ export async function failureOfStatement(
   const offset = error instanceof DqliteError ? error.position : undefined;
   const start = script?.startOf(index) ?? 0;
   const text = script?.bytes ?? Buffer.from(sql.slice(0, offset ?? 0));
-  const place = await inSlices(locationOf(text, start + (offset ?? 0)));
+  const location = await inSlices(locationOf(text, start + (offset ?? 0)));
   const { code, message, status } = failureOf(error);
-  const told = shortened(sql).trim();
-  const hint = (count > 1 ? foreignKeyHint(message) : '') + lineEndHint(message, told);
+  const excerpt = shortened(sql).trim();
+  const hint = (count > 1 ? foreignKeyHint(message) : '') + lineEndHint(message, excerpt);
   return new HttpError(status, code, message + hint, {
-    statement: told,
+    statement: excerpt,
     ...(count > 1 && { index }),
-    ...(offset !== undefined ? place : script && { line: place.line }),
+    ...(offset !== undefined ? location : script && { line: location.line }),
   });
 }
 

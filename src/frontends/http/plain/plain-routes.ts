@@ -6,7 +6,7 @@ import { defaultDatabase } from '../libsql/libsql-routes.ts';
 import { namedDatabase, openingFor } from '../named-database.ts';
 import type { Route } from '../route.ts';
 import { addSeenHeader, freshnessOf } from '../sql/accepted-age.ts';
-import { AnswerSize } from '../sql/answer-size.ts';
+import { ResponseSize } from '../sql/answer-size.ts';
 import { whileConnected } from '../sql/while-connected.ts';
 import { contentTypes, formatOf } from './answer-format.ts';
 import { SentText } from './answer-text.ts';
@@ -20,7 +20,7 @@ export interface PlainDependencies {
   /** The value of --database-by-host. */
   readonly byHost: boolean;
   /** The maximum size of a response to several statements. */
-  readonly maxAnswerBytes: number;
+  readonly maxResponseBytes: number;
 }
 
 /**
@@ -28,13 +28,13 @@ export interface PlainDependencies {
  * statements, and the response holds their rows.
  */
 export function plainRoutes(deps: PlainDependencies): readonly Route[] {
-  const handle = (exchange: Exchange): Promise<void> => answerSql(exchange, deps);
+  const handle = (exchange: Exchange): Promise<void> => serveSql(exchange, deps);
   return ['/', '/db/:database', '/:database'].map(
     (path): Route => ({ method: 'POST', path, needs: 'login', handle }),
   );
 }
 
-async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<void> {
+async function serveSql(exchange: Exchange, deps: PlainDependencies): Promise<void> {
   const { identity, names } = exchange;
   const database = namedDatabase(exchange.request, names, deps.byHost);
   // Check that the client may access the database before reading the request body.
@@ -50,14 +50,14 @@ async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<v
   const accepted = freshnessOf(exchange);
   const session = new ClientSession(deps.sessions, opening);
   session.beginRequest(accepted);
-  const size = new AnswerSize(deps.maxAnswerBytes, exchange.memory);
+  const size = new ResponseSize(deps.maxResponseBytes, exchange.memory);
   const request = { session, statements, format, size };
   try {
     if (statements.count === 1 && !statements.isLibsql) {
-      const answer = new SentText(exchange, type);
-      await whileConnected(exchange, session, () => runOne(request, answer));
+      const response = new SentText(exchange, type);
+      await whileConnected(exchange, session, () => runOne(request, response));
       addSeenHeader(exchange, session);
-      answer.end();
+      response.end();
       return;
     }
     const text = await whileConnected(exchange, session, () => runSeveral(request));

@@ -8,7 +8,7 @@ import type { ClientSession } from '../../forwarding/client-session.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
 import { mayWrite } from '../../forwarding/statement-effects.ts';
 import { noReader, type Rows, type RowsReader } from '../../forwarding/wire-session.ts';
-import type { AnswerSize } from '../sql/answer-size.ts';
+import type { ResponseSize } from '../sql/answer-size.ts';
 import { HeldText, type ResultTarget } from './answer-text.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
 import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
@@ -24,7 +24,7 @@ export interface PlainRequest {
   readonly session: ClientSession;
   readonly statements: Statements;
   readonly format: ResultFormat;
-  readonly size: AnswerSize;
+  readonly size: ResponseSize;
 }
 
 /**
@@ -75,18 +75,18 @@ async function runStatement(
 export async function runSeveral(request: PlainRequest): Promise<Text> {
   const { format, session, size, statements } = request;
   const [opening, separator, closing] = isJson(format) ? ['[', ',\n', ']\n'] : ['', '\n\n', '\n'];
-  const answer = new HeldText(size);
+  const response = new HeldText(size);
   const plan = statements.count > 1 ? await inSlices(planScript(statements)) : undefined;
   let completed = 0;
   let committed = 0;
   let inReadTransaction = false;
-  let marked = answer.mark;
+  let marked = response.mark;
   const run = async (step: number): Promise<void> => {
     const action = plan?.[step] ?? step;
     const { commits } = session;
     if (typeof action === 'number') {
-      answer.beginResult(action === 0 ? opening : separator);
-      await runStatement(request, action, answer);
+      response.beginResult(action === 0 ? opening : separator);
+      await runStatement(request, action, response);
       completed = action + 1;
     } else {
       await session.run(internalHint + action, noParameters, noReader);
@@ -101,10 +101,10 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
       count: plan?.length ?? statements.count,
       run,
       mark() {
-        marked = answer.mark;
+        marked = response.mark;
       },
       rewind() {
-        answer.rewind(marked);
+        response.rewind(marked);
         return true;
       },
     });
@@ -112,7 +112,7 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
   } catch (error) {
     throw committed > 0 ? failureAfterCommits(error, committed) : error;
   }
-  return statements.count === 0 ? '[]\n' : answer.end(closing);
+  return statements.count === 0 ? '[]\n' : response.end(closing);
 }
 
 /**

@@ -15,7 +15,7 @@ const MIN_SPOOLED_LENGTH = 1024;
  * committed, when it is too late to reject it. One such result per response may therefore exceed
  * these limits, and is bounded by --max-returning-size instead.
  */
-export class AnswerSize {
+export class ResponseSize {
   readonly #limitBytes: number;
   readonly #memory: HeldMemory;
   #bytes = 0;
@@ -41,7 +41,7 @@ export class AnswerSize {
   begin(sql: string): void {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (this.#bytes > this.#limitBytes && hasKeyword(sql, 'RETURNING'))
-      throw answerTooLarge(this.#limitBytes);
+      throw responseTooLarge(this.#limitBytes);
     this.#bytesBefore = this.#bytes;
     this.#taken = 0;
     this.#sql = sql;
@@ -55,7 +55,7 @@ export class AnswerSize {
   add(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes > this.#limitBytes && this.#isRead()) {
-      this.#refuse(answerTooLarge(this.#limitBytes));
+      this.#refuse(responseTooLarge(this.#limitBytes));
     }
     this.#taken += this.#take(bytes);
   }
@@ -132,7 +132,7 @@ export class AnswerSize {
   }
 }
 
-export function answerTooLarge(limitBytes: number): HttpError {
+export function responseTooLarge(limitBytes: number): HttpError {
   const message = `the response is too large: --max-message-size allows ${limitBytes} bytes; ask for fewer rows at a time`;
   return new HttpError(400, 'RESPONSE_TOO_LARGE', message);
 }

@@ -44,13 +44,13 @@ const parameters = ['after', 'format', 'initial', 'tables'];
 /** Returns the routes that serve a database's change feed. */
 export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => {
-    const wish = parseFeedRequest(exchange);
-    const subject = { kind: 'changes', database: wish.database } as const;
+    const restoreOptions = parseFeedRequest(exchange);
+    const subject = { kind: 'changes', database: restoreOptions.database } as const;
     return subscribe(exchange, deps.subscriptions, subject, (stream) =>
-      follow(wish, stream, deps).catch((error: unknown) => {
+      follow(restoreOptions, stream, deps).catch((error: unknown) => {
         if (error instanceof DamagedDatabaseError)
-          throw DqliteError.corruption(wish.database, error.message);
-        throw error instanceof FeedEnd ? failureOf(error, wish, stream.hasBegun) : error;
+          throw DqliteError.corruption(restoreOptions.database, error.message);
+        throw error instanceof FeedEnd ? failureOf(error, restoreOptions, stream.hasBegun) : error;
       }),
     );
   };
@@ -59,15 +59,15 @@ export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[]
 }
 
 async function follow(
-  wish: FeedRequest,
+  restoreOptions: FeedRequest,
   stream: Stream,
   deps: ChangesRoutesDependencies,
 ): Promise<void> {
   const { feeds, shared } = deps;
   const { machine } = shared;
-  const { after, initial, tables, values } = wish;
+  const { after, initial, tables, values } = restoreOptions;
   const { signal } = stream;
-  const name = nameOfText(wish.database);
+  const name = nameOfText(restoreOptions.database);
   await untilCurrent(shared, 0, signal);
   const history = await feeds.historyOf(name);
   if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
@@ -87,7 +87,7 @@ async function follow(
   const database = replica?.replicated === true ? replica.database : undefined;
   const reader = new FeedReader(
     {
-      feed: feedFor(wish, feeds.of(name), database !== undefined),
+      feed: feedFor(restoreOptions, feeds.of(name), database !== undefined),
       backfill: feeds.backfill,
       format: {
         key: JSON.stringify([stream.frame(''), tables, values]),

@@ -24,7 +24,7 @@ export interface LiveRoutesDependencies {
  * The default, minimum and maximum heartbeat interval. The default is under a minute, because
  * proxies close connections that are idle for that long.
  */
-const HEARTBEAT_MS = { usual: 30_000, least: 100, most: 3_600_000 } as const;
+const HEARTBEAT_MS = { usual: 30_000, min: 100, max: 3_600_000 } as const;
 
 /**
  * Returns the routes for live queries. There is no route for the default database, because `POST
@@ -32,14 +32,14 @@ const HEARTBEAT_MS = { usual: 30_000, least: 100, most: 3_600_000 } as const;
  * `EventSource`, which cannot send a POST.
  */
 export function liveRoutes(deps: LiveRoutesDependencies): readonly Route[] {
-  const handle = (exchange: Exchange): Promise<void> => answerLive(exchange, deps);
+  const handle = (exchange: Exchange): Promise<void> => serveLive(exchange, deps);
   return ['/db/:database/live', '/:database/live'].flatMap((path): Route[] => [
     { method: 'POST', path, needs: 'login', handle },
     { method: 'GET', path, needs: 'login', handle },
   ]);
 }
 
-async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Promise<void> {
+async function serveLive(exchange: Exchange, deps: LiveRoutesDependencies): Promise<void> {
   const { identity, names } = exchange;
   const opening = openingFor(identity, checkedName(names.database ?? ''));
   const { database } = opening;
@@ -105,6 +105,6 @@ function formatOf({ query }: Exchange): { format: ResultFormat; takesPatches: bo
 function heartbeatOf({ query }: Exchange): number {
   const text = query.get('heartbeat');
   const ms = text === null ? HEARTBEAT_MS.usual : parseTime(text);
-  if (ms !== undefined && ms >= HEARTBEAT_MS.least && ms <= HEARTBEAT_MS.most) return ms;
+  if (ms !== undefined && ms >= HEARTBEAT_MS.min && ms <= HEARTBEAT_MS.max) return ms;
   throw malformed('"heartbeat" is a time from 100ms to 1h, such as 2s');
 }

@@ -6,7 +6,7 @@ import type {
   SubscriptionKind,
   Subscriptions,
 } from '../../../changes/live/subscriptions.ts';
-import { type Identity, isShutOut, shutOutError } from '../../../gateway/ports/access.ts';
+import { accessDeniedError, hasNoAccess, type Identity } from '../../../gateway/ports/access.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
 import type { Exchange } from '../exchange.ts';
@@ -247,8 +247,8 @@ function certificateEnded(): HttpError {
 }
 
 function refusalOf(identity: Identity, database: string): HttpError {
-  if (isShutOut(identity))
-    return new HttpError(401, 'LOGIN_NEEDED', shutOutError(identity).message);
+  if (hasNoAccess(identity))
+    return new HttpError(401, 'LOGIN_NEEDED', accessDeniedError(identity).message);
   return failureOf(DqliteError.refusal('mayNotOpen', identity.name, database));
 }
 

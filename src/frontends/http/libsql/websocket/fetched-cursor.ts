@@ -3,7 +3,7 @@ import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
-import { AnswerSize } from '../../sql/answer-size.ts';
+import { ResponseSize } from '../../sql/answer-size.ts';
 import type { Step } from '../batch.ts';
 import { CursorLines } from '../cursor.ts';
 import type { LibsqlDependencies } from '../libsql-routes.ts';
@@ -26,13 +26,13 @@ export class FetchedCursor {
   constructor(
     session: ClientSession,
     memory: HeldMemory,
-    { extendedCodes, maxAnswerBytes }: LibsqlDependencies,
+    { extendedCodes, maxResponseBytes }: LibsqlDependencies,
   ) {
-    const size = new AnswerSize(maxAnswerBytes, memory);
+    const size = new ResponseSize(maxResponseBytes, memory);
     this.#lines = new CursorLines(this.#pipe, session, {
       firstLine: undefined,
       extendedCodes,
-      maxAnswerBytes,
+      maxResponseBytes,
       size,
     });
   }

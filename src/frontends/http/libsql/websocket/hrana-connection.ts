@@ -1,6 +1,6 @@
 import { lengthOf } from '../../../../formats/cells.ts';
 import { enclosed, type Text } from '../../../../formats/long-text.ts';
-import { type Identity, isShutOut, shutOutError } from '../../../../gateway/ports/access.ts';
+import { accessDeniedError, hasNoAccess, type Identity } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { renewable } from '../../../../gateway/ports/grant.ts';
 import { inSlices } from '../../../../runtime/slices/time-slice.ts';
@@ -11,7 +11,7 @@ import { shown, sqlText } from '../../body/values.ts';
 import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError, malformed } from '../../http-error.ts';
 import { openingFor } from '../../named-database.ts';
-import { AnswerSize } from '../../sql/answer-size.ts';
+import { ResponseSize } from '../../sql/answer-size.ts';
 import { toClientError } from '../../sql/told-error.ts';
 import type { Upgrade } from '../../upgrade.ts';
 import { stepsFrom } from '../batch.ts';
@@ -44,8 +44,8 @@ export interface HranaTarget {
  * The JSON response to a request. It is wrapped in an object so that an async function can return
  * the promise without waiting for it to resolve.
  */
-interface Answer {
-  readonly answer: Promise<Text> | Text;
+interface Reply {
+  readonly response: Promise<Text> | Text;
 }
 
 /**
@@ -90,29 +90,29 @@ export class HranaConnection implements MessageUser {
     return [...this.#streams.values()].some(({ session }) => session.idlesWithLock);
   }
 
-  async read(bytes: Buffer, memory: HeldMemory): Promise<Answer> {
+  async read(bytes: Buffer, memory: HeldMemory): Promise<Reply> {
     const message = fieldsOf(await parseJson(bytes, memory), 'a message');
-    if (this.#isClosed) return { answer: '' };
-    if (message.type === 'hello') return { answer: await this.#hello(message) };
+    if (this.#isClosed) return { response: '' };
+    if (message.type === 'hello') return { response: await this.#hello(message) };
     if (message.type !== 'request') throw malformed(`unknown message type ${shown(message.type)}`);
     if (this.#identity === undefined) throw malformed('the first message must be hello');
-    if (this.#closeIfShutOut()) return { answer: '' };
+    if (this.#closeIfAccessLost()) return { response: '' };
     const id = idIn(message, 'request_id');
     const begun = this.#begin(fieldsOf(message.request, 'a request'), this.#identity, memory);
-    const answer = begun
-      .then((response) => response.answer)
+    const response = begun
+      .then((response) => response.response)
       .then(
         (response) =>
           enclosed(`{"type":"response_ok","request_id":${id},"response":`, response, '}'),
-        (error) => `{"type":"response_error","request_id":${id},"error":${this.#told(error)}}`,
+        (error) => `{"type":"response_error","request_id":${id},"error":${this.#errorJson(error)}}`,
       );
     await begun.catch(() => {});
-    return { answer };
+    return { response };
   }
 
   tick(): void {
     const identity = this.#identity;
-    if (identity === undefined || this.#closeIfShutOut()) return;
+    if (identity === undefined || this.#closeIfAccessLost()) return;
     for (const stream of this.#streams.values()) stream.followLogin(identity);
   }
 
@@ -120,10 +120,10 @@ export class HranaConnection implements MessageUser {
    * Closes the connection if the login is no longer valid, and returns true if so. Closing aborts
    * all streams, so no further request runs.
    */
-  #closeIfShutOut(): boolean {
+  #closeIfAccessLost(): boolean {
     const login = this.#login;
-    if (login === undefined || !isShutOut(login)) return false;
-    this.#socket.close(closeCode.policy, shutOutError(login).message);
+    if (login === undefined || !hasNoAccess(login)) return false;
+    this.#socket.close(closeCode.policy, accessDeniedError(login).message);
     return true;
   }
 
@@ -143,7 +143,7 @@ export class HranaConnection implements MessageUser {
       return '{"type":"hello_ok"}';
     } catch (error) {
       if (!(error instanceof HttpError)) throw error;
-      await this.#socket.send(`{"type":"hello_error","error":${this.#told(error)}}`);
+      await this.#socket.send(`{"type":"hello_error","error":${this.#errorJson(error)}}`);
       this.#socket.close(closeCode.policy, error.message);
       return '';
     }
@@ -153,35 +153,35 @@ export class HranaConnection implements MessageUser {
    * Parses a request and queues it on its stream. References to stored SQL are resolved now, not
    * when the request runs.
    */
-  async #begin(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
+  async #begin(request: Fields, identity: Identity, memory: HeldMemory): Promise<Reply> {
     const { type } = request;
     const done = `{"type":"${type}"}`;
     switch (type) {
       case 'open_stream':
         this.#openStream(idIn(request, 'stream_id'), identity);
-        return { answer: done };
+        return { response: done };
       case 'close_stream':
-        return { answer: this.#closeStream(idIn(request, 'stream_id')).then(() => done) };
+        return { response: this.#closeStream(idIn(request, 'stream_id')).then(() => done) };
       case 'open_cursor':
         await this.#openCursor(request, identity);
-        return { answer: done };
+        return { response: done };
       case 'fetch_cursor': {
         const cursor = this.#cursors.get(idIn(request, 'cursor_id'))?.cursor;
         if (cursor === undefined) throw malformed(`there is no open cursor ${request.cursor_id}`);
-        return { answer: cursor.fetch(idIn(request, 'max_count'), memory) };
+        return { response: cursor.fetch(idIn(request, 'max_count'), memory) };
       }
       case 'close_cursor': {
         const id = idIn(request, 'cursor_id');
         const closed = this.#cursors.get(id)?.closeCursor();
         this.#cursors.delete(id);
-        return { answer: closed?.then(() => done) ?? done };
+        return { response: closed?.then(() => done) ?? done };
       }
       case 'store_sql':
         this.#texts.set(idIn(request, 'sql_id'), sqlText(textOf(request.sql, 'sql')));
-        return { answer: done };
+        return { response: done };
       case 'close_sql':
         this.#texts.delete(idIn(request, 'sql_id'));
-        return { answer: done };
+        return { response: done };
       case 'execute':
       case 'batch':
       case 'sequence':
@@ -193,13 +193,13 @@ export class HranaConnection implements MessageUser {
     }
   }
 
-  async #run(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
-    const { extendedCodes, maxAnswerBytes } = this.#deps;
+  async #run(request: Fields, identity: Identity, memory: HeldMemory): Promise<Reply> {
+    const { extendedCodes, maxResponseBytes } = this.#deps;
     const stream = this.#freeStream(request);
-    const options = { size: new AnswerSize(maxAnswerBytes, memory), memory, extendedCodes };
+    const options = { size: new ResponseSize(maxResponseBytes, memory), memory, extendedCodes };
     const target = { session: stream.session, texts: this.#texts, closed: false };
     const action = await inSlices(actionOf(request, target, options));
-    return { answer: stream.run(identity, action) };
+    return { response: stream.run(identity, action) };
   }
 
   #openStream(id: number, identity: Identity): void {
@@ -211,7 +211,7 @@ export class HranaConnection implements MessageUser {
     const { accepted, database } = this.#target;
     const session = new ClientSession(this.#deps.sessions, { database, identity });
     session.isEarlyHrana = this.#target.protocol !== 'hrana3';
-    this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfShutOut()));
+    this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfAccessLost()));
   }
 
   async #closeStream(id: number): Promise<void> {
@@ -257,7 +257,7 @@ export class HranaConnection implements MessageUser {
     return stream;
   }
 
-  #told(error: unknown): string {
+  #errorJson(error: unknown): string {
     return JSON.stringify(toClientError(error, this.#deps.extendedCodes));
   }
 }

@@ -48,7 +48,7 @@ export interface MessageUser {
    * @param memory freed once the response has been sent
    * @throws HttpError to close the connection
    */
-  read(message: Buffer, memory: HeldMemory): Promise<{ readonly answer: Promise<Text> | Text }>;
+  read(message: Buffer, memory: HeldMemory): Promise<{ readonly response: Promise<Text> | Text }>;
   /** Called every second. */
   tick(): void;
   /** Called when no more responses can be sent. */
@@ -204,14 +204,14 @@ export class MessageSocket implements Upgraded {
     this.#applyBackpressure();
     const read = this.#reading
       .then(() => yieldIfSliceExpired(STEP_WORK + message.length))
-      .then(() => (this.#isOpen ? this.#user.read(message, memory) : { answer: '' }));
+      .then(() => (this.#isOpen ? this.#user.read(message, memory) : { response: '' }));
     this.#reading = read.then(
       () => this.#applyBackpressure(),
       (error) => this.fail(error),
     );
     void read
-      .then(async ({ answer }) => {
-        const text = await answer;
+      .then(async ({ response }) => {
+        const text = await response;
         memory.upload?.end();
         await this.send(text);
       })

@@ -1,4 +1,4 @@
-import { clientKey, type Identity, isShutOut } from '../../../../gateway/ports/access.ts';
+import { clientKey, hasNoAccess, type Identity } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';
@@ -51,7 +51,7 @@ export class QueuedStream {
    * is idle.
    */
   followLogin(identity: Identity): void {
-    if (isShutOut(this.session.opening.identity)) this.#cursor?.abort();
+    if (hasNoAccess(this.session.opening.identity)) this.#cursor?.abort();
     if (this.#queued === 0) this.#changeTo(identity);
   }
 
