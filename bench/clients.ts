@@ -23,7 +23,7 @@ const cells: readonly Cell[] = (['read', 'insert'] as const).flatMap((workload) 
  * The warm-up lasts this many rounds. It is needed because a server is slower during its first
  * seconds.
  */
-const WARM_UP = 2;
+const warmUp = 2;
 
 /** Bundles the client with esbuild, so that it is measured in the same form as it is published. */
 async function buildNodeLoad(): Promise<string> {
@@ -72,7 +72,7 @@ try {
   await prepareTables(servers);
   for (const cell of cells.filter((cell) => values.cells.split(',').includes(nameOf(cell)))) {
     const pairs: { go: LoadReport; node: LoadReport }[] = [];
-    for (const program of [undefined, nodeLoad]) await measure(cell, program, WARM_UP * ms);
+    for (const program of [undefined, nodeLoad]) await measure(cell, program, warmUp * ms);
     for (let round = 0; round < rounds; round++) {
       // Alternate between the clients, so that drift in the machine's speed affects both equally.
       const go = await measure(cell, undefined);

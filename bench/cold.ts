@@ -34,7 +34,7 @@ const kind = ourKind({ checkout: values.checkout && resolve(values.checkout) });
 /**
  * The length of the idle period. It is long enough for the idle server to run garbage collection.
  */
-const PAUSE_MS = 20_000;
+const pauseMs = 20_000;
 
 /** The number of operations completed in the first second of a run, and in its last second. */
 interface Ends {
@@ -58,7 +58,7 @@ for (const workload of values.workloads.split(',') as Workload[]) {
     try {
       await prepareTables(servers);
       after['a start'].push(await measure(servers, workload));
-      await pause(PAUSE_MS);
+      await pause(pauseMs);
       after['a pause'].push(await measure(servers, workload));
       await new Cluster(servers.addresses).transfer(0n, AbortSignal.timeout(10_000));
       after['a change of leader'].push(await measure(servers, workload));

@@ -4,7 +4,7 @@ import type { ServerCommand } from '../test/support/server-process.ts';
 import { type Contestant, type Member, startTogether, threeMembers } from './contestant.ts';
 import { buildGo } from './load.ts';
 
-const MODULES = '-modfile=etcd.mod';
+const modfileFlag = '-modfile=etcd.mod';
 const server = join(import.meta.dirname, 'bin/etcd');
 const load = join(import.meta.dirname, 'bin/load-etcd');
 
@@ -13,8 +13,8 @@ const load = join(import.meta.dirname, 'bin/load-etcd');
  * first build takes minutes.
  */
 export function etcd(): Contestant {
-  buildGo(server, [MODULES, 'go.etcd.io/etcd/server/v3']);
-  buildGo(load, [MODULES, '-tags', 'etcd', '.']);
+  buildGo(server, [modfileFlag, 'go.etcd.io/etcd/server/v3']);
+  buildGo(load, [modfileFlag, '-tags', 'etcd', '.']);
   const version = /etcd Version: (\S+)/.exec(
     execFileSync(server, ['--version'], { encoding: 'utf8' }),
   );

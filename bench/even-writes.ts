@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
-const WRITES_PER_SECOND = 1000;
-const MAX_IN_FLIGHT = 256;
+const writesPerSecond = 1000;
+const maxInFlight = 256;
 
 /**
  * Calls `write` 1000 times per second, or as fast as the cluster allows if that is slower. Returns
@@ -12,7 +12,7 @@ export async function writeEvenly(write: () => Promise<unknown>, forMs: number):
   const startedAt = performance.now();
   let count = 0;
   for (let ms = 0; ms < forMs; ms = performance.now() - startedAt) {
-    for (; count < (ms * WRITES_PER_SECOND) / 1000 && underWay.size < MAX_IN_FLIGHT; count++) {
+    for (; count < (ms * writesPerSecond) / 1000 && underWay.size < maxInFlight; count++) {
       const done = write();
       underWay.add(done);
       void done.then(() => underWay.delete(done));

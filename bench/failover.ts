@@ -19,8 +19,8 @@ import { surroundingsFor } from './surroundings.ts';
  * The time allowed for a server to restart and catch up. A random delay is added to it, so that
  * each fault hits at a different point in the heartbeat interval.
  */
-const SETTLE_MS = 2000;
-const RETRY_MS = 10;
+const settleMs = 2000;
+const retryMs = 10;
 
 /** Injects the fault, and resolves to the milliseconds until a write succeeds. */
 type Writer = (cluster: RunningCluster, leader: string, fault: () => void) => Promise<number>;
@@ -39,7 +39,7 @@ async function timeWrites(write: () => Promise<unknown>, fault: () => void): Pro
       await write();
       return performance.now() - begin;
     } catch {
-      await pause(RETRY_MS);
+      await pause(retryMs);
     }
   }
 }
@@ -81,7 +81,7 @@ function goClient(load: string): Writer {
 }
 
 async function measure(cluster: RunningCluster, writer: Writer, fault: keyof typeof signals) {
-  await pause(SETTLE_MS * (1 + Math.random() / 10));
+  await pause(settleMs * (1 + Math.random() / 10));
   const leader = await cluster.leader();
   const at = cluster.addresses.indexOf(leader);
   const server = cluster.servers[at] as ServerProcess;

@@ -30,8 +30,8 @@ import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
 /** The database that the load generator uses. */
-const DATABASE = 'bench';
-const WARM_UP_MS = 2000;
+const database = 'bench';
+const warmUpMs = 2000;
 
 const [what = 'inserts', ...rest] = process.argv.slice(2);
 const endings: (() => Promise<void>)[] = [];
@@ -55,7 +55,7 @@ async function inserts(seconds: number, rounds: number, checkout?: string): Prom
     contestants.push({ name, cluster, rates: [] as number[], costsUs: [] as number[] });
   }
   const cell = { workload: 'insert', connections: 64 } as const;
-  for (const { cluster } of contestants) await runLoad(cluster, cell, WARM_UP_MS);
+  for (const { cluster } of contestants) await runLoad(cluster, cell, warmUpMs);
   for (let round = 0; round < rounds; round++) {
     const order = round % 2 === 0 ? contestants : contestants.toReversed();
     for (const { cluster, costsUs, rates } of order) {
@@ -106,7 +106,7 @@ async function readers(seconds: number, counts: string): Promise<void> {
           for (const { key } of JSON.parse(line).changes) heardAt.set(key.id, performance.now());
         });
     }
-    await writeEvenly(write, WARM_UP_MS);
+    await writeEvenly(write, warmUpMs);
     acknowledgedAt.clear();
     const peaks = watchMemory([() => follower.residentBytes()]);
     const [startedAt, usedUs] = [performance.now(), cpuTimeUs(follower.processId)];
@@ -155,7 +155,7 @@ async function update(rows: number): Promise<void> {
     }
     if (isOn && changes !== rows) throw new Error(`the feed has ${changes} changes`);
     const heard = isOn ? seconds() : '';
-    if (!isOn) await pause(WARM_UP_MS);
+    if (!isOn) await pause(warmUpMs);
     print(
       `| ${isOn ? 'on' : 'off'} | ${committed} | ${heard} | ${mebibytes(Math.max(...peaks()))} |`,
     );
@@ -178,7 +178,7 @@ async function client(rows: number): Promise<void> {
   for (const method of ['changesInParts', 'changes']) {
     const script = `
       import { connect } from '${new URL('../dist/js/client.js', import.meta.url)}';
-      const database = await connect({ servers: ['${follower.address}'], database: '${DATABASE}' });
+      const database = await connect({ servers: ['${follower.address}'], database: '${database}' });
       const before = process.resourceUsage().maxRSS;
       let count = 0;
       for await (const { changes, cursor } of database.${method}({ initial: 'rows' })) {
@@ -197,7 +197,7 @@ async function client(rows: number): Promise<void> {
       `| ${method} | ${count} | ${mebibytes(1024 * beforeKib)} | ${mebibytes(1024 * peakKib)} |`,
     );
   }
-  const watch = spawn(program, ['watch', '-s', follower.address, DATABASE, '--initial', 'rows']);
+  const watch = spawn(program, ['watch', '-s', follower.address, database, '--initial', 'rows']);
   endings.push(async () => void watch.kill());
   let count = 0;
   for await (const line of createInterface({ input: watch.stdout })) {
@@ -224,7 +224,7 @@ async function rolesIn(
   const follower = cluster.servers.findLast(({ address }) => address !== leader) as ServerProcess;
   return {
     follower,
-    writer: await connect({ servers: [leader], database: DATABASE, connections: 64 }),
+    writer: await connect({ servers: [leader], database, connections: 64 }),
   };
 }
 
@@ -232,7 +232,7 @@ async function switchOn({ addresses }: ThreeServers): Promise<void> {
   const { code, err } = await dqlited([
     'database',
     'set',
-    DATABASE,
+    database,
     'changes',
     'on',
     '-s',
@@ -242,7 +242,7 @@ async function switchOn({ addresses }: ThreeServers): Promise<void> {
 }
 
 async function subscribe({ address }: ServerProcess): Promise<IncomingMessage> {
-  const sent = request(`http://${address}/${DATABASE}/changes`, { agent: false }).end();
+  const sent = request(`http://${address}/${database}/changes`, { agent: false }).end();
   const [response] = await once(sent, 'response');
   if (response.statusCode !== 200) throw new Error(`the feed has status ${response.statusCode}`);
   sent.on('error', () => {});

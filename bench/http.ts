@@ -35,7 +35,7 @@ const pipeline = {
  * The length of the warm-up. A JavaScript server is slower during its first seconds, until the JIT
  * compiler has optimized its code.
  */
-const WARM_UP_SECONDS = 4;
+const warmUpSeconds = 4;
 
 const { values } = parseArgs({
   options: {
@@ -61,7 +61,7 @@ try {
   }
   for (const way of ways) {
     await checkResponse(way);
-    await measure(way, 64, WARM_UP_SECONDS);
+    await measure(way, 64, warmUpSeconds);
   }
   const rows = [...(await compare(ways, 1)), ...(await compare(ways, 64))];
   const head = ['', 'clients', 'reads /s', "leader's µs", `times ${other.name}`];

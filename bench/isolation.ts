@@ -29,12 +29,12 @@ export interface IsolationOptions {
  * The client runs at a raised priority, which requires root. In production, small requests come
  * from other machines, so the client should not have to compete with the long statement for a CPU.
  */
-const CLIENT_PRIORITY = -10;
+const clientPriority = -10;
 
-const WARM_UP_MS = 15_000;
+const warmUpMs = 15_000;
 
 /** The size of each transaction that fills the table. */
-const PART_MEGABYTES = 64;
+const partMegabytes = 64;
 
 const large = 'large';
 const small = 'small';
@@ -93,14 +93,14 @@ const parts = {
     }
   },
   moderate: async ({ daemon, other }) => {
-    const query = await queryOf(MODERATE_MS, other);
+    const query = await queryOf(moderateMs, other);
     const rows = [await moderateTimes(nothing, other, query)];
     await withEndlessQueries(daemon, 16, async () => {
       rows.push(await moderateTimes('16 endless queries', other, query));
     });
-    const head = ['beside', `a query of about ${MODERATE_MS} ms`, 'a transaction with it'];
+    const head = ['beside', `a query of about ${moderateMs} ms`, 'a transaction with it'];
     process.stdout.write(
-      `Milliseconds: median / longest of ${REPEATS}\n\n${table([head, ...rows])}\n`,
+      `Milliseconds: median / longest of ${repeats}\n\n${table([head, ...rows])}\n`,
     );
   },
 } satisfies Record<string, Part>;
@@ -125,7 +125,7 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
   const disk = await startEcho(join(directoryUntilExit(), 'file'));
   // Raise the client's priority only now that the servers are running, so that they do not inherit
   // it.
-  system.setThreadPriority(CLIENT_PRIORITY);
+  system.setThreadPriority(clientPriority);
   const databases = await Promise.all(
     [large, large, small, small].map((name) => open(daemon, name)),
   );
@@ -137,7 +137,7 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
       await database.exec("INSERT INTO t VALUES (1, 'one')");
     }
     // Warm up, because a server is slower during its first seconds.
-    await requests.send(() => pause(WARM_UP_MS));
+    await requests.send(() => pause(warmUpMs));
     for (const part of options.parts) {
       await idle(requests, options);
       await parts[part]({ daemon, directory, long, other, requests }, options);
@@ -161,20 +161,20 @@ function idle(requests: SmallRequests, { seconds }: IsolationOptions): Promise<v
 }
 
 /** How many times to repeat each moderately long request. */
-const REPEATS = 10;
+const repeats = 10;
 
 /**
  * The duration of a moderately long request: one that is too slow for the server to run on its main
  * thread, yet far shorter than the benchmark's long statements.
  */
-const MODERATE_MS = 50;
+const moderateMs = 50;
 
 /** Returns a query that takes about `ms` on this machine. */
 async function queryOf(ms: number, database: Database): Promise<string> {
   const counting = (steps: number): string => `${numbers(steps)} SELECT count(*) FROM n`;
   const steps = 150_000;
   let minMs = Number.POSITIVE_INFINITY;
-  for (let i = 0; i < REPEATS; i++) {
+  for (let i = 0; i < repeats; i++) {
     const startedAt = performance.now();
     await database.query(counting(steps)).all();
     minMs = Math.min(minMs, performance.now() - startedAt);
@@ -185,13 +185,13 @@ async function queryOf(ms: number, database: Database): Promise<string> {
 async function moderateTimes(title: string, database: Database, query: string): Promise<string[]> {
   const timed = async (work: () => Promise<unknown>): Promise<string> => {
     const times: number[] = [];
-    for (let i = 0; i < REPEATS; i++) {
+    for (let i = 0; i < repeats; i++) {
       const startedAt = performance.now();
       await work();
       times.push(performance.now() - startedAt);
     }
     times.sort((a, b) => a - b);
-    return `${times[REPEATS >> 1]?.toFixed(0)} / ${times.at(-1)?.toFixed(0)}`;
+    return `${times[repeats >> 1]?.toFixed(0)} / ${times.at(-1)?.toFixed(0)}`;
   };
   const read = await timed(() => database.query(query).all());
   const transaction = await timed(() =>
@@ -239,8 +239,8 @@ function open(daemon: ServerProcess, database: string): Promise<Database> {
 /** Fills a table with rows of 1000 bytes. */
 async function fill(database: Database, megabytes: number): Promise<void> {
   await database.exec('CREATE TABLE big(number, filler)');
-  for (let left = megabytes; left > 0; left -= PART_MEGABYTES) {
-    const rows = Math.min(left, PART_MEGABYTES) * 1000;
+  for (let left = megabytes; left > 0; left -= partMegabytes) {
+    const rows = Math.min(left, partMegabytes) * 1000;
     await database.exec(
       `${numbers(rows)} INSERT INTO big SELECT i * 7919 % 1000003, zeroblob(980) FROM n`,
     );

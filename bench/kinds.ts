@@ -4,7 +4,7 @@ import { cLibraryVersion, cNodeCommand, cNodeMissing } from '../test/interop/c-n
 import { daemonCommand } from '../test/support/daemon.ts';
 import type { ServerCommand } from '../test/support/server-process.ts';
 
-const C_LIBRARY = 'libdqlite.so.0';
+const cLibrary = 'libdqlite.so.0';
 
 /** Where to run one server of a cluster. */
 export interface ServerLocation {
@@ -89,8 +89,8 @@ export function tlsFlags(certificates: string): string[] {
 export function cKind(directory?: string): Kind {
   const missing = cNodeMissing();
   if (missing !== undefined) throw new Error(missing);
-  if (directory !== undefined && !existsSync(join(directory, C_LIBRARY))) {
-    throw new Error(`there is no ${C_LIBRARY} in ${directory}`);
+  if (directory !== undefined && !existsSync(join(directory, cLibrary))) {
+    throw new Error(`there is no ${cLibrary} in ${directory}`);
   }
   return {
     name: `C ${cLibraryVersion(directory)}`,

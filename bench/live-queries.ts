@@ -28,10 +28,10 @@ import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
 const [seconds = '10', counts = '0,100,1000'] = process.argv.slice(2);
-const ROOMS = 1000;
-const ROWS = 100_000;
-const WARM_UP_MS = 3000;
-const NEWEST = 'SELECT id, sent, text FROM messages WHERE room = ? ORDER BY id DESC LIMIT 10';
+const rooms = 1000;
+const rowCount = 100_000;
+const warmUpMs = 3000;
+const newest = 'SELECT id, sent, text FROM messages WHERE room = ? ORDER BY id DESC LIMIT 10';
 
 const surroundings = await surroundingsFor({ networkDelayMs: 0, syncDelayMs: 0 }, tmpdir());
 const cluster = await ThreeServers.start(ourKind({}), surroundings);
@@ -50,8 +50,8 @@ try {
 async function smallResults(writer: Database, follower: ServerProcess): Promise<string[]> {
   await writer.exec(`
     CREATE TABLE messages (room, id, sent, text, PRIMARY KEY (room, id)) WITHOUT ROWID;
-    WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${ROWS})
-    INSERT INTO messages SELECT i % ${ROOMS}, -i, 0, hex(randomblob(25)) FROM n`);
+    WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${rowCount})
+    INSERT INTO messages SELECT i % ${rooms}, -i, 0, hex(randomblob(25)) FROM n`);
   const rows = [
     '| live queries | writes/s | runs/s | lines/s | write to line, median / p99 | CPU | memory |',
     '|---|---|---|---|---|---|---|',
@@ -70,7 +70,7 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
   const shown = new Map<number, number>();
   let delaysMs: number[] = [];
   const loops = Array.from({ length: count }, async (_, room) => {
-    for await (const rows of reader.live<{ id: number; sent: number }>(NEWEST, [room])) {
+    for await (const rows of reader.live<{ id: number; sent: number }>(newest, [room])) {
       const known = shown.get(room) ?? Number.POSITIVE_INFINITY;
       for (const { id, sent } of rows) if (id > known) delaysMs.push(performance.now() - sent);
       shown.set(room, rows[0]?.id ?? 0);
@@ -80,7 +80,7 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
     () => shown.size === count,
     () => 'the first results',
   );
-  await write(writer, WARM_UP_MS);
+  await write(writer, warmUpMs);
   delaysMs = [];
   const sample = async () => [
     await metricOf(follower.address, 'dqlited_live_query_runs_total'),
@@ -116,7 +116,7 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
 function write(writer: Database, forMs: number): Promise<number> {
   const insert = writer.prepare(`INSERT INTO messages
     SELECT ?1, max(id) + 1, ?2, hex(randomblob(25)) FROM messages WHERE room = ?1`);
-  const room = (): number => Math.floor(Math.random() * ROOMS);
+  const room = (): number => Math.floor(Math.random() * rooms);
   return writeEvenly(() => insert.exec([room(), performance.now()]), forMs);
 }
 

@@ -36,7 +36,7 @@ export interface Measuring {
   readonly onSample: (sample: Sample) => void;
 }
 
-const IDLE_MS = 1000;
+const idleMs = 1000;
 
 /**
  * Runs all benchmark cases on a three-server cluster of each kind of server in turn. The order is
@@ -97,7 +97,7 @@ async function measureKind(kind: Kind, round: number, measuring: Measuring): Pro
   const samples: Sample[] = [];
   try {
     await prepareTables(cluster);
-    await pause(IDLE_MS);
+    await pause(idleMs);
     const idle = cluster.servers.map((server) => server.residentBytes());
     await warmUp(cluster, measuring);
     for (const cell of measuring.cells) {
@@ -112,7 +112,7 @@ async function measureKind(kind: Kind, round: number, measuring: Measuring): Pro
   }
 }
 
-const WARM_UP_CONNECTIONS = 16;
+const warmUpConnections = 16;
 
 /** Runs each workload briefly, so that the JIT compiles the server's code. */
 async function warmUp(
@@ -121,7 +121,7 @@ async function warmUp(
 ): Promise<void> {
   if (warmUpSeconds === 0) return;
   for (const workload of new Set(cells.map((cell) => cell.workload))) {
-    const cell = { workload, connections: WARM_UP_CONNECTIONS };
+    const cell = { workload, connections: warmUpConnections };
     await runLoad(cluster, cell, warmUpSeconds * 1000);
   }
 }

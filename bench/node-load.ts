@@ -10,19 +10,19 @@ import type { LoadReport } from './load.ts';
 /**
  * The number of rows in the `data` table. It must match the row count in bench/load/workloads.go.
  */
-const DATA_ROWS = 10_000;
+const dataRows = 10_000;
 const text = '0123456789'.repeat(10);
 /**
  * The first second is not measured. JavaScript is slow until the JIT has warmed up, but that does
  * not matter to applications that run for days.
  */
-const WARM_UP_MS = 1000;
+const warmUpMs = 1000;
 
 const workloads: Readonly<Record<string, (database: Database) => () => Promise<void>>> = {
   read: (database) => {
     const read = database.prepare('SELECT text FROM data WHERE id = ?');
     return async () => {
-      const rows = await read.query([1 + Math.floor(Math.random() * DATA_ROWS)]);
+      const rows = await read.query([1 + Math.floor(Math.random() * dataRows)]);
       if (rows.length !== 1) throw new Error(`${rows.length} rows instead of 1`);
     };
   },
@@ -60,7 +60,7 @@ async function run(
   if (operation === undefined) throw new Error(`no such workload: ${workload}`);
   const onAll = (forMs: number) =>
     Promise.all(Array.from({ length: connections }, () => repeat(operation, forMs)));
-  await onAll(WARM_UP_MS);
+  await onAll(warmUpMs);
   process.stdout.write('ready\n');
   const [before, begin] = [process.cpuUsage(), performance.now()];
   const latencies = await onAll(ms);

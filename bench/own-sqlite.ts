@@ -20,8 +20,8 @@ import { spreadOf } from './report.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-const WARM_UP_SECONDS = 3;
-const ROUND_SECONDS = 1;
+const warmUpSeconds = 3;
+const roundSeconds = 1;
 
 /** Runs for some seconds, and returns the operations per second. */
 type Workload = (seconds: number) => Promise<number>;
@@ -36,14 +36,14 @@ function summary(samples: readonly number[], digits: number): string {
 }
 
 async function compare(title: string, mapped: Workload, baseline: Workload): Promise<void> {
-  for (const workload of [mapped, baseline]) await workload(WARM_UP_SECONDS);
+  for (const workload of [mapped, baseline]) await workload(warmUpSeconds);
   const [rates, ratios, controls]: [number[], number[], number[]] = [[], [], []];
   for (let round = 0; round < Number(values.rounds); round++) {
-    const rate = await mapped(ROUND_SECONDS);
-    const base = await baseline(ROUND_SECONDS);
+    const rate = await mapped(roundSeconds);
+    const base = await baseline(roundSeconds);
     rates.push(rate);
     ratios.push(rate / base);
-    controls.push((await baseline(ROUND_SECONDS)) / base);
+    controls.push((await baseline(roundSeconds)) / base);
   }
   process.stdout.write(
     `${title}: ${summary(rates, 0)} /s, relative rate ${summary(ratios, 2)}, control ${summary(controls, 2)}\n`,

@@ -27,8 +27,8 @@ import { number, table } from './table.ts';
 
 type Running = Entrant & { readonly cluster: RunningCluster };
 
-const IMPORT_MEGABYTES = 100;
-const LOAD_BEFORE_KILL_MS = 2500;
+const importMegabytes = 100;
+const loadBeforeKillMs = 2500;
 
 const { values } = parseArgs({
   options: {
@@ -90,7 +90,7 @@ async function ourEntrants(): Promise<Entrant[]> {
 async function measureNewClusters(entrants: readonly Entrant[]): Promise<void> {
   const wanted = rows.filter((row) => row === 'memory' || row === 'import');
   if (wanted.length === 0) return;
-  const file = sqliteFile(directory, IMPORT_MEGABYTES);
+  const file = sqliteFile(directory, importMegabytes);
   const measuring = {
     surroundings: await newSurroundings(),
     rows: wanted,
@@ -128,13 +128,7 @@ async function measureRestarts(ours: readonly Entrant[]): Promise<void> {
   const all = await startAll([...ours, { ...rqlite(), workloads: workloadsOf.keys }]);
   await inRounds(all, async (one) => {
     const { cluster, load = dqliteLoad } = one;
-    const args = [
-      'run',
-      cluster.addresses.join(),
-      'insert',
-      '64',
-      String(10 * LOAD_BEFORE_KILL_MS),
-    ];
+    const args = ['run', cluster.addresses.join(), 'insert', '64', String(10 * loadBeforeKillMs)];
     const writers = spawn(load, args, {
       env: environmentFor(cluster),
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -143,7 +137,7 @@ async function measureRestarts(ours: readonly Entrant[]): Promise<void> {
       writers.stdout.once('data', resolve);
       writers.once('exit', () => reject(new Error(`the load on ${one.name} did not start`)));
     });
-    await pause(LOAD_BEFORE_KILL_MS);
+    await pause(loadBeforeKillMs);
     recorderFor(one)('restart', await restart(load, cluster, () => writers.kill('SIGKILL')));
   });
 }

@@ -1,15 +1,15 @@
 import { type CellSummary, titleOf } from './report.ts';
 import { number } from './table.ts';
 
-const TITLE = 'Throughput of dqlited, divided by that of the faster C version';
-const WIDTH = 900;
-const LEFT = 190;
-const RIGHT = 150;
-const TOP = 56;
-const ROW = 26;
-const BAR = 14;
-const BOTTOM = 34;
-const ENDLESS = 1e6;
+const title = 'Throughput of dqlited, divided by that of the faster C version';
+const width = 900;
+const left = 190;
+const right = 150;
+const topMargin = 56;
+const rowHeight = 26;
+const bar = 14;
+const bottom = 34;
+const endless = 1e6;
 
 /**
  * Returns an SVG bar chart, on a logarithmic scale, of dqlited's throughput relative to C dqlite's
@@ -19,24 +19,24 @@ export function pictureOf(cells: readonly CellSummary[], subtitle: string): stri
   const drawn = cells.filter(({ ratio }) => ratio !== undefined && Number.isFinite(ratio.median));
   const values = drawn.flatMap(({ ratio, target }) => [
     ratio?.min ?? 1,
-    Math.min(ratio?.max ?? 1, ENDLESS),
+    Math.min(ratio?.max ?? 1, endless),
     target?.ratio ?? 1,
   ]);
   const low = Math.floor(Math.log10(Math.min(0.5, ...values.filter((value) => value > 0))));
   const high = Math.ceil(Math.log10(Math.max(2, ...values)));
   const scale = (value: number): number => {
     const part = (Math.log10(value) - low) / (high - low);
-    return LEFT + Math.min(1, Math.max(0, part)) * (WIDTH - LEFT - RIGHT);
+    return left + Math.min(1, Math.max(0, part)) * (width - left - right);
   };
-  const height = TOP + drawn.length * ROW + BOTTOM;
+  const height = topMargin + drawn.length * rowHeight + bottom;
   const parts = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="13">`,
-    `<rect width="${WIDTH}" height="${height}" fill="#fff"/>`,
-    `<title>${TITLE}</title>`,
-    text(12, 22, TITLE, 'font-size="16"'),
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="13">`,
+    `<rect width="${width}" height="${height}" fill="#fff"/>`,
+    `<title>${title}</title>`,
+    text(12, 22, title, 'font-size="16"'),
     text(12, 42, subtitle, 'fill="#555"'),
     ...axis(low, high, scale, height),
-    ...drawn.flatMap((cell, i) => row(cell, TOP + i * ROW, scale)),
+    ...drawn.flatMap((cell, i) => row(cell, topMargin + i * rowHeight, scale)),
     '</svg>',
   ];
   return `${parts.join('\n')}\n`;
@@ -50,7 +50,7 @@ function axis(low: number, high: number, scale: Scale, height: number): string[]
     const x = round(scale(power));
     const stroke = power === 1 ? '#333' : '#ddd';
     return [
-      `<line x1="${x}" y1="${TOP - 4}" x2="${x}" y2="${height - BOTTOM + 4}" stroke="${stroke}"/>`,
+      `<line x1="${x}" y1="${topMargin - 4}" x2="${x}" y2="${height - bottom + 4}" stroke="${stroke}"/>`,
       text(
         x,
         height - 12,
@@ -66,20 +66,20 @@ function row(cell: CellSummary, top: number, scale: Scale): string[] {
   if (ratio === undefined) return [];
   const [from, to] = [scale(1), scale(ratio.median)].sort((a, b) => a - b) as [number, number];
   const [min, max] = [round(scale(ratio.min)), round(scale(ratio.max))];
-  const middle = top + ROW / 2;
+  const middle = top + rowHeight / 2;
   const colour = verdict === 'missed' ? '#d1885a' : '#4a86c5';
   const parts = [
-    text(LEFT - 10, middle + 4, titleOf(cell), 'text-anchor="end"'),
-    `<rect x="${round(from)}" y="${middle - BAR / 2}" width="${round(to - from)}" height="${BAR}" fill="${colour}"/>`,
+    text(left - 10, middle + 4, titleOf(cell), 'text-anchor="end"'),
+    `<rect x="${round(from)}" y="${middle - bar / 2}" width="${round(to - from)}" height="${bar}" fill="${colour}"/>`,
     `<line x1="${min}" y1="${middle}" x2="${max}" y2="${middle}" stroke="#222"/>`,
-    text(WIDTH - RIGHT + 12, middle + 4, `${number(ratio.median)} x`, 'font-weight="bold"'),
+    text(width - right + 12, middle + 4, `${number(ratio.median)} x`, 'font-weight="bold"'),
   ];
   if (target === undefined) return parts;
   const x = round(scale(target.ratio));
   return [
     ...parts,
     `<line x1="${x}" y1="${middle - 11}" x2="${x}" y2="${middle + 11}" stroke="#b00" stroke-width="2"/>`,
-    text(WIDTH - RIGHT + 72, middle + 4, `goal ${target.ratio}`, 'fill="#b00"'),
+    text(width - right + 72, middle + 4, `goal ${target.ratio}`, 'fill="#b00"'),
   ];
 }
 

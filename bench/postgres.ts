@@ -8,7 +8,7 @@ import { buildGo } from './load.ts';
 
 const load = join(import.meta.dirname, 'bin/load-postgres');
 /** Debian's packages install each PostgreSQL version in a subdirectory of this directory. */
-const VERSIONS = '/usr/lib/postgresql';
+const versions = '/usr/lib/postgresql';
 
 /**
  * PostgreSQL's settings. `ANY 1` makes a commit wait for one of the two standbys, so that, as with
@@ -31,8 +31,8 @@ const asOwner = isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--
  * @throws Error if PostgreSQL is not installed
  */
 export function postgres(): Contestant {
-  const version = Math.max(...(existsSync(VERSIONS) ? readdirSync(VERSIONS) : []).map(Number));
-  const programs = join(VERSIONS, String(version), 'bin');
+  const version = Math.max(...(existsSync(versions) ? readdirSync(versions) : []).map(Number));
+  const programs = join(versions, String(version), 'bin');
   if (!existsSync(join(programs, 'initdb'))) throw new Error('run: apt install postgresql');
   buildGo(load, ['-modfile=postgres.mod', '-tags', 'postgres', '.']);
   return {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Contestant, startTogether, threeMembers } from './contestant.ts';
 import { buildGo } from './load.ts';
 
-const MODULES = '-modfile=rqlite.mod';
+const modfileFlag = '-modfile=rqlite.mod';
 const server = join(import.meta.dirname, 'bin/rqlite');
 const load = join(import.meta.dirname, 'bin/load-rqlite');
 
@@ -13,8 +13,8 @@ const load = join(import.meta.dirname, 'bin/load-rqlite');
  */
 export function rqlite(): Contestant {
   // The server embeds SQLite, so it needs cgo.
-  buildGo(server, [MODULES, 'github.com/rqlite/rqlite/v8/cmd/rqlited'], true);
-  buildGo(load, [MODULES, '-tags', 'rqlite', '.']);
+  buildGo(server, [modfileFlag, 'github.com/rqlite/rqlite/v8/cmd/rqlited'], true);
+  buildGo(load, [modfileFlag, '-tags', 'rqlite', '.']);
   const modules = readFileSync(join(import.meta.dirname, 'load/rqlite.mod'), 'utf8');
   return {
     name: `rqlite ${/rqlite\/v8 v(\S+)/.exec(modules)?.[1]}`,

@@ -52,7 +52,7 @@ interface Results {
   readonly samples: readonly Sample[];
 }
 
-const OURS = 'dqlited';
+const ours = 'dqlited';
 const results = join(import.meta.dirname, 'results');
 
 const numbers = (text: string): number[] => text.split(',').map(positive);
@@ -163,7 +163,7 @@ try {
 async function main(options: Options): Promise<void> {
   const all = options.report === undefined ? await measure(options) : merge(options.report);
   write(options.json, JSON.stringify(all, null, 1));
-  const cells = summarizeCells(all.samples, OURS, all.conditions);
+  const cells = summarizeCells(all.samples, ours, all.conditions);
   process.stdout.write(`\n${tablesOf(cells)}`);
   write(options.svg, pictureOf(cells, describe(all)));
   process.stdout.write(`\n${options.json}\n${options.svg}\n`);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Conditions } from './cells.ts';
 import { atExit, compile, run, startHelper } from './native.ts';
 
-const SIZE_BYTES = 4 * 2 ** 30;
+const sizeBytes = 4 * 2 ** 30;
 
 /**
  * Gives each server a disk with slow flushes. Each disk is ext4 on a loop device, backed by a file
@@ -33,7 +33,7 @@ export class SlowDisks {
       const image = join(this.#base, `image-${id}`);
       const slow = join(this.#base, `slow-${id}`);
       writeFileSync(image, '');
-      truncateSync(image, SIZE_BYTES);
+      truncateSync(image, sizeBytes);
       run('mkfs.ext4', '-q', '-F', '-E', 'nodiscard', image);
       for (const directory of [slow, this.directoryOf(id)]) mkdirSync(directory);
       await startHelper(program, [slow, image, String(this.#delayUs)]);

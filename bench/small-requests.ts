@@ -2,7 +2,7 @@ import type { Database } from '../packages/client/src/index.ts';
 import type { Echo } from './echo.ts';
 
 /** The pause between small requests, which mimics an application. */
-const PAUSE_MS = 2;
+const pauseMs = 2;
 
 /**
  * The title of the baseline measurement, in which the server handles nothing but the small
@@ -70,7 +70,7 @@ export class SmallRequests {
         const startedAt = performance.now();
         await small();
         list.push(performance.now() - startedAt);
-        await pause(PAUSE_MS);
+        await pause(pauseMs);
       }
     };
     const select = 'SELECT v FROM t WHERE id = 1';

@@ -13,9 +13,9 @@ import {
 import type { Kind } from './kinds.ts';
 import type { Surroundings } from './surroundings.ts';
 
-const READY_TIMEOUT_MS = 30_000;
-const ASK_TIMEOUT_MS = 5000;
-const PAUSE_MS = 50;
+const readyTimeoutMs = 30_000;
+const askTimeoutMs = 5000;
+const pauseMs = 50;
 
 /** A three-server cluster of one kind, with fresh data directories. */
 export class ThreeServers {
@@ -50,7 +50,7 @@ export class ThreeServers {
 
   /** Returns the leader's address. */
   leader(): Promise<string> {
-    return new Cluster(this.addresses, this.#dial).leader(AbortSignal.timeout(READY_TIMEOUT_MS));
+    return new Cluster(this.addresses, this.#dial).leader(AbortSignal.timeout(readyTimeoutMs));
   }
 
   async stop(): Promise<void> {
@@ -74,17 +74,17 @@ export class ThreeServers {
    */
   async #untilVoters(kind: Kind): Promise<void> {
     const cluster = new Cluster(this.addresses, this.#dial);
-    const deadline = performance.now() + READY_TIMEOUT_MS;
+    const deadline = performance.now() + readyTimeoutMs;
     let reason: unknown = 'not all are voters';
     while (performance.now() < deadline) {
       try {
-        const { members } = await cluster.members(AbortSignal.timeout(ASK_TIMEOUT_MS));
+        const { members } = await cluster.members(AbortSignal.timeout(askTimeoutMs));
         if (members.filter(({ role }) => role === 'voter').length === 3) return;
         if (!kind.isOurs) await this.#makeVoter(cluster, members.length);
       } catch (error) {
         reason = error;
       }
-      await pause(PAUSE_MS);
+      await pause(pauseMs);
     }
     throw new Error(`three servers of ${kind.name} did not start: ${String(reason)}`);
   }
@@ -94,7 +94,7 @@ export class ThreeServers {
    * `members` is the current number of cluster members, which is also the id of the newest one.
    */
   async #makeVoter(cluster: Cluster, members: number): Promise<void> {
-    const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(askTimeoutMs);
     if (members > 1) await cluster.assign(BigInt(members), 'voter', signal).catch(() => {});
     const next = this.addresses[members];
     if (next !== undefined) await cluster.add(BigInt(members + 1), next, signal);

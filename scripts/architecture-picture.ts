@@ -5,9 +5,9 @@ interface Box {
   readonly height: number;
 }
 
-const [WIDTH, HEIGHT] = [840, 436];
-const SERVER = { y: 122, width: 210, height: 298 };
-const PART = { inset: 16, width: 178, height: 50 };
+const [width, height] = [840, 436];
+const server = { y: 122, width: 210, height: 298 };
+const partBox = { inset: 16, width: 178, height: 50 };
 /** Each component's offset from the top of its server's box. */
 const rows = { sqlite: 44, raft: 136, log: 228 };
 
@@ -55,22 +55,22 @@ function text(x: number, y: number, content: string, kind = '', anchor = 'middle
 
 /** Draws a box with a component's name and, below it, its role. */
 function part(x: number, y: number, name: string, doing: string): string[] {
-  const middle = x + PART.width / 2;
+  const middle = x + partBox.width / 2;
   return [
-    rectangle({ x, y, width: PART.width, height: PART.height }, 'part'),
+    rectangle({ x, y, width: partBox.width, height: partBox.height }, 'part'),
     text(middle, y + 21, name, 'strong'),
     text(middle, y + 39, doing, 'quiet'),
   ];
 }
 
 function drawServer({ x, title, role, sqlite }: (typeof servers)[number]): string[] {
-  const inside = x + PART.inset;
+  const inside = x + partBox.inset;
   return [
-    rectangle({ x, ...SERVER }, role === 'leader' ? 'server leader' : 'server'),
-    text(x + PART.inset, SERVER.y + 28, `${title}: ${role}`, 'strong', 'start'),
-    ...part(inside, SERVER.y + rows.sqlite, 'SQLite', sqlite),
-    ...part(inside, SERVER.y + rows.raft, 'Raft', 'keeps the logs equal'),
-    ...part(inside, SERVER.y + rows.log, 'Log', 'on the disk'),
+    rectangle({ x, ...server }, role === 'leader' ? 'server leader' : 'server'),
+    text(x + partBox.inset, server.y + 28, `${title}: ${role}`, 'strong', 'start'),
+    ...part(inside, server.y + rows.sqlite, 'SQLite', sqlite),
+    ...part(inside, server.y + rows.raft, 'Raft', 'keeps the logs equal'),
+    ...part(inside, server.y + rows.log, 'Log', 'on the disk'),
   ];
 }
 
@@ -84,29 +84,32 @@ function step(x: number, y: number, digit: number): string {
 }
 
 function arrows(): string[] {
-  const middle = (x: number): number => x + SERVER.width / 2;
-  const below = (row: number): number => SERVER.y + row + PART.height;
+  const middle = (x: number): number => x + server.width / 2;
+  const below = (row: number): number => server.y + row + partBox.height;
   const centre = middle(leader.x);
   const [clientsEnd, gap] = [clients.y + clients.height, 34];
-  const raft = SERVER.y + rows.raft + PART.height / 2;
-  const [fromLeft, fromRight] = [leader.x + PART.inset, leader.x + PART.inset + PART.width];
+  const raft = server.y + rows.raft + partBox.height / 2;
+  const [fromLeft, fromRight] = [
+    leader.x + partBox.inset,
+    leader.x + partBox.inset + partBox.width,
+  ];
   return [
-    arrow(centre - 40, clientsEnd, centre - 40, SERVER.y - 3),
-    arrow(centre + 40, SERVER.y, centre + 40, clientsEnd + 3),
+    arrow(centre - 40, clientsEnd, centre - 40, server.y - 3),
+    arrow(centre + 40, server.y, centre + 40, clientsEnd + 3),
     step(centre - 40, clientsEnd + gap - 6, 1),
     step(centre + 40, clientsEnd + gap - 6, 4),
     text(centre - 56, clientsEnd + gap - 2, 'INSERT', '', 'end'),
     text(centre + 56, clientsEnd + gap - 2, 'done', '', 'start'),
-    arrow(centre, below(rows.sqlite), centre, SERVER.y + rows.raft - 3),
+    arrow(centre, below(rows.sqlite), centre, server.y + rows.raft - 3),
     step(centre, below(rows.sqlite) + 15, 2),
     ...servers.map(({ x }) =>
-      arrow(middle(x), below(rows.raft), middle(x), SERVER.y + rows.log - 3),
+      arrow(middle(x), below(rows.raft), middle(x), server.y + rows.log - 3),
     ),
     ...servers.map(({ x }) => step(middle(x), below(rows.raft) + 15, 3)),
-    arrow(fromLeft, raft, left.x + PART.inset + PART.width + 3, raft),
-    arrow(fromRight, raft, right.x + PART.inset - 3, raft),
+    arrow(fromLeft, raft, left.x + partBox.inset + partBox.width + 3, raft),
+    arrow(fromRight, raft, right.x + partBox.inset - 3, raft),
     ...[left, right].map(({ x }) =>
-      arrow(middle(x), SERVER.y + rows.raft, middle(x), below(rows.sqlite) + 3),
+      arrow(middle(x), server.y + rows.raft, middle(x), below(rows.sqlite) + 3),
     ),
   ];
 }
@@ -116,13 +119,13 @@ function arrows(): string[] {
  * docs/pictures/architecture.svg.
  */
 export function architecturePicture(): string {
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}">
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}">
 <title>A client sends an INSERT to the leader. SQLite changes pages, and Raft writes them to the logs of all servers.</title>
 <style>${css}
 </style>
 <defs><marker id="head" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse" orient="auto"><path class="head" d="M0 0L8 4L0 8z"/></marker></defs>
 ${[
-  rectangle({ x: 0.5, y: 0.5, width: WIDTH - 1, height: HEIGHT - 1 }, 'page'),
+  rectangle({ x: 0.5, y: 0.5, width: width - 1, height: height - 1 }, 'page'),
   rectangle(clients, 'part'),
   text(clients.x + clients.width / 2, clients.y + 21, 'Clients', 'strong'),
   text(

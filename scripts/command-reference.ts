@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import {
   argumentsOf,
-  COMMON_FROM,
+  commonFrom,
   type HelpItem,
   inspectedProgram,
   leavesOf,
@@ -36,7 +36,7 @@ function commonOptions(commands: readonly Command[]): ReadonlyMap<string, HelpIt
   const all = commands.flatMap(optionsOf).filter(([term]) => !term.startsWith('--timeout '));
   const keys = all.map(keyOf);
   const common = all.filter(
-    (item) => keys.filter((key) => key === keyOf(item)).length >= COMMON_FROM,
+    (item) => keys.filter((key) => key === keyOf(item)).length >= commonFrom,
   );
   return new Map(common.map((item) => [keyOf(item), item]));
 }

@@ -7,7 +7,7 @@ import { createProgram } from '../src/cli/program.ts';
 export type HelpItem = readonly [term: string, description: string];
 
 /** An option that at least this many commands share is described only once. */
-export const COMMON_FROM = 5;
+export const commonFrom = 5;
 
 /**
  * Builds the command-line program for inspection only, without a terminal or environment variables.

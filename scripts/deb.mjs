@@ -24,7 +24,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { SHIPPED_NODE } from './node-releases.mjs';
+import { shippedNodeVersion } from './node-releases.mjs';
 import { setUpOrExit } from './setup.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -164,7 +164,7 @@ function neededLibc(tree) {
  */
 function nodeRelease() {
   const name = `node-linux-${process.arch}`;
-  const directory = join(root, 'node_modules/.cache/dqlited-deb', SHIPPED_NODE);
+  const directory = join(root, 'node_modules/.cache/dqlited-deb', shippedNodeVersion);
   run(
     'npm',
     'install',
@@ -172,7 +172,7 @@ function nodeRelease() {
     directory,
     '--no-save',
     '--prefer-offline',
-    `${name}@${SHIPPED_NODE}`,
+    `${name}@${shippedNodeVersion}`,
   );
   return join(directory, 'node_modules', name, 'bin/node');
 }

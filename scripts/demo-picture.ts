@@ -10,15 +10,15 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Line, screenAfter } from './terminal-screen.ts';
 
-const COMMAND = './bin/dqlited demo';
-const [BEFORE_KILL_MS, AFTER_KILL_MS] = [4500, 4500];
+const command = './bin/dqlited demo';
+const [beforeKillMs, afterKillMs] = [4500, 4500];
 
-const COLUMN = 8.4;
-const ROW = 19;
-const MARGIN = 18;
-const BASELINE = 14;
-const FONT = 'ui-monospace, SFMono-Regular, Menlo, Consolas, "DejaVu Sans Mono", monospace';
-const BARS = '▁▂▃▄▅▆▇█';
+const columnWidth = 8.4;
+const rowHeight = 19;
+const margin = 18;
+const baseline = 14;
+const font = 'ui-monospace, SFMono-Regular, Menlo, Consolas, "DejaVu Sans Mono", monospace';
+const bars = '▁▂▃▄▅▆▇█';
 /** The window has its own dark background, so that it looks the same on light and dark pages. */
 const colours = { background: '#161b22', border: '#484f58', text: '#e6edf3' };
 /** Colours by ANSI style code. 2 is dim. */
@@ -32,7 +32,7 @@ const styles: Readonly<Record<number, string>> = {
 
 /** Runs the demo, kills its leader, and returns all terminal output. */
 async function record(): Promise<string> {
-  const line = `env -u NO_COLOR TERM=xterm ${COMMAND}`;
+  const line = `env -u NO_COLOR TERM=xterm ${command}`;
   const child = spawn('script', ['-qfec', line, '/dev/null'], {
     cwd: join(import.meta.dirname, '..'),
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -43,9 +43,9 @@ async function record(): Promise<string> {
   });
   const ended = new Promise((resolve) => child.once('close', resolve));
   while (!output.includes('writes acknowledged') && child.exitCode === null) await pause(50);
-  await pause(BEFORE_KILL_MS);
+  await pause(beforeKillMs);
   child.stdin.write('k');
-  await pause(AFTER_KILL_MS);
+  await pause(afterKillMs);
   child.stdin.write('\u0003');
   const code = await ended;
   if (code !== 0) throw new Error(`the demo ended with exit code ${code}:\n${output}`);
@@ -56,9 +56,9 @@ function pictureOf(lines: readonly Line[]): string {
   const columns = Math.max(
     ...lines.map((line) => line.reduce((sum, { text }) => sum + text.length, 0)),
   );
-  const width = Math.ceil(columns * COLUMN + 2 * MARGIN);
-  const height = lines.length * ROW + 2 * MARGIN;
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" font-family='${FONT}' font-size="14">
+  const width = Math.ceil(columns * columnWidth + 2 * margin);
+  const height = lines.length * rowHeight + 2 * margin;
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" font-family='${font}' font-size="14">
 <title>dqlited demo: the leader is dead, another server leads, and no acknowledged write is lost</title>
 <rect x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="8" fill="${colours.background}" stroke="${colours.border}"/>
 ${lines.flatMap(drawLine).join('\n')}
@@ -67,29 +67,29 @@ ${lines.flatMap(drawLine).join('\n')}
 }
 
 function drawLine(line: Line, row: number): string[] {
-  const y = MARGIN + row * ROW;
+  const y = margin + row * rowHeight;
   let column = 0;
   return line.flatMap(({ text, style }) => {
-    const x = round(MARGIN + column * COLUMN);
+    const x = round(margin + column * columnWidth);
     column += text.length;
     const fill = styles[style] ?? colours.text;
     if (text.trim() === '') return [];
-    if ([...text].some((character) => BARS.includes(character))) return drawBars(text, x, y, fill);
+    if ([...text].some((character) => bars.includes(character))) return drawBars(text, x, y, fill);
     const weight = style === 1 ? ' font-weight="bold"' : '';
     // Stretch or squeeze the text to exactly the width of the terminal columns that it occupies, so
     // that it lines up whichever font the viewer has.
-    const length = `textLength="${round(text.length * COLUMN)}"`;
-    return `<text x="${x}" y="${y + BASELINE}" fill="${fill}" ${length}${weight} xml:space="preserve">${escaped(text)}</text>`;
+    const length = `textLength="${round(text.length * columnWidth)}"`;
+    return `<text x="${x}" y="${y + baseline}" fill="${fill}" ${length}${weight} xml:space="preserve">${escaped(text)}</text>`;
   });
 }
 
 /** Draws block characters as rectangles, because few fonts render them at consistent heights. */
 function drawBars(text: string, x: number, y: number, fill: string): string[] {
   return [...text].flatMap((character, i) => {
-    const height = ((BARS.indexOf(character) + 1) / BARS.length) * (ROW - 3);
+    const height = ((bars.indexOf(character) + 1) / bars.length) * (rowHeight - 3);
     if (height === 0) return [];
-    const position = `x="${round(x + i * COLUMN)}" y="${round(y + ROW - 2 - height)}"`;
-    return `<rect ${position} width="${COLUMN - 1}" height="${round(height)}" fill="${fill}"/>`;
+    const position = `x="${round(x + i * columnWidth)}" y="${round(y + rowHeight - 2 - height)}"`;
+    return `<rect ${position} width="${columnWidth - 1}" height="${round(height)}" fill="${fill}"/>`;
   });
 }
 
@@ -103,7 +103,7 @@ function round(value: number): number {
 
 const prompt: Line = [
   { text: '$ ', style: 2 },
-  { text: COMMAND, style: 1 },
+  { text: command, style: 1 },
 ];
 const directory = join(import.meta.dirname, '../docs/pictures');
 mkdirSync(directory, { recursive: true });

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 
 /** The exit status of flock(1) if another process holds the lock. */
-const HELD = 1;
+const held = 1;
 
 /**
  * Acquires an exclusive lock on the file at `path`, waiting if necessary. The lock is released by
@@ -26,7 +26,7 @@ function take(path, options) {
   // Use mode 0600, so that only the owner of the checkout can take the lock.
   const file = openSync(path, 'a', 0o600);
   const { status } = spawnSync('flock', options, { stdio: ['ignore', 'ignore', 'ignore', file] });
-  if (status !== HELD) return { file, release: () => closeSync(file) };
+  if (status !== held) return { file, release: () => closeSync(file) };
   closeSync(file);
   return undefined;
 }

@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { packagedService } from '../src/cli/local-server.ts';
 import {
   argumentsOf,
-  COMMON_FROM,
+  commonFrom,
   inspectedProgram,
   leavesOf,
   notesOf,
@@ -58,7 +58,7 @@ function commonOptions(commands: readonly Command[]): ReadonlyMap<string, string
   for (const [term, description] of commands.flatMap(optionsOf)) {
     uses.set(term, { count: (uses.get(term)?.count ?? 0) + 1, description });
   }
-  const common = [...uses].filter(([, { count }]) => count >= COMMON_FROM);
+  const common = [...uses].filter(([, { count }]) => count >= commonFrom);
   return new Map(common.map(([term, { description }]) => [term, description]));
 }
 

@@ -1,7 +1,7 @@
 /** The releases of Node.js that the tests cover. */
 
 /** The oldest release that `engines` in package.json allows. */
-export const OLDEST_NODE = '20.19.0';
+export const oldestNodeVersion = '20.19.0';
 
 /** The release in the Debian package. The container image has the same major version. */
-export const SHIPPED_NODE = '26.15.0';
+export const shippedNodeVersion = '26.15.0';

@@ -3,15 +3,15 @@ import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
 /** The number of tasks that run concurrently even if the machine has no idle CPU. */
-const MIN_TASKS = 2;
+const minTasks = 2;
 /**
  * Cluster tests spend much of their time waiting for timeouts, so there can be more tasks than
  * CPUs.
  */
-const MAX_TASKS = 5;
+const maxTasks = 5;
 /** Start another task if at least this fraction of a CPU was idle during the last sample. */
-const IDLE_CPUS_NEEDED = 0.35;
-const SAMPLE_MS = 1000;
+const idleCpusNeeded = 0.35;
+const sampleMs = 1000;
 
 /**
  * Calls `run` for each task, in order. Runs additional tasks only while the machine has idle CPUs.
@@ -27,7 +27,7 @@ export async function runInParallel(tasks, run) {
     running.add(finished);
   };
   const fill = () => {
-    while (waiting.length > 0 && running.size < MIN_TASKS) startNext();
+    while (waiting.length > 0 && running.size < minTasks) startNext();
   };
 
   let previous = sampleIdleTime();
@@ -35,8 +35,8 @@ export async function runInParallel(tasks, run) {
     const sample = sampleIdleTime();
     const idleCpus = (sample.idleMs - previous.idleMs) / (sample.atMs - previous.atMs);
     previous = sample;
-    if (idleCpus >= IDLE_CPUS_NEEDED && waiting.length > 0 && running.size < MAX_TASKS) startNext();
-  }, SAMPLE_MS);
+    if (idleCpus >= idleCpusNeeded && waiting.length > 0 && running.size < maxTasks) startNext();
+  }, sampleMs);
   fill();
   while (running.size > 0) await Promise.all(running);
   clearInterval(timer);
@@ -47,7 +47,7 @@ function sampleIdleTime() {
   return { idleMs, atMs: performance.now() };
 }
 
-const TICKS_PER_SECOND = 100;
+const ticksPerSecond = 100;
 let reportedTicks = 0;
 
 /**
@@ -62,5 +62,5 @@ export function childCpuSeconds() {
   const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ');
   const ticks = Number(fields[13]) + Number(fields[14]) - reportedTicks;
   reportedTicks += ticks;
-  return ticks / TICKS_PER_SECOND;
+  return ticks / ticksPerSecond;
 }

@@ -2,8 +2,8 @@
  * How often to refresh the status line when the output is a terminal, and when it is a file. In a
  * file, each refresh appends a line, so refreshes are much rarer.
  */
-const TERMINAL_MS = 1000;
-const FILE_MS = 60_000;
+const terminalMs = 1000;
+const fileMs = 60_000;
 
 /** Prints the results of tasks, and a status line with the tasks that are running. */
 export class Progress {
@@ -18,7 +18,7 @@ export class Progress {
   /** @param total the number of tasks */
   constructor(total) {
     this.#total = total;
-    const intervalMs = this.#out.isTTY ? TERMINAL_MS : FILE_MS;
+    const intervalMs = this.#out.isTTY ? terminalMs : fileMs;
     this.#timer = setInterval(() => this.#showRunning(), intervalMs);
   }
 

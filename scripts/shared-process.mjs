@@ -7,7 +7,7 @@
 import { pathToFileURL } from 'node:url';
 import { compiledPath, tapBundle } from './compile-tests.mjs';
 
-const FILE_TIMEOUT_MS = 300_000;
+const fileTimeoutMs = 300_000;
 
 // Remove the file names from `process.argv`. Otherwise some tests would read them as a random seed,
 // and tap would name its temporary directories after them.
@@ -18,7 +18,7 @@ t.setTimeout(0);
 for (const file of files) {
   const cpuBefore = process.cpuUsage();
   let test;
-  await t.test(file, { timeout: FILE_TIMEOUT_MS }, async (subtest) => {
+  await t.test(file, { timeout: fileTimeoutMs }, async (subtest) => {
     test = subtest;
     setDefaultTest(test);
     await import(pathToFileURL(compiledPath(file)).href);

@@ -13,7 +13,7 @@ import { delimiter, dirname, join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { installedProgram } from './installed-program.mjs';
-import { OLDEST_NODE, SHIPPED_NODE } from './node-releases.mjs';
+import { oldestNodeVersion, shippedNodeVersion } from './node-releases.mjs';
 import { childCpuSeconds, runInParallel } from './parallel.mjs';
 import { cleanCommit, headCommit, recordRun } from './passed-runs.mjs';
 import { Progress } from './progress.mjs';
@@ -23,8 +23,8 @@ import { startTestClock } from './test-clock.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /** The number of slowest tasks to list at the end of a CI run. */
-const SLOWEST_SHOWN = 20;
-const LOG_FILE = 'test.log';
+const slowestShown = 20;
+const logFile = 'test.log';
 
 // biome-ignore lint/style/noProcessEnv: the tests inherit the environment
 const inherited = process.env;
@@ -34,7 +34,7 @@ const isNightly = isCi && Boolean(inherited.NIGHTLY);
  * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
  * fire.
  */
-const FILE_TIMEOUT_MS = (isNightly ? 240 : 30) * 60_000;
+const fileTimeoutMs = (isNightly ? 240 : 30) * 60_000;
 /** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
 
@@ -102,7 +102,7 @@ const tests = isWholeRun
 tests.sort((a, b) => plan.rank(a.file) - plan.rank(b.file));
 const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(partTasks), ...tests] : tests;
 
-writeFileSync(LOG_FILE, '');
+writeFileSync(logFile, '');
 const progress = new Progress(tasks.length);
 printShare();
 await runInParallel(
@@ -113,7 +113,7 @@ for (const task of tasks.filter(({ runsAlone }) => runsAlone)) await runTask(tas
 progress.end();
 if (clock !== undefined) {
   const seconds = (await clock.stop()) / 1000;
-  appendFileSync(LOG_FILE, `# The test clock waited ${seconds.toFixed(1)} s for the machine\n`);
+  appendFileSync(logFile, `# The test clock waited ${seconds.toFixed(1)} s for the machine\n`);
 }
 printSummary();
 if (testedCommit !== undefined && testedCommit === cleanCommit(root)) {
@@ -185,16 +185,16 @@ function partTasks(part) {
   const task = testTask(file, [compiledPath(file)], part);
   task.environment.TEST_PART = number && `${number}/${plan.partCount(file)}`;
   if (!isCi || !plan.dependsOnNode(file)) return [task];
-  return [OLDEST_NODE, SHIPPED_NODE].map((version) => {
+  return [oldestNodeVersion, shippedNodeVersion].map((version) => {
     const { command, missing } = nodeRelease(version);
     if (missing !== undefined) {
       process.stderr.write(`dqlited: cannot install Node.js ${version}: ${missing}\n`);
       process.exit(1);
     }
     // The servers and commands that the test starts find Node.js in PATH.
-    const PATH = `${dirname(command)}${delimiter}${inherited.PATH}`;
+    const path = `${dirname(command)}${delimiter}${inherited.PATH}`;
     const name = `${part} on Node.js ${version}`;
-    return { ...task, name, node: command, environment: { ...task.environment, PATH } };
+    return { ...task, name, node: command, environment: { ...task.environment, PATH: path } };
   });
 }
 
@@ -225,13 +225,13 @@ async function runTask(task) {
   const seconds = (performance.now() - startedAt) / 1000;
   times.push({ name, seconds, cpuSeconds });
   const took = `${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`;
-  appendFileSync(LOG_FILE, `# Subtest: ${name} (${took})\n${lines.join('\n')}\n\n`);
+  appendFileSync(logFile, `# Subtest: ${name} (${took})\n${lines.join('\n')}\n\n`);
   const failedBefore = counts.failed;
   const problems = task.file ? countTests(task, code, lines) : countCheck(code, lines);
   const isOk = counts.failed === failedBefore;
   if (!isOk) {
     failedTasks.push(name);
-    appendFileSync(LOG_FILE, `# Failed: ${name}\n\n`);
+    appendFileSync(logFile, `# Failed: ${name}\n\n`);
   }
   progress.finish(name, isOk, problems);
 }
@@ -250,16 +250,16 @@ function printSummary() {
     .sort((a, b) => b.seconds - a.seconds)
     .map(({ name, seconds, cpuSeconds }) => `${column(seconds)}${column(cpuSeconds)}  ${name}`);
   const sections = ['# Not run, or run in part', ...leftOut, '# Times (elapsed, CPU)'];
-  appendFileSync(LOG_FILE, `${[...sections, ...slowestFirst].join('\n')}\n`);
+  appendFileSync(logFile, `${[...sections, ...slowestFirst].join('\n')}\n`);
 
   if (isCi && isWholeRun) {
-    progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, SLOWEST_SHOWN));
+    progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, slowestShown));
   }
   printShare();
   if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
   if (leftOut.length > 0 && !isNightly) {
     const more = isCi ? '.ci/nightly adds the longest tests' : 'CI=1 adds the long tests';
-    progress.print(`${more}, which ${LOG_FILE} lists.`);
+    progress.print(`${more}, which ${logFile} lists.`);
   }
   const { passed, failed, skipped } = counts;
   progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
@@ -333,7 +333,7 @@ function run({ node = process.execPath, args, environment }) {
   const stdio = ['ignore', 'pipe', 'pipe'];
   const child = spawn(node, args, { cwd: root, stdio, env, detached: true });
   running.add(child);
-  const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), FILE_TIMEOUT_MS);
+  const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), fileTimeoutMs);
   const lines = [];
   for (const stream of [child.stdout, child.stderr]) {
     createInterface({ input: stream }).on('line', (line) => lines.push(withSourcePositions(line)));

@@ -189,7 +189,7 @@ const nightlyFiles = [
 ];
 
 /**
- * Nightly files that are in one of every `FREQUENT_PERIOD` shares, instead of in a single one. Each
+ * Nightly files that are in one of every `frequentPeriod` shares, instead of in a single one. Each
  * is short enough for `.ci/run`, but together they would exceed its budget.
  */
 const frequentFiles = [
@@ -248,7 +248,7 @@ const frequentFiles = [
   'sql/engines',
   'storage/quick-start',
 ];
-export const FREQUENT_PERIOD = 4;
+export const frequentPeriod = 4;
 
 /**
  * Files that also run in `.ci/nightly`, where they use a real S3 server. Files that use
@@ -260,7 +260,7 @@ const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
 /**
  * The nightly files are divided into this many shares, one of which each `.ci/run` includes.
  */
-export const NIGHTLY_SHARES = 40;
+export const nightlyShares = 40;
 
 /**
  * The nightly files that take longest, and the number of parts into which each is split (see
@@ -442,7 +442,7 @@ export function nightlyParts(file: string): string[] {
 
 /** Returns the `nightlyParts` of `files` that the CI run of a commit includes, given its hash. */
 export function nightlyShare(files: readonly string[], commit: string): string[] {
-  const share = Number.parseInt(commit.slice(0, 8), 16) % NIGHTLY_SHARES;
+  const share = Number.parseInt(commit.slice(0, 8), 16) % nightlyShares;
   const isLongest = (file: string): boolean => isIn(Object.keys(longestNightlyFiles), file);
   const isFrequent = (file: string): boolean => isIn(frequentFiles, file);
   const ordered = [
@@ -450,8 +450,8 @@ export function nightlyShare(files: readonly string[], commit: string): string[]
     ...files.filter((file) => !isLongest(file) && !isFrequent(file)),
   ];
   return [
-    ...ordered.filter((_, index) => index % NIGHTLY_SHARES === share),
-    ...files.filter(isFrequent).filter((_, index) => (index - share) % FREQUENT_PERIOD === 0),
+    ...ordered.filter((_, index) => index % nightlyShares === share),
+    ...files.filter(isFrequent).filter((_, index) => (index - share) % frequentPeriod === 0),
   ];
 }
 
@@ -476,10 +476,10 @@ export function downloads(file: string): boolean {
 }
 
 /** The skip reason of a test that runs only in `.ci/nightly`. */
-export const LEFT_TO_NIGHTLY = 'runs in .ci/nightly';
+export const leftToNightly = 'runs in .ci/nightly';
 
 /** Whether CI allows a test in this file to be skipped for this reason. */
 export function maySkip(file: string, reason: string, isNightly: boolean): boolean {
-  if (reason === LEFT_TO_NIGHTLY) return !isNightly;
+  if (reason === leftToNightly) return !isNightly;
   return allowedSkips.some(([entry, allowed]) => names(entry, file) && reason === allowed);
 }

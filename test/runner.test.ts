@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { OLDEST_NODE, SHIPPED_NODE } from '../scripts/node-releases.mjs';
+import { oldestNodeVersion, shippedNodeVersion } from '../scripts/node-releases.mjs';
 import { headCommit, recordRun, releaseObstacle } from '../scripts/passed-runs.mjs';
 import {
-  FREQUENT_PERIOD,
-  NIGHTLY_SHARES,
+  frequentPeriod,
   names,
   nightlyParts,
   nightlyShare,
+  nightlyShares,
   plannedPaths,
 } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
@@ -106,7 +106,7 @@ t.test('a test that is left to the nightly run is skipped in CI, and only there'
 
 t.test('each part of a nightly file is in exactly one share', async (t) => {
   const files = ['test/sim/sim.test.ts', ...Array.from({ length: 50 }, (_, i) => `test/${i}`)];
-  const shares = Array.from({ length: NIGHTLY_SHARES }, (_, i) =>
+  const shares = Array.from({ length: nightlyShares }, (_, i) =>
     nightlyShare(files, (0xabcdef00 + i).toString(16).padEnd(40, '0')),
   );
   t.strictSame(shares.flat().sort(), files.flatMap(nightlyParts).sort());
@@ -115,7 +115,7 @@ t.test('each part of a nightly file is in exactly one share', async (t) => {
 
 t.test('the frequent files take turns', async (t) => {
   const files = ['test/docs/commands.test.ts', 'test/docs/runbooks.test.ts'];
-  const shares = Array.from({ length: FREQUENT_PERIOD }, (_, i) => nightlyShare(files, `a${i}`));
+  const shares = Array.from({ length: frequentPeriod }, (_, i) => nightlyShare(files, `a${i}`));
   t.strictSame(shares.flat().sort(), files);
   t.ok(shares.every((share) => share.length <= 1));
 });
@@ -146,8 +146,8 @@ t.test('a release needs a commit that has passed both complete runs', async (t) 
 
 t.test('the tested releases of Node.js are those of package.json and the image', async (t) => {
   const read = (name) => readFileSync(join(import.meta.dirname, '..', name), 'utf8');
-  t.equal(`${JSON.parse(read('package.json')).engines.node}.0`, `>=${OLDEST_NODE}`);
-  t.match(read('Dockerfile'), `/node:${Number.parseInt(SHIPPED_NODE, 10)}-`);
+  t.equal(`${JSON.parse(read('package.json')).engines.node}.0`, `>=${oldestNodeVersion}`);
+  t.match(read('Dockerfile'), `/node:${Number.parseInt(shippedNodeVersion, 10)}-`);
 });
 
 t.test('each entry of the plan names a file', async (t) => {

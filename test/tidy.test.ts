@@ -324,6 +324,16 @@ function anchorsOf(page: string): string[] {
   );
 }
 
+t.test('constants are named in camelCase', (t) => {
+  const wrong = code.flatMap((path) =>
+    (read(path).match(/^(export )?const [A-Z][A-Z0-9_]*\b/gm) ?? []).map(
+      (line) => `${path}: ${line}`,
+    ),
+  );
+  t.strictSame(wrong, []);
+  t.end();
+});
+
 t.test('every setting is explained in one sentence', (t) => {
   const wrong = settingNames.filter((name) => {
     const { doc } = settingOf(name);

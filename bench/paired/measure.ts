@@ -36,9 +36,9 @@ export interface Measuring {
 }
 
 /** Servers written in C or Go need only a short warm-up, to fill their caches. */
-const COMPILED_WARM_UP_SECONDS = 0.25;
-const SETTLE_MS = 1000;
-const ATTEMPTS = 3;
+const compiledWarmUpSeconds = 0.25;
+const settleMs = 1000;
+const attempts = 3;
 
 /** Starts three servers, runs every measurement that they support, and stops them. */
 export async function askAll(entrant: Entrant, measuring: Measuring): Promise<void> {
@@ -46,7 +46,7 @@ export async function askAll(entrant: Entrant, measuring: Measuring): Promise<vo
   const cluster = await entrant.start(measuring.surroundings);
   try {
     if (asks('memory')) {
-      await pause(SETTLE_MS);
+      await pause(settleMs);
       measuring.onResult('memory', idleMemory(cluster));
     }
     await askLoads(entrant, cluster, measuring);
@@ -94,7 +94,7 @@ export async function warmUp(
   cell: Load,
   seconds: number,
 ): Promise<void> {
-  await run(entrant, cluster, cell, entrant.isOurs ? seconds : COMPILED_WARM_UP_SECONDS);
+  await run(entrant, cluster, cell, entrant.isOurs ? seconds : compiledWarmUpSeconds);
 }
 
 /** Runs a workload once, and reports every measurement that is derived from it. */
@@ -157,8 +157,8 @@ export async function restart(
  * the leader may change again shortly after a restart.
  */
 async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
-  for (let left = ATTEMPTS - 1; ; left--) {
-    await pause(SETTLE_MS);
+  for (let left = attempts - 1; ; left--) {
+    await pause(settleMs);
     const begin = performance.now();
     try {
       await attempt();

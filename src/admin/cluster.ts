@@ -1,6 +1,6 @@
 import { Connection } from '../../packages/client/src/connection.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
@@ -19,7 +19,7 @@ export type Description = ResponseOf<'metadata'>;
 /**
  * Lists and changes the members of a cluster through its leader. Each call searches for the leader
  * until its signal is aborted, or until all servers have been refusing connections for
- * `REFUSED_FOR_MS`. The request itself is never retried.
+ * `refusedForMs`. The request itself is never retried.
  */
 export class Cluster {
   readonly #servers: ServerList;
@@ -31,7 +31,7 @@ export class Cluster {
 
   /** Waits until the cluster has a leader, and returns its address. */
   async leader(signal?: AbortSignal): Promise<string> {
-    const connection = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
+    const connection = await connectToLeader(this.#servers, signal, refusedForMs);
     connection.close();
     return connection.address;
   }
@@ -131,7 +131,7 @@ export class Cluster {
     kind: K,
     signal: AbortSignal | undefined,
   ): Promise<{ address: string; response: ResponseOf<K> }> {
-    const connection = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
+    const connection = await connectToLeader(this.#servers, signal, refusedForMs);
     try {
       return { address: connection.address, response: await connection.ask(request, kind, signal) };
     } finally {
@@ -228,7 +228,7 @@ export async function membersKnownBy(
  * Responses about a server and its cluster are small. To bound memory use, a larger response closes
  * the connection.
  */
-const MAX_ANSWER_BYTES = 1024 * 1024;
+const maxResponseBytes = 1024 * 1024;
 
 /** Sends one request to a server over a new connection, and returns the response. */
 export async function askServer<K extends Response['kind']>(
@@ -238,7 +238,7 @@ export async function askServer<K extends Response['kind']>(
   signal: AbortSignal | undefined,
   dial: Dial = connectTo,
 ): Promise<ResponseOf<K>> {
-  const connection = await Connection.open(address, signal, dial, MAX_ANSWER_BYTES);
+  const connection = await Connection.open(address, signal, dial, maxResponseBytes);
   try {
     return await connection.ask(request, kind, signal);
   } finally {

@@ -16,13 +16,13 @@ import { integerOf, LockedDatabase } from './locked-database.ts';
 export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
 
 /** The size of the chunks in which a database is uploaded. */
-const PART_BYTES = 1024 ** 2;
+const partBytes = 1024 ** 2;
 
 /**
  * The maximum number of concurrent queries that count a database's tables. They are needed only
  * with older releases, which don't report table counts.
  */
-const MAX_CONCURRENT_COUNTS = 16;
+const maxConcurrentCounts = 16;
 
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
@@ -51,7 +51,7 @@ export class Databases {
         listed[i] = { ...database, tables: await this.#tablesOf(database.name) };
       }
     };
-    await Promise.all(Array.from({ length: MAX_CONCURRENT_COUNTS }, count));
+    await Promise.all(Array.from({ length: maxConcurrentCounts }, count));
     return listed;
   }
 
@@ -306,7 +306,7 @@ async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
   for await (const chunk of chunks) {
     held.push(chunk);
     bytes += chunk.length;
-    if (bytes < PART_BYTES) continue;
+    if (bytes < partBytes) continue;
     const all = Buffer.concat(held);
     const whole = bytes - (bytes % pageBytes);
     yield all.subarray(0, whole);

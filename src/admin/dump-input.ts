@@ -8,12 +8,12 @@ import { decodeResponse, type Response, responseTable } from '../protocol/respon
 import { wordBytes } from '../protocol/words.ts';
 
 /** The size limit for all responses except those that carry files. */
-const MAX_ANSWER_BYTES = 64 * 1024;
+const maxResponseBytes = 64 * 1024;
 /**
  * The size limit for the name of a file in a dump. It leaves ample room for the longest valid name,
  * which is a database name of 504 bytes plus a `-wal` suffix.
  */
-const MAX_NAME_BYTES = 1024;
+const maxNameBytes = 1024;
 
 /** One file in a dump. `chunks` yields its bytes as they arrive. */
 export interface DumpedFile {
@@ -46,7 +46,7 @@ export class DumpInput {
     const [type = 0, schema = 0] = [header[4], header[5]];
     const { checkedFiles, files } = responseTable;
     if (type === files.type) return schema === checkedFiles.schemas[0] ? 'checkedFiles' : 'files';
-    if (bodyBytes > MAX_ANSWER_BYTES) throw this.unexpected();
+    if (bodyBytes > maxResponseBytes) throw this.unexpected();
     const response = this.#decoded({ type, schema, body: await this.#take(bodyBytes) });
     if (response === undefined) throw this.unexpected();
     if (response.kind === 'failure') throw ClientError.ofFailure(response.code, response.message);
@@ -76,7 +76,7 @@ export class DumpInput {
   async #text(): Promise<Buffer> {
     let text = Buffer.alloc(0);
     while (!text.includes(0)) {
-      if (text.length > MAX_NAME_BYTES) throw this.unexpected();
+      if (text.length > maxNameBytes) throw this.unexpected();
       text = Buffer.concat([text, await this.#take(wordBytes)]);
     }
     return text.subarray(0, text.indexOf(0));

@@ -178,7 +178,7 @@ export class DumpConnection {
  * Bytes 18 and 19 of a database file hold its journal mode: 1 for a rollback journal, 2 for a
  * write-ahead log.
  */
-const VERSIONS_OFFSET = 18;
+const versionsOffset = 18;
 
 /**
  * Yields the database file with its journal mode set to a rollback journal, so that it needs no
@@ -187,7 +187,7 @@ const VERSIONS_OFFSET = 18;
 export async function* asStandaloneFile({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
   let offset = 0;
   for await (const chunk of chunks) {
-    yield offset <= VERSIONS_OFFSET + 1 ? withRollbackJournal(chunk, offset) : chunk;
+    yield offset <= versionsOffset + 1 ? withRollbackJournal(chunk, offset) : chunk;
     offset += chunk.length;
   }
 }
@@ -195,7 +195,7 @@ export async function* asStandaloneFile({ chunks }: DumpedImage): AsyncGenerator
 /** Returns a copy of the chunk in which any journal mode bytes are set to a rollback journal. */
 function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
   const copy = Buffer.from(chunk);
-  for (const at of [VERSIONS_OFFSET - offset, VERSIONS_OFFSET + 1 - offset]) {
+  for (const at of [versionsOffset - offset, versionsOffset + 1 - offset]) {
     if (at >= 0 && at < copy.length) copy[at] = 1;
   }
   return copy;

@@ -1,28 +1,28 @@
 import type { Connection } from '../../packages/client/src/connection.ts';
 import { pause } from '../../packages/client/src/deadline.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { DumpConnection } from './dump.ts';
 
-const RETRY_PAUSE_MS = 100;
+const retryPauseMs = 100;
 /**
  * The maximum number of retries after a lost connection. Without it, a command would keep retrying
  * until its timeout against a server that drops every connection.
  */
-const MAX_LOST_CONNECTIONS = 5;
+const maxLostConnections = 5;
 /**
  * How long a command tolerates refused connections once it has reached the cluster. The servers may
  * be restarting.
  */
-const RESTART_MS = 15_000;
+const restartMs = 15_000;
 
 /** Connects a command to the current leader, and follows leader changes. */
 export class LeaderAccess {
   readonly dial: Dial;
   readonly signal: AbortSignal | undefined;
   readonly #servers: ServerList;
-  #refusedForMs = REFUSED_FOR_MS;
+  #refusedForMs = refusedForMs;
 
   constructor(servers: readonly string[], dial: Dial, signal: AbortSignal | undefined) {
     this.#servers = new ServerList(servers, dial);
@@ -33,7 +33,7 @@ export class LeaderAccess {
   /** Calls `work` with a new connection to the leader, and closes the connection afterwards. */
   async withConnection<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
     const connection = await connectToLeader(this.#servers, this.signal, this.#refusedForMs);
-    this.#refusedForMs = RESTART_MS;
+    this.#refusedForMs = restartMs;
     try {
       return await work(connection);
     } finally {
@@ -67,9 +67,9 @@ export class LeaderAccess {
         return await attempt();
       } catch (error) {
         if (!isLeaderChange(error)) throw error;
-        if (error.code === 'connection' && ++lost > MAX_LOST_CONNECTIONS) throw error;
+        if (error.code === 'connection' && ++lost > maxLostConnections) throw error;
       }
-      await pause(RETRY_PAUSE_MS, this.signal);
+      await pause(retryPauseMs, this.signal);
     }
   }
 }

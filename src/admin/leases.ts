@@ -7,7 +7,7 @@ import type { Request } from '../protocol/requests.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
-const POLL_MS = 100;
+const pollMs = 100;
 
 export type LeaseRequest = Extract<
   Request,
@@ -58,6 +58,6 @@ export async function releaseLease(
   for (;;) {
     const current = await ask(question);
     if (current.id !== id) return current.holder || undefined;
-    await pause(POLL_MS, leader.signal);
+    await pause(pollMs, leader.signal);
   }
 }

@@ -42,7 +42,7 @@ export interface Loaded {
 }
 
 /** The number of requests that may be in flight before the client waits for a response. */
-const MAX_IN_FLIGHT = 8;
+const maxInFlight = 8;
 
 /**
  * Replaces a database's contents with a file in a single transaction, creating the database if
@@ -134,7 +134,7 @@ class Upload {
         await this.#send(first, pages);
         // Wait for the first response before pipelining. Most rejections apply to the first batch,
         // and the server closes the connection if another batch follows a rejected one.
-        await this.#receiveUntil(first === 1 ? 0 : MAX_IN_FLIGHT);
+        await this.#receiveUntil(first === 1 ? 0 : maxInFlight);
       }
     }
     if (last === undefined) throw this.#miscount();

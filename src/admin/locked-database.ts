@@ -8,7 +8,7 @@ import type { LeaderAccess } from './leader-access.ts';
  * them, the server would roll back the transaction as idle (see --idle-transaction-timeout), which
  * would release the lock.
  */
-const KEEP_ALIVE_MS = 200;
+const keepAliveMs = 200;
 
 /**
  * A database whose write lock this command holds. All earlier writes are committed, so a dump
@@ -99,7 +99,7 @@ export class LockedDatabase {
   }
 
   #keepAlive(): void {
-    this.#timer = setInterval(() => this.schemaCookie().catch(() => {}), KEEP_ALIVE_MS);
+    this.#timer = setInterval(() => this.schemaCookie().catch(() => {}), keepAliveMs);
   }
 
   #stopKeepingAlive(): void {

@@ -5,7 +5,7 @@ import type { MemberLog } from '../protocol/responses.ts';
 import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.ts';
 
 /** How long to wait for the other servers to respond. */
-const TIMEOUT_MS = 2000;
+const timeoutMs = 2000;
 
 /**
  * The outcome of asking the other members for their reports, by member id. Each field is documented
@@ -24,7 +24,7 @@ export async function reportsOfMembers(
   self: Report,
   dial: Dial,
 ): Promise<MemberResponses> {
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const signal = AbortSignal.timeout(timeoutMs);
   const reports = new Map<bigint, Report | null>([[self.id, self]]);
   const empty = new Set<bigint>();
   const expired = new Set<bigint>();
@@ -56,7 +56,7 @@ export async function membersFromLeader(
   address: string,
   dial: Dial,
 ): Promise<readonly Server[] | undefined> {
-  return new Cluster([address], dial).members(AbortSignal.timeout(TIMEOUT_MS)).then(
+  return new Cluster([address], dial).members(AbortSignal.timeout(timeoutMs)).then(
     ({ members }) => members as readonly Server[],
     () => undefined,
   );
@@ -64,7 +64,7 @@ export async function membersFromLeader(
 
 /** Returns whether the TLS handshake with a server fails because its certificate has expired. */
 export function presentsExpiredCertificate(address: string, dial: Dial): Promise<boolean> {
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const signal = AbortSignal.timeout(timeoutMs);
   return reportOf(address, undefined, signal, dial).then(() => false, hasExpiredCertificate);
 }
 
@@ -78,5 +78,5 @@ function hasExpiredCertificate(error: unknown): boolean {
  * does not respond.
  */
 export async function logsFromLeader(address: string, dial: Dial): Promise<readonly MemberLog[]> {
-  return new Cluster([address], dial).logs(AbortSignal.timeout(TIMEOUT_MS)).catch(() => []);
+  return new Cluster([address], dial).logs(AbortSignal.timeout(timeoutMs)).catch(() => []);
 }

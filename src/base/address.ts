@@ -5,13 +5,13 @@
 export type Endpoint = { readonly host: string; readonly port: number } | { readonly path: string };
 
 /** The port for an address that does not specify one. The C dqlite tools use the same default. */
-const DEFAULT_PORT = 8080;
+const defaultPort = 8080;
 
 /**
  * The maximum length of an abstract socket name. The kernel allows 108 bytes, including the leading
  * NUL.
  */
-const ABSTRACT_NAME_LIMIT_BYTES = 107;
+const abstractNameLimitBytes = 107;
 
 /**
  * Parses `host:port`, `[v6]:port`, `host` or `@name` (an abstract Unix socket). Returns undefined
@@ -21,13 +21,13 @@ const ABSTRACT_NAME_LIMIT_BYTES = 107;
 export function parseAddress(address: string): Endpoint | undefined {
   if (address.startsWith('@')) {
     const name = address.slice(1);
-    const fits = name !== '' && Buffer.byteLength(name) <= ABSTRACT_NAME_LIMIT_BYTES;
+    const fits = name !== '' && Buffer.byteLength(name) <= abstractNameLimitBytes;
     return fits && !name.includes('\0') ? { path: `\0${name}` } : undefined;
   }
   const match = /^(?:\[([0-9A-Fa-f:.%a-z]+)\]|([^\s:[\]/@]+))(?::(\d{1,5}))?$/.exec(address);
   if (match === null) return undefined;
   const host = match[1] ?? match[2] ?? '';
-  const port = match[3] === undefined ? DEFAULT_PORT : Number(match[3]);
+  const port = match[3] === undefined ? defaultPort : Number(match[3]);
   return port >= 1 && port <= 65535 ? { host, port } : undefined;
 }
 

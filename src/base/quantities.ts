@@ -24,7 +24,7 @@ const timeUnits: ReadonlyMap<string, number> = new Map(
 );
 
 /** The maximum length, in characters, of a duration to parse. */
-const MAX_LENGTH = 100;
+const maxLength = 100;
 
 /**
  * Parses an integer such as `20000` or `20_000`. Returns undefined for anything else, including
@@ -51,7 +51,7 @@ export function parseSize(text: string): number | undefined {
  * milliseconds. Returns undefined if it is invalid or has no unit.
  */
 export function parseTime(text: string): number | undefined {
-  if (text === '' || text.length > MAX_LENGTH) return undefined;
+  if (text === '' || text.length > maxLength) return undefined;
   const part = /(\d+(?:\.\d+)?|\.\d+)\s?(\p{L}+)\s?/uy;
   let ms = 0;
   while (part.lastIndex < text.length) {

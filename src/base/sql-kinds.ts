@@ -148,12 +148,12 @@ export interface Pragma {
  * The number of tokens in the longest form of a PRAGMA, `PRAGMA main.name == -1`. The lexer treats
  * `==` as two tokens, and the minus sign as one.
  */
-const MAX_TOKENS_OF_PRAGMA = 8;
+const maxTokensOfPragma = 8;
 
 /** Parses a PRAGMA. Returns undefined for any other statement. */
 export function pragmaOf(sql: SqlText, offset = 0): Pragma | undefined {
   if (!atFirstToken(sql, offset).is('PRAGMA')) return undefined;
-  const tokens = leadingTokens(sql, MAX_TOKENS_OF_PRAGMA, offset);
+  const tokens = leadingTokens(sql, maxTokensOfPragma, offset);
   const [name = '', ...rest] = tokens.slice(tokens[2] === '.' ? 3 : 1);
   const argument = rest.filter((token) => !['=', '(', ')'].includes(token)).join('');
   return { name: name.toLowerCase(), argument: rest.length === 0 ? undefined : argument };

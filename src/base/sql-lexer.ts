@@ -18,24 +18,24 @@ export type TokenKind =
   | 'symbol';
 
 /** The length of SQLite's longest keyword. */
-const MAX_KEYWORD_LENGTH = 'CURRENT_TIMESTAMP'.length;
+const maxKeywordLength = 'CURRENT_TIMESTAMP'.length;
 
-const END_OF_TEXT = -1;
-const BYTE_ORDER_MARK = 0xfeff;
+const endOfText = -1;
+const byteOrderMark = 0xfeff;
 
 const codeOf = (character: string): number => character.charCodeAt(0);
-const DASH = codeOf('-');
-const DOT = codeOf('.');
-const COLON = codeOf(':');
-const OPEN = codeOf('(');
-const CLOSE = codeOf(')');
-const PLUS = codeOf('+');
-const QUOTE = codeOf("'");
-const STAR = codeOf('*');
-const LOWER_E = codeOf('e');
-const LOWER_X = codeOf('x');
+const dash = codeOf('-');
+const dot = codeOf('.');
+const colon = codeOf(':');
+const openParenthesis = codeOf('(');
+const closeParenthesis = codeOf(')');
+const plus = codeOf('+');
+const quote = codeOf("'");
+const star = codeOf('*');
+const lowerE = codeOf('e');
+const lowerX = codeOf('x');
 /** The bit that distinguishes lower-case from upper-case ASCII letters. */
-const LOWER_CASE = 0x20;
+const lowerCase = 0x20;
 
 const isBlank = (code: number): boolean =>
   code === 0x20 || code === 0x0a || code === 0x09 || code === 0x0d || code === 0x0c;
@@ -97,7 +97,7 @@ export class SqlLexer {
     if (this.end - this.start !== expected.length) return false;
     for (let i = 0; i < expected.length; i++) {
       const code = this.#at(this.start + i);
-      const capital = code >= 0x61 && code <= 0x7a ? code - LOWER_CASE : code;
+      const capital = code >= 0x61 && code <= 0x7a ? code - lowerCase : code;
       if (capital !== expected.charCodeAt(i)) return false;
     }
     return true;
@@ -110,12 +110,12 @@ export class SqlLexer {
 
   /** Returns the token in upper case if it could be a keyword, and an empty string otherwise. */
   keyword(): string {
-    if (this.kind !== 'word' || this.end - this.start > MAX_KEYWORD_LENGTH) return '';
+    if (this.kind !== 'word' || this.end - this.start > maxKeywordLength) return '';
     let word = '';
     for (let at = this.start; at < this.end; at++) {
       const code = this.#at(at);
       if (code >= 0x80) return '';
-      word += String.fromCharCode(code >= 0x61 ? code - LOWER_CASE : code);
+      word += String.fromCharCode(code >= 0x61 ? code - lowerCase : code);
     }
     return word;
   }
@@ -139,21 +139,23 @@ export class SqlLexer {
     const units = (from: number, to: number): number[] =>
       Array.from({ length: to - from }, (_, i) => this.#at(from + i));
     const { start, end } = this;
-    if (end - start <= MAX_KEYWORD_LENGTH + 1) return units(start, end);
+    if (end - start <= maxKeywordLength + 1) return units(start, end);
     const first = this.#at(start);
     const last = this.#at(end - 1);
     switch (this.kind) {
       case 'word':
-        return units(start, start + MAX_KEYWORD_LENGTH + 1);
+        return units(start, start + maxKeywordLength + 1);
       case 'number':
         return [codeOf('0'), last];
       case 'parameter':
-        if (this.isUnclosed) return [first, LOWER_X, OPEN];
-        return last === CLOSE ? [first, LOWER_X, OPEN, CLOSE] : [first, last];
+        if (this.isUnclosed) return [first, lowerX, openParenthesis];
+        return last === closeParenthesis
+          ? [first, lowerX, openParenthesis, closeParenthesis]
+          : [first, last];
       case 'comment':
         return [...units(start, start + 2), last];
       case 'blob':
-        return this.isUnclosed ? [first, QUOTE] : [first, QUOTE, QUOTE];
+        return this.isUnclosed ? [first, quote] : [first, quote, quote];
       default:
         return this.isUnclosed ? [first] : [first, last];
     }
@@ -166,7 +168,7 @@ export class SqlLexer {
     this.end = start + 1;
     if (isBlank(first)) return this.#readWhile(isBlank, 'blank');
     if (isLetter(first)) return this.#scanFromLetter(first, second);
-    if (isDigit(first) || (first === DOT && isDigit(second))) return this.#scanNumber();
+    if (isDigit(first) || (first === dot && isDigit(second))) return this.#scanNumber();
     const character = String.fromCharCode(first);
     switch (character) {
       case ';':
@@ -176,18 +178,18 @@ export class SqlLexer {
       case '`':
         do this.#readPast(character, this.end);
         while (this.#skip(first));
-        return first === QUOTE ? 'string' : 'name';
+        return first === quote ? 'string' : 'name';
       case '[':
         this.#readPast(']', this.end);
         return 'name';
       case '-':
-        if (second !== DASH) return 'symbol';
+        if (second !== dash) return 'symbol';
         this.#readPast('\n', start + 2);
         return 'comment';
       case '/':
-        if (second !== STAR) return 'symbol';
+        if (second !== star) return 'symbol';
         this.#readPast('/', start + 3);
-        while (!this.isUnclosed && this.#at(this.end - 2) !== STAR) this.#readPast('/', this.end);
+        while (!this.isUnclosed && this.#at(this.end - 2) !== star) this.#readPast('/', this.end);
         return 'comment';
       case '?':
         return this.#readWhile(isDigit, 'parameter');
@@ -202,13 +204,13 @@ export class SqlLexer {
   }
 
   #scanFromLetter(first: number, second: number): TokenKind {
-    if (first === BYTE_ORDER_MARK) return 'blank';
+    if (first === byteOrderMark) return 'blank';
     const isBytes = typeof this.#sql !== 'string';
     if (isBytes && first === 0xef && second === 0xbb && this.#at(this.start + 2) === 0xbf) {
       this.end += 2;
       return 'blank';
     }
-    if ((first | LOWER_CASE) !== LOWER_X || second !== QUOTE) {
+    if ((first | lowerCase) !== lowerX || second !== quote) {
       return this.#readWhile(isInWord, 'word');
     }
     this.#readPast("'", this.start + 2);
@@ -218,22 +220,22 @@ export class SqlLexer {
   #scanNumber(): TokenKind {
     for (; ; this.end++) {
       const code = this.#at(this.end);
-      if (isInWord(code) || code === DOT) continue;
-      const isSign = code === PLUS || code === DASH;
-      const isExponent = isSign && (this.#at(this.end - 1) | LOWER_CASE) === LOWER_E;
+      if (isInWord(code) || code === dot) continue;
+      const isSign = code === plus || code === dash;
+      const isExponent = isSign && (this.#at(this.end - 1) | lowerCase) === lowerE;
       if (!isExponent || !isDigit(this.#at(this.end + 1))) return 'number';
     }
   }
 
   /** SQLite accepts Tcl variable syntax in parameters, such as `$a::b(any;text)`. */
   #scanParameter(): TokenKind {
-    this.#readWhile((code) => isInWord(code) || code === COLON, 'parameter');
-    if (this.end === this.start + 1 || !this.#skip(OPEN)) return 'parameter';
+    this.#readWhile((code) => isInWord(code) || code === colon, 'parameter');
+    if (this.end === this.start + 1 || !this.#skip(openParenthesis)) return 'parameter';
     this.#readWhile(
-      (code) => code !== END_OF_TEXT && code !== CLOSE && !isBlank(code),
+      (code) => code !== endOfText && code !== closeParenthesis && !isBlank(code),
       'parameter',
     );
-    this.isUnclosed = !this.#skip(CLOSE) && this.end === this.#sql.length;
+    this.isUnclosed = !this.#skip(closeParenthesis) && this.end === this.#sql.length;
     return 'parameter';
   }
 
@@ -258,7 +260,7 @@ export class SqlLexer {
 
   #at(position: number): number {
     const sql = this.#sql;
-    if (position >= sql.length) return END_OF_TEXT;
+    if (position >= sql.length) return endOfText;
     return typeof sql === 'string' ? sql.charCodeAt(position) : (sql[position] as number);
   }
 

@@ -2,9 +2,9 @@ import { hasKeyword, leadingTokens } from './sql-kinds.ts';
 import { statementSpans } from './sql-statements.ts';
 
 /** How much of a script is examined after each DROP TABLE, so that the work stays bounded. */
-const LOOKAHEAD_BYTES = 16 * 1024;
+const lookaheadBytes = 16 * 1024;
 /** The length of `CREATE TABLE IF NOT EXISTS main.a AS`. */
-const MAX_TOKENS = 9;
+const maxTokens = 9;
 
 /**
  * Returns true if the statement at `offset` drops a table that a later statement of the script fills
@@ -15,7 +15,7 @@ export function dropsTableToRefill(script: Uint8Array, offset: number): boolean 
   const [, kind, ...words] = headOf(script, offset);
   const table = words[words[1] === 'EXISTS' ? 2 : 0];
   if (kind !== 'TABLE' || table === undefined) return false;
-  const rest = script.subarray(offset, offset + LOOKAHEAD_BYTES);
+  const rest = script.subarray(offset, offset + lookaheadBytes);
   for (const { start } of statementSpans(rest)) if (filledTable(rest, start) === table) return true;
   return false;
 }
@@ -32,7 +32,7 @@ function filledTable(script: Uint8Array, offset: number): string | undefined {
 
 /** Returns the first tokens of a statement, without the qualifier `main.` */
 function headOf(script: Uint8Array, offset: number): string[] {
-  const words = leadingTokens(script, MAX_TOKENS, offset);
+  const words = leadingTokens(script, maxTokens, offset);
   const dot = words.indexOf('.');
   return words[dot - 1] === 'MAIN' ? words.toSpliced(dot - 1, 2) : words;
 }

@@ -2,7 +2,7 @@ import type { Clock } from './clock.ts';
 import type { Instant } from './ids.ts';
 
 /** The wall clock counts whole milliseconds, so its offset varies by up to this much. */
-const JITTER_MS = 1.5;
+const jitterMs = 1.5;
 
 /**
  * Measures the time that the machine spends suspended, as the wall clock's gain on the monotonic
@@ -22,8 +22,8 @@ export class SuspensionMeter {
   measure(now: Instant): number {
     const offsetMs = (this.#clock.wallMs?.() ?? now) - now;
     const gainMs = offsetMs - this.#wallOffsetMs;
-    if (gainMs > JITTER_MS) this.#totalMs += gainMs;
-    if (gainMs > JITTER_MS || gainMs < 0) this.#wallOffsetMs = offsetMs;
+    if (gainMs > jitterMs) this.#totalMs += gainMs;
+    if (gainMs > jitterMs || gainMs < 0) this.#wallOffsetMs = offsetMs;
     return this.#totalMs;
   }
 

@@ -5,7 +5,7 @@ import { errorTable, isExpected, stackVariable, UsageError } from '../base/error
 import type { Terminal } from './output/terminal.ts';
 
 /** Introduces an error that no command expects. */
-export const BUG_NOTICE = 'this is a bug in dqlited, please report it';
+export const bugNotice = 'this is a bug in dqlited, please report it';
 
 /** The exit codes of all commands. */
 export const exitCode = { done: 0, failed: 1, misused: 2 } as const;
@@ -77,7 +77,7 @@ function expectedText({ code, message }: Error & { readonly code?: string }): st
 }
 
 function bugText(error: unknown, environment: Terminal['environment']): string {
-  const line = `${BUG_NOTICE}: ${error}`;
+  const line = `${bugNotice}: ${error}`;
   if (!environment[stackVariable]) return `${line} (${stackVariable}=1 shows where it happened)`;
   return error instanceof Error ? `${line}\n${error.stack}` : line;
 }

@@ -1,7 +1,7 @@
 import type { Terminal } from './output/terminal.ts';
 
 /** The character that Ctrl-C produces in raw mode. */
-export const CTRL_C = '\u0003';
+export const ctrlC = '\u0003';
 
 /**
  * Calls `press` for each keystroke if stdin is a terminal. Returns a function that restores the

@@ -30,8 +30,8 @@ export const packagedService = {
 const namingSettings = ['dataDir', 'config', 'cluster'] as const;
 
 /** A local server responds within this time, unless a long statement is blocking it. */
-const PROBE_TIMEOUT_MS = 1000;
-const probeOptions = { timeout: PROBE_TIMEOUT_MS };
+const probeTimeoutMs = 1000;
+const probeOptions = { timeout: probeTimeoutMs };
 
 /** The options of the commands that talk to the local server. */
 export interface LocalServerOptions {
@@ -113,7 +113,7 @@ function configuredServers(environment: Environment): readonly string[] | undefi
 }
 
 async function accepts(address: string): Promise<boolean> {
-  return openSocket(address, AbortSignal.timeout(PROBE_TIMEOUT_MS)).then(
+  return openSocket(address, AbortSignal.timeout(probeTimeoutMs)).then(
     (socket) => {
       socket.on('error', () => {}).destroy();
       return true;

@@ -6,7 +6,7 @@ import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
 
 /** The time that the output of `run` gets to drain after its program has ended. */
-const DRAIN_MS = 1000;
+const drainMs = 1000;
 
 /** Runs the CLI and sets the process's exit code. Errors are printed without a stack trace. */
 export async function main(args: readonly string[]): Promise<void> {
@@ -25,7 +25,7 @@ export async function main(args: readonly string[]): Promise<void> {
   // A failed start may have left timers or threads behind, which must not keep the process alive.
   if (isServer && process.exitCode !== exitCode.done) process.exit();
   // Nothing that is still pending, such as a name lookup, may make `run` outlast its program.
-  if (args[0] === 'run') setTimeout(() => process.exit(), DRAIN_MS).unref();
+  if (args[0] === 'run') setTimeout(() => process.exit(), drainMs).unref();
 }
 
 /** An empty setting counts as unset, but Commander would take it for the value of an option. */

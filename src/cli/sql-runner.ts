@@ -2,7 +2,7 @@ import { DatabaseConnection } from '../../packages/client/src/database-connectio
 import { errorOfSignal, pause } from '../../packages/client/src/deadline.ts';
 import { type Effects, effectsOf, effectsOfText } from '../../packages/client/src/effects.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
 import { notExecuted, partlyExecuted, shouldRetry } from '../../packages/client/src/repeating.ts';
 import { SessionState } from '../../packages/client/src/session-state.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
@@ -28,7 +28,7 @@ export interface Progress {
   readonly error: unknown;
 }
 
-const RETRY_PAUSE_MS = 100;
+const retryPauseMs = 100;
 
 /**
  * Runs one session's statements on the cluster's leader. After a leader change, the session
@@ -62,7 +62,7 @@ export class SqlRunner {
   /** Connects to the leader and opens the database, unless already connected. */
   async connect(signal: AbortSignal | undefined): Promise<DatabaseConnection> {
     if (this.#connection?.usable === true) return this.#connection;
-    const leader = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
+    const leader = await connectToLeader(this.#servers, signal, refusedForMs);
     const connection = await DatabaseConnection.open(leader, this.database, signal, {
       textsWithNul: true,
     }).catch((error) => {
@@ -204,7 +204,7 @@ export class SqlRunner {
         if (!shouldRetry(error) || (error as ClientError).code !== 'notLeader') throw error;
         if (signal?.aborted) throw errorOfSignal(signal);
       }
-      await pause(RETRY_PAUSE_MS, signal);
+      await pause(retryPauseMs, signal);
     }
   }
 }

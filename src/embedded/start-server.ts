@@ -22,13 +22,13 @@ export interface StartOptions {
  * compiled.
  */
 const isSource = import.meta.url.endsWith('.ts');
-const ENTRY = new URL(
+const workerEntry = new URL(
   isSource ? '../server/embedded-worker.ts' : './embedded-worker.js',
   import.meta.url,
 );
 
 /** The stack size that SQLite's recursion requires. */
-const STACK_MIB = 4;
+const stackMib = 4;
 
 /**
  * Starts a server inside the application's process, and resolves once it has joined its cluster and
@@ -57,7 +57,7 @@ export async function startThread(
   const texts = stringifySettings(
     log === undefined ? { logLevel: 'silent', ...settings } : settings,
   );
-  const worker = new Worker(ENTRY, {
+  const worker = new Worker(workerEntry, {
     // When running from source, the worker must inherit the flags that install the TypeScript
     // loader.
     ...(isSource ? {} : withoutFlagsOfNode()),
@@ -70,7 +70,7 @@ export async function startThread(
     // descriptors, Node.js would print a warning each time it closed one that it had not seen
     // opened.
     trackUnmanagedFds: false,
-    resourceLimits: { stackSizeMb: STACK_MIB },
+    resourceLimits: { stackSizeMb: stackMib },
   });
   const abort = (): void => void worker.terminate();
   signal?.addEventListener('abort', abort, { once: true });

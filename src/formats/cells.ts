@@ -1,6 +1,6 @@
 import { jsonText } from '../base/json.ts';
 import type { Value } from '../protocol/values.ts';
-import { enclosed, encodedBytes, encodedText, PIECE_LENGTH, type Text } from './long-text.ts';
+import { enclosed, encodedBytes, encodedText, pieceLength, type Text } from './long-text.ts';
 
 /** Reports whether a value is NULL. C dqlite sends NULL in a date column as an empty string. */
 export function isNull(value: Value): boolean {
@@ -58,7 +58,7 @@ export function jsonOf(value: Value): Text {
 
 /** Encodes a string as a JSON string literal. */
 export function jsonString(text: string): Text {
-  if (text.length <= PIECE_LENGTH) return jsonText(text);
+  if (text.length <= pieceLength) return jsonText(text);
   const content = encodedText(text, (piece) => jsonText(piece).slice(1, -1));
   return enclosed('"', content, '"');
 }

@@ -1,7 +1,7 @@
 import { escapedLines } from '../base/terminal-text.ts';
 import type { Value } from '../protocol/values.ts';
 import { isNull, textOf } from './cells.ts';
-import { enclosed, encodedText, joined, PIECE_LENGTH, type Text, writeText } from './long-text.ts';
+import { enclosed, encodedText, joined, pieceLength, type Text, writeText } from './long-text.ts';
 import type { RowPrinter, RowTarget } from './row-printer.ts';
 import { byteOrderMark, looksLikeFormula } from './spreadsheet.ts';
 
@@ -37,7 +37,7 @@ export class CsvPrinter implements RowPrinter {
     if (text === '' || text.startsWith(' ') || hasAny(text, '",\r\n')) return quoted('', text);
     // Quote a value like `sep=;`, which a reader would otherwise take for a delimiter declaration.
     if (text.length === 5 && /^sep=/i.test(text)) return quoted('', text);
-    return text.length <= PIECE_LENGTH ? text : encodedText(text, (piece) => piece);
+    return text.length <= pieceLength ? text : encodedText(text, (piece) => piece);
   }
 }
 

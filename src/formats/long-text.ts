@@ -8,18 +8,18 @@ export type Text = string | Iterable<string>;
  * The chunk length. It is a multiple of 3, so that the chunks of a blob can be base64-encoded
  * independently.
  */
-export const PIECE_LENGTH = 12 * 1024;
+export const pieceLength = 12 * 1024;
 
 /** Applies `encode` chunk by chunk. `encode` must treat each character independently. */
 export function encodedText(text: Text, encode: (piece: string) => string): Text {
-  if (typeof text === 'string' && text.length <= PIECE_LENGTH) return encode(text);
+  if (typeof text === 'string' && text.length <= pieceLength) return encode(text);
   return encodedPieces(typeof text === 'string' ? piecesOf(text) : text, encode);
 }
 
 /** Encodes bytes as hex or base64. */
 export function encodedBytes(bytes: Uint8Array, encoding: 'hex' | 'base64'): Text {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  return bytes.length <= PIECE_LENGTH ? buffer.toString(encoding) : bytePieces(buffer, encoding);
+  return bytes.length <= pieceLength ? buffer.toString(encoding) : bytePieces(buffer, encoding);
 }
 
 /** Adds a prefix and a suffix to `text`. */
@@ -32,7 +32,7 @@ export function joined(texts: readonly Text[], separator: string): Text {
   let whole = '';
   for (let i = 0; i < texts.length; i++) {
     const text = texts[i];
-    if (typeof text !== 'string' || whole.length > PIECE_LENGTH) return chained(texts, separator);
+    if (typeof text !== 'string' || whole.length > pieceLength) return chained(texts, separator);
     whole += i === 0 ? text : separator + text;
   }
   return whole;
@@ -53,19 +53,19 @@ async function writePieces(
   let held = '';
   for (const piece of pieces) {
     held += piece;
-    if (held.length < PIECE_LENGTH) continue;
+    if (held.length < pieceLength) continue;
     await target.write(held);
     held = '';
   }
   await target.write(held);
 }
 
-/** Splits a string into chunks of about `PIECE_LENGTH` characters. */
+/** Splits a string into chunks of about `pieceLength` characters. */
 export function* piecesOf(text: string): Generator<string> {
   for (let start = 0; start < text.length; ) {
     // Do not split a surrogate pair.
-    const splitsPair = (text.codePointAt(start + PIECE_LENGTH - 1) ?? 0) > 0xffff;
-    const end = start + PIECE_LENGTH + Number(splitsPair);
+    const splitsPair = (text.codePointAt(start + pieceLength - 1) ?? 0) > 0xffff;
+    const end = start + pieceLength + Number(splitsPair);
     yield text.slice(start, end);
     start = end;
   }
@@ -79,8 +79,8 @@ function* encodedPieces(
 }
 
 function* bytePieces(bytes: Buffer, encoding: BufferEncoding): Generator<string> {
-  for (let start = 0; start < bytes.length; start += PIECE_LENGTH) {
-    yield bytes.toString(encoding, start, start + PIECE_LENGTH);
+  for (let start = 0; start < bytes.length; start += pieceLength) {
+    yield bytes.toString(encoding, start, start + pieceLength);
   }
 }
 

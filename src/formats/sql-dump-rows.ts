@@ -4,11 +4,11 @@ import type { Value } from '../protocol/values.ts';
  * The approximate maximum length of the values in one statement. It is well below the default of
  * --max-statement-size, which a memory limit lowers.
  */
-const MAX_LITERAL_BYTES = 2 * 1024 ** 2;
+const maxLiteralBytes = 2 * 1024 ** 2;
 /** Hexadecimal takes two characters per byte. */
-const PIECE_BYTES = MAX_LITERAL_BYTES / 2;
+const pieceBytes = maxLiteralBytes / 2;
 
-const PIECES = 'temp.dqlited_dump_pieces';
+const piecesTable = 'temp.dqlited_dump_pieces';
 
 /** A value's type, and its bytes. For a number or NULL, these are its literal. */
 interface Cell {
@@ -45,7 +45,7 @@ export class RowDumper {
    */
   async insert(start: Buffer, row: readonly Value[]): Promise<void> {
     const expressions: string[] = [];
-    let bytesLeft = MAX_LITERAL_BYTES;
+    let bytesLeft = maxLiteralBytes;
     let usesPieces = false;
     for (const cell of row.map(cellOf)) {
       const isLong = cell.type !== 'literal' && 2 * cell.bytes.length > Math.max(0, bytesLeft);
@@ -55,21 +55,22 @@ export class RowDumper {
       usesPieces ||= isLong;
     }
     await this.#write(Buffer.concat([start, Buffer.from(`${expressions.join()});\n`, 'latin1')]));
-    if (usesPieces) await this.#write(`DELETE FROM ${PIECES};\n`);
+    if (usesPieces) await this.#write(`DELETE FROM ${piecesTable};\n`);
   }
 
   /** Call this after the last row of the dump. */
   async end(): Promise<void> {
-    if (this.#pieceCount > 0) await this.#write(`DROP TABLE ${PIECES};\n`);
+    if (this.#pieceCount > 0) await this.#write(`DROP TABLE ${piecesTable};\n`);
   }
 
   /** Returns the expression that joins the pieces. */
   async #writePieces({ bytes, type }: Cell): Promise<string> {
     const first = this.#pieceCount + 1;
-    if (first === 1) await this.#write(`CREATE TABLE ${PIECES}(id INTEGER PRIMARY KEY, piece);\n`);
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      const hex = hexOf(bytes.subarray(at, at + PIECE_BYTES));
-      await this.#write(`INSERT INTO ${PIECES} VALUES(${++this.#pieceCount},${hex});\n`);
+    if (first === 1)
+      await this.#write(`CREATE TABLE ${piecesTable}(id INTEGER PRIMARY KEY, piece);\n`);
+    for (let at = 0; at < bytes.length; at += pieceBytes) {
+      const hex = hexOf(bytes.subarray(at, at + pieceBytes));
+      await this.#write(`INSERT INTO ${piecesTable} VALUES(${++this.#pieceCount},${hex});\n`);
     }
     return `CAST(${concatenationOf(first, this.#pieceCount)} AS ${type.toUpperCase()})`;
   }
@@ -80,7 +81,7 @@ export class RowDumper {
  * `group_concat` is no alternative: in older versions of SQLite, its result ends at the first NUL.
  */
 function concatenationOf(first: number, last: number): string {
-  if (first === last) return `(SELECT piece FROM ${PIECES} WHERE id=${first})`;
+  if (first === last) return `(SELECT piece FROM ${piecesTable} WHERE id=${first})`;
   const middle = Math.floor((first + last) / 2);
   return `(${concatenationOf(first, middle)}||${concatenationOf(middle + 1, last)})`;
 }

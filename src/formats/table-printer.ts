@@ -3,15 +3,15 @@ import type { Value } from '../protocol/values.ts';
 import { isNull, lengthOf, textOf } from './cells.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from './long-text.ts';
 import type { RowPrinter, RowTarget } from './row-printer.ts';
-import { MEASURED_LENGTH, simpleWidth, textWidth } from './text-width.ts';
+import { measuredLength, simpleWidth, textWidth } from './text-width.ts';
 
 /**
  * Rows are buffered up to either of these limits to compute the column widths. Later rows are
  * printed as they arrive.
  */
-const MEASURED = { rows: 500, characters: 1024 ** 2 } as const;
+const maxMeasured = { rows: 500, characters: 1024 ** 2 } as const;
 /** The maximum column width. Longer values are printed in full, and break the alignment. */
-const WIDEST_COLUMN = 60;
+const widestColumn = 60;
 
 interface Cell {
   readonly text: Text;
@@ -42,7 +42,7 @@ export class TablePrinter implements RowPrinter {
     this.#waiting.push(cells);
     for (const value of values) this.#waitingCharacters += lengthOf(value) + 1;
     const isEnough =
-      this.#waiting.length === MEASURED.rows || this.#waitingCharacters > MEASURED.characters;
+      this.#waiting.length === maxMeasured.rows || this.#waitingCharacters > maxMeasured.characters;
     await (isEnough ? this.#flush() : this.#target.write(''));
   }
 
@@ -72,7 +72,7 @@ export class TablePrinter implements RowPrinter {
     this.#waiting = [];
     this.#widths = this.#header.map(({ width }, i) => {
       const widest = rows.reduce((max, row) => Math.max(max, row[i]?.width ?? 0), 0);
-      return Math.max(Math.min(MEASURED_LENGTH, width), Math.min(WIDEST_COLUMN, widest));
+      return Math.max(Math.min(measuredLength, width), Math.min(widestColumn, widest));
     });
     const header = this.#header.map((cell, i) => ({
       ...cell,

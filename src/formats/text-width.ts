@@ -6,7 +6,7 @@ import { loadStringWidth } from './load-string-width.cjs';
  * grapheme segmentation takes quadratic time, and pointless, because tables don't align values this
  * long.
  */
-export const MEASURED_LENGTH = 256;
+export const measuredLength = 256;
 
 /**
  * Matches characters that may not be exactly one column wide: anything other than Latin, Greek and
@@ -19,7 +19,7 @@ const otherCharacter = /[^ -~\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482]/;
  * other strings, which need `textWidth`.
  */
 export function simpleWidth(text: string): number | undefined {
-  return otherCharacter.test(text.slice(0, MEASURED_LENGTH)) ? undefined : text.length;
+  return otherCharacter.test(text.slice(0, measuredLength)) ? undefined : text.length;
 }
 
 /**
@@ -29,6 +29,6 @@ export function simpleWidth(text: string): number | undefined {
 export function textWidth(text: string): number {
   return (
     simpleWidth(text) ??
-    loadStringWidth()(text.slice(0, MEASURED_LENGTH)) + Math.max(0, text.length - MEASURED_LENGTH)
+    loadStringWidth()(text.slice(0, measuredLength)) + Math.max(0, text.length - measuredLength)
   );
 }

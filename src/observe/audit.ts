@@ -17,12 +17,12 @@ const auditEvents = [
 export type AuditEventName = (typeof auditEvents)[number];
 
 /** The rate limit for audit lines. After a flood, the next line reports how many were dropped. */
-const MAX_LINES_PER_SECOND = 100;
+const maxLinesPerSecond = 100;
 
 /** A reconnecting client is logged at most once in this period. */
-const SEEN_MS = 3_600_000;
+const seenMs = 3_600_000;
 /** The maximum number of recently seen clients to remember. */
-const MAX_SEEN = 10_000;
+const maxSeen = 10_000;
 
 /**
  * The audit trail, which records connections, rejected clients, killed statements, and changes to
@@ -61,11 +61,11 @@ export class Audit {
   }): void {
     const who = `${client.name} ${client.client.replace(/:\d+$/, '')}`;
     const now = performance.now();
-    if (now - (this.#seen.get(who) ?? Number.NEGATIVE_INFINITY) < SEEN_MS) {
+    if (now - (this.#seen.get(who) ?? Number.NEGATIVE_INFINITY) < seenMs) {
       this.#count('connected');
       return;
     }
-    if (this.#seen.size >= MAX_SEEN) this.#seen.clear();
+    if (this.#seen.size >= maxSeen) this.#seen.clear();
     this.#seen.set(who, now);
     this.record('connected', client);
   }
@@ -77,7 +77,7 @@ export class Audit {
       this.#secondBeganAt = now;
       this.#lines = 0;
     }
-    if (++this.#lines > MAX_LINES_PER_SECOND) {
+    if (++this.#lines > maxLinesPerSecond) {
       this.#omitted++;
       return;
     }

@@ -35,9 +35,9 @@ const operationNames: { readonly [Q in OperationName]: true } = {
   change: true,
 };
 
-const SOCKET_NAME = 'control.sock';
+const socketName = 'control.sock';
 /** The maximum number of concurrent control connections. */
-const MAX_CONTROL_CONNECTIONS = 16;
+const maxControlConnections = 16;
 
 /**
  * Returns msgpackr options that encode objects as plain maps, which any msgpack library can read,
@@ -59,7 +59,7 @@ export async function serveControl(
 ): Promise<{ close(): void }> {
   const path = socketPath(directory);
   const server = createServer((socket) => serveConnection(socket, operations, logger));
-  server.maxConnections = MAX_CONTROL_CONNECTIONS;
+  server.maxConnections = maxControlConnections;
   await listenForOwner(server, path);
   await keepOwner(path);
   return {
@@ -147,7 +147,7 @@ export function askControl<Q extends OperationName>(
         `the server on ${directory} did not respond: it is stopping, too busy, or too old for this command; try again`,
       );
     });
-    const foreign = `the program listening on ${join(directory, SOCKET_NAME)} is not dqlited`;
+    const foreign = `the program listening on ${join(directory, socketName)} is not dqlited`;
     answers.on('error', () => fail(foreign));
     answers.on('data', (reply: unknown) => {
       if (typeof reply !== 'object' || reply === null) return fail(foreign);
@@ -176,7 +176,7 @@ function refusalOf(directory: string, { code, message }: NodeJS.ErrnoException):
  * to 107 bytes.
  */
 function socketPath(directory: string): string {
-  const path = join(directory, SOCKET_NAME);
+  const path = join(directory, socketName);
   const fromHere = relative(process.cwd(), path);
   return fromHere.length < path.length ? fromHere : path;
 }

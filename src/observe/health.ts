@@ -17,7 +17,7 @@ export type HealthCheck = {
 };
 
 /** A follower is keeping up if no more than this many committed entries are still unapplied. */
-const MAX_LAG = 5000;
+const maxLag = 5000;
 
 /** The inputs to the health checks. */
 export interface HealthFacts {
@@ -69,8 +69,8 @@ function logCheck({ raft, appliedIndex }: HealthFacts): HealthCheck {
   const message =
     lag === 0
       ? 'all committed entries are applied'
-      : `${lag} committed entries are not applied yet; ${MAX_LAG} are allowed`;
-  return { name, ok: lag <= MAX_LAG, message };
+      : `${lag} committed entries are not applied yet; ${maxLag} are allowed`;
+  return { name, ok: lag <= maxLag, message };
 }
 
 function databasesCheck({ restoring, stoppedBecause }: HealthFacts): HealthCheck {

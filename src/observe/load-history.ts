@@ -8,9 +8,9 @@ export type LoadSample = {
   readonly rates: LoadRates;
 };
 
-const INTERVAL_MS = 10_000;
+const intervalMs = 10_000;
 /** The number of samples to keep. At one sample every ten seconds, they cover half an hour. */
-const KEPT = 180;
+const maxKept = 180;
 
 /**
  * Keeps the load of the last half hour, so that an operator who opens the console after an incident
@@ -26,7 +26,7 @@ export class LoadHistory {
   constructor(read: () => Load) {
     this.#read = read;
     this.#before = read();
-    this.#timer = setInterval(() => this.#sample(), INTERVAL_MS).unref();
+    this.#timer = setInterval(() => this.#sample(), intervalMs).unref();
   }
 
   /** The samples, oldest first. */
@@ -42,6 +42,6 @@ export class LoadHistory {
     const load = this.#read();
     this.#moments.push({ at: Date.now(), rates: ratesBetween(this.#before, load) });
     this.#before = load;
-    if (this.#moments.length > KEPT) this.#moments.shift();
+    if (this.#moments.length > maxKept) this.#moments.shift();
   }
 }

@@ -9,7 +9,7 @@ type Fields = Record<string, unknown>;
 const errorProperties = ['name', 'code', 'errno', 'syscall', 'path', 'address', 'port'] as const;
 
 /** Values nested more deeply are omitted, which also breaks cycles. */
-const MAX_DEPTH = 5;
+const maxDepth = 5;
 
 /** Returns a copy of a log line's fields that contains only plain data and no secrets. */
 export function loggable(fields: Fields, depth = 0): Fields {
@@ -19,7 +19,7 @@ export function loggable(fields: Fields, depth = 0): Fields {
 
 function copyOf(value: unknown, depth: number): unknown {
   if (typeof value === 'string') return withoutSecrets(value);
-  if (typeof value === 'function' || depth > MAX_DEPTH) return undefined;
+  if (typeof value === 'function' || depth > maxDepth) return undefined;
   if (typeof value !== 'object' || value === null || value instanceof Date) return value;
   if (value instanceof Error) return copyOfError(value, depth);
   if (Array.isArray(value)) return value.map((item) => copyOf(item, depth + 1));

@@ -16,7 +16,7 @@ export type NextRestart = {
  * A member that is missing more entries than this is still catching up. Under load, a healthy
  * member lags by a few dozen.
  */
-const MAX_LAG = 1000;
+const maxLag = 1000;
 
 /** The first release that can read page deltas. */
 const deltasSince = '0.4.0-0';
@@ -131,7 +131,7 @@ function obstacleOf(
     return 'there is no leader: an election takes a few seconds, so check again';
   for (const { address, cannotReach, lag, problem, role, id, version } of members) {
     if (problem !== undefined) return `${address} does not follow the log: ${problem}`;
-    if (lag !== undefined && lag > MAX_LAG) {
+    if (lag !== undefined && lag > maxLag) {
       return `${address} is still ${lag} log entries behind: check again in a moment`;
     }
     // An unknown lag normally blocks the restart. Members that report no version are exempt,

@@ -29,14 +29,14 @@ export interface OwnFacts {
   readonly awaitsAdmission?: boolean;
 }
 
-const MIB = 1024 ** 2;
-const DAY_MS = 24 * 3_600_000;
+const mib = 1024 ** 2;
+const dayMs = 24 * 3_600_000;
 
 /**
  * A disk is nearly full when its free space drops below a threshold. The threshold is a tenth of
  * the disk's size (`share`), but at least `minBytes` and at most `maxBytes`.
  */
-const nearlyFull = { share: 0.1, minBytes: 16 * MIB, maxBytes: 5 * 1024 * MIB } as const;
+const nearlyFull = { share: 0.1, minBytes: 16 * mib, maxBytes: 5 * 1024 * mib } as const;
 
 const certificates = {
   ca: {
@@ -112,7 +112,7 @@ function certificateConditions({ address, certificateEnds, nowMs }: OwnFacts): C
     // An expired CA cannot renew the server's certificate.
     const { next } = kind === 'server' && hasCaExpired ? certificates.ca : certificate;
     const endMs = certificateEnds[kind as keyof CertificateEnds];
-    if (endMs === undefined || endMs - nowMs >= warningDays * DAY_MS) return [];
+    if (endMs === undefined || endMs - nowMs >= warningDays * dayMs) return [];
     const hasExpired = endMs < nowMs;
     const cause = `${what} ${hasExpired ? 'expired' : 'expires'} at ${new Date(endMs).toISOString()}`;
     return condition(names[hasExpired ? 1 : 0], { address, cause, next });
@@ -129,7 +129,7 @@ function diskConditions({ address, lacksSpace, space }: OwnFacts): Condition[] {
   const { freeBytes, totalBytes } = space;
   const { minBytes, maxBytes, share } = nearlyFull;
   if (freeBytes >= Math.max(minBytes, Math.min(totalBytes * share, maxBytes))) return [];
-  const cause = `only ${Math.floor(freeBytes / MIB)} of ${Math.floor(totalBytes / MIB)} MiB are free on its disk`;
+  const cause = `only ${Math.floor(freeBytes / mib)} of ${Math.floor(totalBytes / mib)} MiB are free on its disk`;
   const next = `free space on the disk of ${address}, or enlarge it, before writes fail`;
   return [condition('disk_nearly_full', { address, cause, next })];
 }

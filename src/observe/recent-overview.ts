@@ -5,12 +5,12 @@ import type { ClusterOverview } from './cluster-overview.ts';
  * The other members are queried at most this often, because anyone can request metrics without
  * logging in.
  */
-const FRESH_MS = 1000;
+const freshMs = 1000;
 /**
  * How long to wait for a fresh overview. A hung member must not make a scrape of this server time
  * out.
  */
-const WAIT_MS = 500;
+const waitMs = 500;
 
 /** Caches the cluster overview for callers that cannot wait for the slowest member. */
 export class RecentOverview {
@@ -27,10 +27,10 @@ export class RecentOverview {
   /** Returns a fresh overview if one arrives quickly, and the previous one otherwise. */
   async get(): Promise<ClusterOverview | undefined> {
     const clock = this.#clock;
-    if (this.#last === undefined || clock.now() - this.#last.at > FRESH_MS) {
+    if (this.#last === undefined || clock.now() - this.#last.at > freshMs) {
       const asking = this.#asking ?? this.#refresh();
       await new Promise<void>((resolve, reject) => {
-        const timer = clock.after(WAIT_MS, resolve);
+        const timer = clock.after(waitMs, resolve);
         asking.then(resolve, reject).finally(() => timer.cancel());
       });
     }

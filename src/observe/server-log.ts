@@ -20,7 +20,7 @@ export type LogEntry = {
 };
 
 /** The number of recent lines to keep. */
-const KEPT = 200;
+const maxKept = 200;
 
 /**
  * The server's logger. It redacts secrets, keeps the most recent lines for the console, and can
@@ -73,7 +73,7 @@ export class ServerLog implements Logger {
     const message = withoutSecrets(text);
     this.#target[level](fields, message);
     this.#entries.push({ at: Date.now(), level, message, fields: textOf(fields) });
-    if (this.#entries.length > KEPT) this.#entries.shift();
+    if (this.#entries.length > maxKept) this.#entries.shift();
   }
 }
 

@@ -15,7 +15,7 @@ export type SlowText = {
 };
 
 /** The number of distinct statements to keep. */
-const KEPT = 100;
+const maxKept = 100;
 
 /**
  * Keeps a server's recent slow statements, so that operators can see them without reading the log.
@@ -40,7 +40,7 @@ export class SlowStatements {
       last: statement,
     });
     const [oldest] = this.#texts.keys();
-    if (this.#texts.size > KEPT && oldest !== undefined) this.#texts.delete(oldest);
+    if (this.#texts.size > maxKept && oldest !== undefined) this.#texts.delete(oldest);
   }
 
   /** Returns the slow statements, by descending total time. */

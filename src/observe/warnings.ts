@@ -1,5 +1,5 @@
 /** The minimum interval between two warnings. */
-const WARNING_INTERVAL_MS = 10_000;
+const warningIntervalMs = 10_000;
 
 /** Throttles `warn` to one call every ten seconds. Use it for warnings that could flood the log. */
 export function rateLimited<Details extends unknown[]>(
@@ -8,7 +8,7 @@ export function rateLimited<Details extends unknown[]>(
   let warnedAt = Number.NEGATIVE_INFINITY;
   return (...details) => {
     const now = performance.now();
-    if (now - warnedAt < WARNING_INTERVAL_MS) return;
+    if (now - warnedAt < warningIntervalMs) return;
     warnedAt = now;
     warn(...details);
   };

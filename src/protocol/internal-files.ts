@@ -23,7 +23,7 @@ const schemas: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** The offset of `user_version` in the header of a database. */
-const USER_VERSION_OFFSET = 60;
+const userVersionOffset = 60;
 
 /** Returns true for the name of an internal database. */
 export function isInternalName(name: string): boolean {
@@ -38,5 +38,5 @@ export function isInternalFile(name: string, { buffer, byteOffset, length }: Uin
   const schema = schemas.get(name);
   if (schema === undefined) return false;
   const pageOne = Buffer.from(buffer, byteOffset, length);
-  return pageOne.readUInt32BE(USER_VERSION_OFFSET) > 0 && pageOne.includes(schema);
+  return pageOne.readUInt32BE(userVersionOffset) > 0 && pageOne.includes(schema);
 }

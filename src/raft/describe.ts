@@ -3,7 +3,7 @@ import type { PeerMessage } from './messages.ts';
 import type { Configuration, Entry, SnapshotMeta, Vote } from './types.ts';
 
 /** Begins the trace line for entries that are read back from disk. */
-export const READ_ENTRIES = 'read entries';
+export const readEntries = 'read entries';
 
 /** Formats an index and term as `3/1`. The pair identifies the same entry on every server. */
 export function describeEntryId({ index, term }: Pick<Entry, 'index' | 'term'>): string {
@@ -148,7 +148,7 @@ export function describeEffects(effects: Effects): string[] {
     lines.push(`ship snapshot ${describeSnapshot(meta)} to ${to.id}`);
   }
   for (const { from, to } of effects.readEntries) {
-    lines.push(`${READ_ENTRIES} from ${from} on, for ${to}`);
+    lines.push(`${readEntries} from ${from} on, for ${to}`);
   }
   if (effects.transition !== undefined) lines.push(describeTransition(effects.transition));
   if (effects.ignored !== undefined) {

@@ -82,7 +82,7 @@ export interface DriverDependencies {
  * The minimum interval between warnings about peer messages that Raft ignored. Without it, a faulty
  * peer could flood the server's log output.
  */
-const IGNORED_INTERVAL_MS = 10_000;
+const ignoredIntervalMs = 10_000;
 
 /**
  * Connects Raft to the disk, the network, the state machine and the clock. The driver feeds events
@@ -366,7 +366,7 @@ export class Driver implements TransportEvents {
   #logIgnored({ from, why }: Ignored): void {
     const { clock, logger } = this.#deps;
     const now = clock.now();
-    if (now - this.#loggedIgnoredAt < IGNORED_INTERVAL_MS) return;
+    if (now - this.#loggedIgnoredAt < ignoredIntervalMs) return;
     this.#loggedIgnoredAt = now;
     logger.warn({ peer: from.id, address: from.address, why }, 'ignored a message from a peer');
   }

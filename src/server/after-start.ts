@@ -2,12 +2,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
 
 /** How long to wait for a leader before running the warm-up steps anyway. */
-const LEADERLESS_MS = 5000;
+const leaderlessMs = 5000;
 /**
  * Clients connect as soon as there is a leader. This delay lets their first requests run before the
  * warm-up steps.
  */
-const FIRST_REQUESTS_MS = 300;
+const firstRequestsMs = 300;
 
 /** A warm-up step that speeds up later requests. */
 export type AfterStart = () => Promise<void> | void;
@@ -26,7 +26,7 @@ export async function afterStart(
   const hasLeader = raftState.until(
     ({ leader, ready, state }) => leader !== undefined && (ready || state !== 'leader'),
   );
-  await Promise.race([hasLeader, pause(LEADERLESS_MS, undefined, { ref: false })]);
-  await pause(FIRST_REQUESTS_MS, undefined, { ref: false });
+  await Promise.race([hasLeader, pause(leaderlessMs, undefined, { ref: false })]);
+  await pause(firstRequestsMs, undefined, { ref: false });
   for (const step of steps) if (!signal.aborted) await step();
 }

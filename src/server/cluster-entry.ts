@@ -13,7 +13,7 @@ import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 
 /** The timeout for asking other servers for the name of their cluster. */
-const NAME_TIMEOUT_MS = 2000;
+const nameTimeoutMs = 2000;
 
 interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raft: RaftThread;
@@ -176,7 +176,7 @@ export class ClusterEntry {
    */
   async #learnName(servers: readonly string[]): Promise<void> {
     const { dial, directory, raft } = this.#deps;
-    const signal = AbortSignal.timeout(NAME_TIMEOUT_MS);
+    const signal = AbortSignal.timeout(nameTimeoutMs);
     const reports = await Promise.allSettled(
       servers.map((address) => reportOf(address, undefined, signal, dial)),
     );

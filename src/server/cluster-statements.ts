@@ -10,7 +10,7 @@ import type {
   StatementReport,
   UnreachableMember,
 } from '../protocol/statement-statistics.ts';
-import { STEP_WORK, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
+import { stepWork, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
 
 const timeoutMs = 3000;
 
@@ -62,7 +62,7 @@ export class ClusterStatements {
     const takeAll = async (statements: Iterable<MemberStatement>): Promise<void> => {
       for (const statement of statements) {
         take(statement);
-        const pause = yieldIfSliceExpired(STEP_WORK + statement.sql.length);
+        const pause = yieldIfSliceExpired(stepWork + statement.sql.length);
         if (pause !== undefined) await pause;
       }
     };

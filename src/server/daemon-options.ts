@@ -21,37 +21,37 @@ import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 
 /** How long a statement may occupy the main thread with `--sql-threads 0`. */
-const THREADLESS_BUDGET_MS = 3000;
+const threadlessBudgetMs = 3000;
 
 /**
  * The amount of log kept in memory. It also bounds the backlog of received entries that are waiting
  * to be written and applied.
  */
-const LOG_BYTES = 64 * 1024 ** 2;
+const defaultLogBytes = 64 * 1024 ** 2;
 /**
  * The maximum number of unacknowledged bytes per follower, which is also Raft's default. A memory
  * limit can lower it, but never raises it.
  */
-const MOST_INFLIGHT_BYTES = 16 * 1024 ** 2;
-/** The amount of log that a witness keeps in memory, instead of `LOG_BYTES`. */
+const maxInflightBytes = 16 * 1024 ** 2;
+/** The amount of log that a witness keeps in memory, instead of `defaultLogBytes`. */
 const witnessLogBytes = 4 * 1024 ** 2;
 const witnessGarbageBytes = 12 * 1024 ** 2;
 /**
  * The longest that a client waits for a leader to be elected. Some clients time out shortly after
  * this.
  */
-const LONGEST_LEADER_WAIT_MS = 5000;
+const maxLeaderWaitMs = 5000;
 /**
  * The default for --busy-poll. It is roughly what the event loop needs to go to sleep and wake up
  * again.
  */
-const BUSY_POLL_MS = 0.1;
+const busyPollMs = 0.1;
 
 /**
  * The minimum time after which a busy main thread counts as hung. Shorter stalls can be legitimate,
  * for example during a very large transaction.
  */
-const SHORTEST_HANG_MS = 2000;
+const minHangMs = 2000;
 
 /** The inputs to the Raft thread that don't come from the configuration. */
 interface RaftEnvironment {
@@ -96,10 +96,10 @@ function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
  * promises not to vote for another candidate. Treat these values as part of the peer protocol: a
  * leader that runs 0.3.0 computes its lease on the assumption that its followers use them too.
  */
-const QUICK_TIMING: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
+const quickTiming: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
 
 /** See `RaftOptions.maxPromiseMs`. Lowering it would break the promises made before an upgrade. */
-const MAX_PROMISE_MS = 1000;
+const maxPromiseMs = 1000;
 
 /** Derives the options of Raft and its thread from the configuration. */
 export function raftThreadOptions(
@@ -111,16 +111,16 @@ export function raftThreadOptions(
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
   const budget = memoryBudget(config);
-  const logBytes = config.witness ? witnessLogBytes : (budget?.logBytes ?? LOG_BYTES);
+  const logBytes = config.witness ? witnessLogBytes : (budget?.logBytes ?? defaultLogBytes);
   const raft = raftOptions({
     id: identity.id,
     isWitness: config.witness,
     minLastTerm,
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
-    maxPromiseMs: MAX_PROMISE_MS,
+    maxPromiseMs,
     heartbeatMs: 1.5 * config.networkLatency,
-    quick: hasQuickFailover(config) ? QUICK_TIMING : undefined,
+    quick: hasQuickFailover(config) ? quickTiming : undefined,
     batchIntervalMs: config.followerBatchInterval,
     snapshotThreshold: config.snapshotThreshold,
     snapshotThresholdBytes: snapshotThresholdBytes(config),
@@ -128,7 +128,7 @@ export function raftThreadOptions(
     snapshotTrailingBytes: config.maxLogSize,
     catchUpBytes: config.maxCatchUpLog,
     logMemoryBytes: logBytes,
-    ...(budget && { maxInflightBytes: Math.min(logBytes, MOST_INFLIGHT_BYTES) }),
+    ...(budget && { maxInflightBytes: Math.min(logBytes, maxInflightBytes) }),
   });
   return {
     node: {
@@ -161,9 +161,7 @@ export function raftThreadOptions(
     // Disable the detection of a hung main thread where blocking is legitimate: in an embedded
     // server, and with `--sql-threads 0`, where statements run on the main thread for seconds.
     mainThreadLimitMs:
-      isEmbedded || config.sqlThreads === 0
-        ? undefined
-        : Math.max(1.5 * timeoutMs, SHORTEST_HANG_MS),
+      isEmbedded || config.sqlThreads === 0 ? undefined : Math.max(1.5 * timeoutMs, minHangMs),
   };
 }
 
@@ -210,14 +208,14 @@ export function peerTlsOptions(
 export function sessionLimits(config: Config): SessionLimits {
   return {
     ...defaultSessionLimits,
-    budgetMs: config.sqlThreads === 0 ? THREADLESS_BUDGET_MS : defaultSessionLimits.budgetMs,
+    budgetMs: config.sqlThreads === 0 ? threadlessBudgetMs : defaultSessionLimits.budgetMs,
     maxMessageBytes: config.maxMessageSize,
     maxClientMemoryBytes: config.maxClientMemory,
     maxSessions: config.maxConnections,
     busyTimeoutMs: config.busyTimeout,
     idleTransactionTimeoutMs: config.idleTransactionTimeout,
     isIdleTimeoutExplicit: config.origins.idleTransactionTimeout !== 'default',
-    leaderWaitMs: Math.min(2 * electionTimeoutMs(config), LONGEST_LEADER_WAIT_MS),
+    leaderWaitMs: Math.min(2 * electionTimeoutMs(config), maxLeaderWaitMs),
     statementTimeoutMs: config.statementTimeout,
     slowStatementMs: config.slowStatement,
     maxStatisticsBytes: config.maxStatisticsMemory,
@@ -236,5 +234,5 @@ export function busyPollLimitMs(
   processors: number,
 ): number {
   if (busyPoll !== undefined) return busyPoll / 1000;
-  return processors > 1 ? BUSY_POLL_MS : 0;
+  return processors > 1 ? busyPollMs : 0;
 }

@@ -29,14 +29,14 @@ export interface RunOptions {
 }
 
 /** The exit code after an error or a second signal. */
-const FAILED = 1;
+const failureExitCode = 1;
 /** The server is considered alive if Raft has responded within this many watchdog periods. */
-const WATCHDOG_PERIODS = 2;
+const watchdogPeriods = 2;
 /**
  * How far a shutdown may overrun --stop-timeout before the process is killed. With the default
  * --stop-timeout, the total stays below the 60 s after which systemd would kill the server.
  */
-const CLOSING_MS = 40_000;
+const closingMs = 40_000;
 
 /**
  * Runs a server until SIGTERM or SIGINT. An unexpected error is logged and exits the process with
@@ -70,7 +70,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
     if (error instanceof Error && 'code' in error && error.code === stalledDisk) {
       killProcess();
     }
-    process.exit(FAILED);
+    process.exit(failureExitCode);
   };
   // Run before any other handler, so that the fatal error always reaches the log.
   process.prependListener('uncaughtException', fatal);
@@ -117,7 +117,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   options.onReady(daemon.address);
   manager.ready(`serving on ${daemon.address}`);
   await stopped;
-  ending.killAfter(config.stopTimeout + CLOSING_MS, 'the server does not close its files');
+  ending.killAfter(config.stopTimeout + closingMs, 'the server does not close its files');
   await stop(daemon, manager, logger);
   await ending.finish();
 }
@@ -141,7 +141,7 @@ function stopSignal(): Promise<undefined> {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
       process.on(signal, () => {
         count += 1;
-        if (count > 1) process.exit(FAILED);
+        if (count > 1) process.exit(failureExitCode);
         resolve(undefined);
       });
     }
@@ -162,7 +162,7 @@ function raftIsAlive(daemon: RestartingDaemon, { environment }: RunOptions): () 
       },
       () => {},
     );
-    return performance.now() - respondedAt < WATCHDOG_PERIODS * periodMs;
+    return performance.now() - respondedAt < watchdogPeriods * periodMs;
   };
 }
 

@@ -44,11 +44,11 @@ import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
 
-const PAGE_BYTES = 4096;
+const pageBytes = 4096;
 /** The maximum number of sessions listed. A longer list would be of no use to an operator. */
-const MAX_SESSIONS = 1000;
+const maxSessions = 1000;
 /** How logs refer to an operator who uses the CLI. */
-const HERE = 'a command on this machine';
+const localOperator = 'a command on this machine';
 
 /** The modules whose state operators can inspect. */
 interface ObservedModules {
@@ -227,14 +227,14 @@ export class ServerOperations implements Operations {
       subscriptions: this.#modules.subscriptions.counts,
       databases: await this.databases(),
       clientBytes: gateway.shared.clientMemory.heldBytes,
-      pageBytes: store.memory.residentPages * PAGE_BYTES,
+      pageBytes: store.memory.residentPages * pageBytes,
       sqlThreads: sql.threads.size,
       freeDiskBytes: freeSpaceOf(directory.path)?.freeBytes,
       process: this.#meter.sample(),
     });
   }
 
-  async invite(request: InvitationRequest, by = HERE): Promise<InvitationMade> {
+  async invite(request: InvitationRequest, by = localOperator): Promise<InvitationMade> {
     const { access } = this.#modules.resources;
     const { config } = this.#deps;
     const { invitations } = this.#modules;
@@ -277,10 +277,10 @@ export class ServerOperations implements Operations {
     const order = ['statement', 'transaction', 'subscription', 'nothing'];
     return [...gateway.sessions(), ...subscriptions.list()]
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
-      .slice(0, MAX_SESSIONS);
+      .slice(0, maxSessions);
   }
 
-  async kill(id: number, by = HERE): Promise<{ readonly ended: Killed }> {
+  async kill(id: number, by = localOperator): Promise<{ readonly ended: Killed }> {
     const { gateway, subscriptions } = this.#modules;
     const ended = subscriptions.kill(id) ? 'subscription' : gateway.interrupt(id);
     if (ended === 'statement' || ended === 'transaction' || ended === 'subscription') {
@@ -329,7 +329,7 @@ export class ServerOperations implements Operations {
   async change(
     name: string,
     value: string,
-    by = HERE,
+    by = localOperator,
   ): Promise<{ readonly problem: string | undefined }> {
     const problem = this.#modules.settings.change(name, value);
     if (problem === undefined) this.#deps.logger.info({ by, name, value }, 'a setting was changed');
@@ -342,7 +342,7 @@ export class ServerOperations implements Operations {
     return Array.from(machine.visibleReplicas(), ([name, replica]) => ({
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
-      sizeBytes: replica.database.committedPageCount * PAGE_BYTES,
+      sizeBytes: replica.database.committedPageCount * pageBytes,
       conflicts: Array.from(gateway.shared.databaseOf(replica).conflicts, ([table, count]) => ({
         table,
         count,

@@ -1,16 +1,16 @@
-const KIB = 1024;
-const MIB = 1024 ** 2;
+const kib = 1024;
+const mib = 1024 ** 2;
 
 /**
  * The memory that a busy server needs regardless of its settings: Node.js, the program and two
  * heaps.
  */
-const fixedBytes = 192 * MIB;
+const fixedBytes = 192 * mib;
 /**
  * The minimum amount of memory in addition to `fixedBytes`. With less, a server cannot run large
  * statements.
  */
-const minDividedBytes = 128 * MIB;
+const minDividedBytes = 128 * mib;
 
 /** The smallest valid `--memory-limit` when `--memory` is not set. */
 export const minMemoryLimit = fixedBytes + minDividedBytes;
@@ -67,7 +67,7 @@ export interface MemoryBudget {
  */
 export function minMemoryLimitFor(memory: number | undefined): number {
   const beyondShare = Math.max(0, (memory ?? 0) - minDividedBytes / 4);
-  return minMemoryLimit + Math.ceil(beyondShare / MIB) * MIB;
+  return minMemoryLimit + Math.ceil(beyondShare / mib) * mib;
 }
 
 /**
@@ -79,33 +79,33 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
   // Unless --memory is set, the page cache gets at least a quarter of the available memory. With a
   // large limit it gets closer to half, because the other components are capped at their usual
   // defaults and cannot use the extra memory.
-  const cacheBytes = memory ?? Math.max(dividedBytes / 4, limitBytes / 2 - 512 * MIB);
+  const cacheBytes = memory ?? Math.max(dividedBytes / 4, limitBytes / 2 - 512 * mib);
   // If the cache takes more than its usual quarter, the other components' shares shrink
   // accordingly. They are fractions of a total of which they normally have three quarters, so
   // multiplying the memory left beside the cache by 4/3 gives that total.
   const besideCache = ((dividedBytes - cacheBytes) * 4) / 3;
   const bytes = Math.max(minDividedBytes, Math.min(dividedBytes, besideCache));
-  const share = (divisor: number): number => Math.floor(bytes / divisor / MIB) * MIB;
+  const share = (divisor: number): number => Math.floor(bytes / divisor / mib) * mib;
   const count = (divisor: number, bytesEach: number): number =>
     Math.floor(bytes / divisor / bytesEach);
   return {
     limitBytes,
-    cacheBytes: memory ?? Math.floor(cacheBytes / MIB) * MIB,
-    logBytes: Math.min(64 * MIB, share(32)),
+    cacheBytes: memory ?? Math.floor(cacheBytes / mib) * mib,
+    logBytes: Math.min(64 * mib, share(32)),
     archiveBytes: share(16),
     garbageBytes: share(20),
     engineBytes: share(3),
-    hasSmallHeaps: bytes < 768 * MIB,
+    hasSmallHeaps: bytes < 768 * mib,
     clients: {
       maxClientMemory: share(8),
-      maxConnections: count(4, 80 * KIB),
-      maxDatabases: count(8, 20 * KIB),
+      maxConnections: count(4, 80 * kib),
+      maxDatabases: count(8, 20 * kib),
       maxLiveMemory: share(8),
       maxMessageSize: share(20),
       maxReturningSize: share(32),
       maxStatementSize: share(40),
-      maxSubscriptions: count(8, 40 * KIB),
-      sqlThreads: Math.max(2, count(1, 80 * MIB)),
+      maxSubscriptions: count(8, 40 * kib),
+      sqlThreads: Math.max(2, count(1, 80 * mib)),
     },
   };
 }

@@ -3,7 +3,7 @@ import type { CoreConnection } from './engines/core.ts';
 import { quotedName, runOwn } from './own-sql.ts';
 
 /** SQLITE_CONSTRAINT_FOREIGNKEY */
-const FAILED_FOREIGN_KEY = 787;
+const failedForeignKey = 787;
 
 /** A foreign key in the main database. */
 export interface ForeignKey {
@@ -76,5 +76,5 @@ function countChildren(connection: CoreConnection, key: ForeignKey, filter: stri
 
 /** Returns SQLite's error for a violated foreign key, with an explanation. */
 export function foreignKeyError(reason: string): DqliteError {
-  return DqliteError.fromSqlite(FAILED_FOREIGN_KEY, `FOREIGN KEY constraint failed: ${reason}`);
+  return DqliteError.fromSqlite(failedForeignKey, `FOREIGN KEY constraint failed: ${reason}`);
 }

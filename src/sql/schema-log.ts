@@ -13,11 +13,11 @@ export type SchemaChange =
 export type CommitCheck = () => void;
 
 /** The length of `CREATE TEMP TABLE IF NOT EXISTS temp.a AS`. */
-const MAX_TOKENS = 10;
+const maxTokens = 10;
 
 /** Parses a CREATE, ALTER or DROP statement. Returns undefined for any other statement. */
 export function schemaChangeOf(sql: SqlText): SchemaChange | undefined {
-  const [verb, ...rest] = leadingTokens(sql, MAX_TOKENS);
+  const [verb, ...rest] = leadingTokens(sql, maxTokens);
   if (verb !== 'CREATE' && verb !== 'ALTER' && verb !== 'DROP') return undefined;
   if (rest[0] === 'TEMP' || rest[0] === 'TEMPORARY') rest.shift();
   if (rest.shift() !== 'TABLE') return { action: 'other' };

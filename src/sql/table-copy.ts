@@ -9,8 +9,8 @@ import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
  */
 
 /** How many rows of a table, and how many characters of each value, are compared. */
-const SAMPLED_ROWS = 16;
-const SAMPLED_LENGTH = 64;
+const sampledRows = 16;
+const sampledLength = 64;
 
 interface Table {
   readonly name: string;
@@ -101,7 +101,7 @@ function findConvertedCopy(
     )[0] ?? []
   ).map(Number);
   const isNamesake = table.name.toLowerCase().includes(name.toLowerCase());
-  const isComplete = size === originalSize && size >= SAMPLED_ROWS;
+  const isComplete = size === originalSize && size >= sampledRows;
   return size > 0 && shared === size && (isRefilled || isNamesake || isComplete)
     ? table.name
     : undefined;
@@ -155,13 +155,13 @@ function holdsRows(
   if (table.key.length === 0 || table.key.length !== original.key.length) return false;
   const sample = (alias: string, of: Table): SqlValue[][] => {
     const values = otherColumns(of).map(
-      (name) => `, substr(CAST(${alias}.${quotedName(name)} AS TEXT), 1, ${SAMPLED_LENGTH})`,
+      (name) => `, substr(CAST(${alias}.${quotedName(name)} AS TEXT), 1, ${sampledLength})`,
     );
     const matches = `(${keyOf('o', original)}) = (${keyOf('t', table)})`;
     return runOwn(
       connection,
       `SELECT ${matches}${values.join('')} FROM ${table.sql} AS t NOT INDEXED
-      LEFT JOIN ${original.sql} AS o ON ${matches} LIMIT ${SAMPLED_ROWS}`,
+      LEFT JOIN ${original.sql} AS o ON ${matches} LIMIT ${sampledRows}`,
     );
   };
   const originals = sample('o', original);

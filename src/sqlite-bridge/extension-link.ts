@@ -13,10 +13,10 @@ import { system } from '../runtime/native/system.ts';
 import { verdictOn } from './failures.ts';
 import type { PageClient } from './page-client.ts';
 
-const PROTOCOL_VERSION = 1;
-const HEADER_BYTES = 16;
-const NUMBER_BYTES = 4;
-const MAX_PAYLOAD_BYTES = maxPagesPerRequest * (NUMBER_BYTES + pageBytes);
+const protocolVersion = 1;
+const headerBytes = 16;
+const numberBytes = 4;
+const maxPayloadBytes = maxPagesPerRequest * (numberBytes + pageBytes);
 
 const operations = {
   open: 1,
@@ -36,13 +36,13 @@ const writeOperations: ReadonlySet<number> = new Set([
   operations.queue,
   operations.commit,
 ]);
-const SQLITE_READONLY = 8;
+const sqliteReadonly = 8;
 
 /** The bits in the second argument of `commit`. */
 const partFlags = { first: 1, last: 2 } as const;
 
 /** Set in the second argument of the reply to `begin` or `commit` if `trust` would succeed. */
-const OFFERS_TRUST = 1 << 8;
+const offersTrust = 1 << 8;
 
 const warnings = {
   overdue:
@@ -103,16 +103,16 @@ export class ExtensionLink {
   #receive(bytes: Buffer): void {
     const input = this.#input;
     input.push(bytes);
-    while (input.length >= HEADER_BYTES) {
+    while (input.length >= headerBytes) {
       const length = input.peekUint32(12) ?? 0;
-      if (length > MAX_PAYLOAD_BYTES) this.close();
-      if (input.length < HEADER_BYTES + length) return;
-      const whole = input.take(HEADER_BYTES + length);
+      if (length > maxPayloadBytes) this.close();
+      if (input.length < headerBytes + length) return;
+      const whole = input.take(headerBytes + length);
       const message = {
         operation: whole.readUInt32LE(0),
         a: whole.readUInt32LE(4),
         b: whole.readUInt32LE(8),
-        payload: whole.subarray(HEADER_BYTES),
+        payload: whole.subarray(headerBytes),
       };
       // A keep-alive gets no reply, so the application does not wait for it. During an outage, they
       // would pile up and each delay its next request by a timeout.
@@ -145,8 +145,7 @@ export class ExtensionLink {
     const { client } = this;
     if (client === undefined)
       return operation === operations.open ? this.#open(a, b) : this.close();
-    if (this.#deps.isReadOnly && writeOperations.has(operation))
-      return this.#reply(SQLITE_READONLY);
+    if (this.#deps.isReadOnly && writeOperations.has(operation)) return this.#reply(sqliteReadonly);
     switch (operation) {
       case operations.begin: {
         const { changed, invalid, pageCount, pages } = await client.begin();
@@ -170,10 +169,10 @@ export class ExtensionLink {
         await client.unlock();
         return this.#reply(0);
       case operations.commit: {
-        if (payload.length !== a * (NUMBER_BYTES + pageBytes)) return this.close();
+        if (payload.length !== a * (numberBytes + pageBytes)) return this.close();
         const result = await client.commit({
-          numbers: Array.from({ length: a }, (_, at) => payload.readUInt32LE(at * NUMBER_BYTES)),
-          pages: payload.subarray(a * NUMBER_BYTES),
+          numbers: Array.from({ length: a }, (_, at) => payload.readUInt32LE(at * numberBytes)),
+          pages: payload.subarray(a * numberBytes),
           isFirst: (b & partFlags.first) !== 0,
           isLast: (b & partFlags.last) !== 0,
         });
@@ -196,7 +195,7 @@ export class ExtensionLink {
 
   #open(file: number, version: number): void {
     this.#file = file;
-    if (version !== PROTOCOL_VERSION) {
+    if (version !== protocolVersion) {
       throw new Failure(
         'the program has loaded the extension of another version of dqlited: load the one in DQLITED_EXTENSION',
       );
@@ -206,8 +205,8 @@ export class ExtensionLink {
   }
 
   #reply(code: number, a = 0, b = 0, numbers: readonly number[] = [], pages?: Uint8Array): void {
-    const length = numbers.length * NUMBER_BYTES + (pages?.length ?? 0);
-    const bytes = Buffer.allocUnsafe(HEADER_BYTES + length);
+    const length = numbers.length * numberBytes + (pages?.length ?? 0);
+    const bytes = Buffer.allocUnsafe(headerBytes + length);
     let at = 0;
     for (const word of [code, a, b, length, ...numbers]) at = bytes.writeUInt32LE(word, at);
     if (pages !== undefined) bytes.set(pages, at);
@@ -216,5 +215,5 @@ export class ExtensionLink {
 }
 
 function offerOf({ lease }: PageClient): number {
-  return lease.offersTrust ? OFFERS_TRUST : 0;
+  return lease.offersTrust ? offersTrust : 0;
 }

@@ -12,16 +12,16 @@ export interface Guest {
 }
 
 const rights = ['none', 'read', 'write'] as const;
-const WORD_BYTES = 8;
-const DESCRIPTION_BYTES = 4 * WORD_BYTES;
+const wordBytes = 8;
+const descriptionBytes = 4 * wordBytes;
 
 /** Reads the description, and calls back with the socket ready for the extension's first message. */
 export function readGuest(socket: Socket, callback: (guest: Guest) => void): void {
   const read = (): void => {
-    const bytes: Buffer | null = socket.read(DESCRIPTION_BYTES);
-    if (bytes?.length !== DESCRIPTION_BYTES) return;
+    const bytes: Buffer | null = socket.read(descriptionBytes);
+    if (bytes?.length !== descriptionBytes) return;
     socket.off('readable', read);
-    const word = (at: number) => bytes.readBigUInt64LE(at * WORD_BYTES);
+    const word = (at: number) => bytes.readBigUInt64LE(at * wordBytes);
     callback({
       user: word(0),
       rights: rights[Number(word(1))] ?? 'none',

@@ -3,8 +3,8 @@ import { Deadline, eitherOf } from '../../packages/client/src/deadline.ts';
 import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
 
 /** If the leader takes longer than this to respond, the other servers are asked too. */
-const SILENCE_MS = 500;
-const DISCOVERY_MS = 5000;
+const silenceMs = 500;
+const discoveryMs = 5000;
 
 /**
  * Finds out who the leader is, on a connection of its own. The connections that carry transactions
@@ -31,7 +31,7 @@ export class LeaderMonitor {
     this.#isChecking = true;
     if (!(await this.#isUnchanged())) {
       this.#connection?.close();
-      const signal = eitherOf(AbortSignal.timeout(DISCOVERY_MS), this.#closing.signal);
+      const signal = eitherOf(AbortSignal.timeout(discoveryMs), this.#closing.signal);
       this.#connection = await connectToLeader(this.#servers, signal).catch(() => undefined);
     }
     this.#isChecking = false;
@@ -47,7 +47,7 @@ export class LeaderMonitor {
     const connection = this.#connection;
     if (connection === undefined) return false;
     return connection
-      .ask({ kind: 'leader', unused: 0n }, 'server', Deadline.of({ timeoutMs: SILENCE_MS }))
+      .ask({ kind: 'leader', unused: 0n }, 'server', Deadline.of({ timeoutMs: silenceMs }))
       .then(
         ({ address }) => address === connection.address,
         () => false,

@@ -23,9 +23,9 @@ import {
 import { Failure } from '../base/errors.ts';
 import { isClaimId } from '../protocol/leases.ts';
 
-const WORD_BYTES = 8;
-const SLOT_BYTES = 64;
-const FILE_BYTES = 64 * 1024;
+const wordBytes = 8;
+const slotBytes = 64;
+const fileBytes = 64 * 1024;
 const offsets = { begun: 0, finished: 8, validUntil: 16 } as const;
 
 /** The state of the commits on this machine. */
@@ -61,7 +61,7 @@ export class LeaseBoard {
       const isAlike = attempt(() => fchownSync(file, process.geteuid?.() === 0 ? uid : -1, gid));
       if (isAlike) fchmodSync(file, (mode & 0o066) | 0o600);
       // Allocate every page now, because a fault on a full file system would kill the program.
-      writeFileSync(file, Buffer.alloc(FILE_BYTES));
+      writeFileSync(file, Buffer.alloc(fileBytes));
       return new LeaseBoard(id, path, file);
     } catch (cause) {
       throw new Failure(`cannot create ${path}: ${(cause as Error).message}`, { cause });
@@ -91,7 +91,7 @@ export class LeaseBoard {
 
   /** Invalidates every cached snapshot. The caller must hold the write lock. Returns the new stamp. */
   beginCommit(): bigint {
-    const value = randomBytes(WORD_BYTES).readBigUInt64LE();
+    const value = randomBytes(wordBytes).readBigUInt64LE();
     this.#write(offsets.begun, value);
     return value;
   }
@@ -106,7 +106,7 @@ export class LeaseBoard {
 
   /** Returns the offset of a free slot, if there is one. Only the holder allocates slots. */
   takeSlot(): number | undefined {
-    for (let slot = SLOT_BYTES; slot < FILE_BYTES; slot += SLOT_BYTES) {
+    for (let slot = slotBytes; slot < fileBytes; slot += slotBytes) {
       if (this.#usedSlots.has(slot)) continue;
       this.#usedSlots.add(slot);
       return slot;
@@ -134,15 +134,15 @@ export class LeaseBoard {
   }
 
   #read(offset: number): bigint {
-    const word = Buffer.alloc(WORD_BYTES);
-    if (this.#file !== undefined) readSync(this.#file, word, 0, WORD_BYTES, offset);
+    const word = Buffer.alloc(wordBytes);
+    if (this.#file !== undefined) readSync(this.#file, word, 0, wordBytes, offset);
     return word.readBigUInt64LE();
   }
 
   #write(offset: number, value: bigint): void {
-    const word = Buffer.alloc(WORD_BYTES);
+    const word = Buffer.alloc(wordBytes);
     word.writeBigUInt64LE(value);
-    if (this.#file !== undefined) writeSync(this.#file, word, 0, WORD_BYTES, offset);
+    if (this.#file !== undefined) writeSync(this.#file, word, 0, wordBytes, offset);
   }
 }
 

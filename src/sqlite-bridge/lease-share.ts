@@ -8,7 +8,7 @@ import type { ResponseOf } from '../protocol/responses.ts';
 import { LeaseBoard } from './lease-board.ts';
 
 /** The server keeps a snapshot for as long as the extension may reuse it, so that time is limited. */
-const TRUST_MS = 60_000;
+const trustMs = 60_000;
 
 /** Permission for the extension to start transactions on its snapshot without asking. */
 export interface Trust {
@@ -90,8 +90,8 @@ export class LeaseShare {
     const [board, slot, stamp] = [this.#board, this.#slot, this.#currentAt];
     if (board === undefined || slot === undefined || stamp === undefined) return undefined;
     board.markInTransaction(slot);
-    this.#granted = { stamp, untilMs: performance.now() + TRUST_MS };
-    return { path: board.path, slot, stamp, durationMs: TRUST_MS };
+    this.#granted = { stamp, untilMs: performance.now() + trustMs };
+    return { path: board.path, slot, stamp, durationMs: trustMs };
   }
 
   /**

@@ -19,13 +19,13 @@ export interface LeaseOptions {
  * The fraction of a lease on which its holder relies. The rest allows for clocks that run at
  * different rates, and for the time that it takes to kill a program.
  */
-const USABLE_FRACTION = 0.9;
+const usableFraction = 0.9;
 /** A leader that takes longer than this to respond may be frozen. It doubles after each timeout. */
-const FIRST_TIMEOUT_MS = 500;
-const MAX_TIMEOUT_MS = 4000;
-const RETRY_PAUSE_MS = 50;
+const firstTimeoutMs = 500;
+const maxTimeoutMs = 4000;
+const retryPauseMs = 50;
 /** The head start that the other servers get over one that has just failed to respond. */
-const HEAD_START_MS = 200;
+const headStartMs = 200;
 
 /** The refusals of a claim that can pass by themselves. */
 const passing: readonly unknown[] = [errorTable.leasesUnconfirmed.wire, errorTable.diskFull.wire];
@@ -38,7 +38,7 @@ export class Lease {
   problem: string | undefined;
   readonly #options: LeaseOptions;
   #connection: Connection | undefined;
-  #timeoutMs = FIRST_TIMEOUT_MS;
+  #timeoutMs = firstTimeoutMs;
   /** The address of the server whose response to the latest request timed out. */
   #suspect: string | undefined;
 
@@ -69,7 +69,7 @@ export class Lease {
       const isFresh = this.validUntilMs - nowMs() > claim.durationMs / 2;
       if (response?.state === 'held' && isFresh) return !signal.aborted;
       if (response?.state !== 'held') onWaiting(response);
-      await rest(response?.state === 'standby' ? leaseHeartbeatMs : RETRY_PAUSE_MS, signal);
+      await rest(response?.state === 'standby' ? leaseHeartbeatMs : retryPauseMs, signal);
     }
     return false;
   }
@@ -78,7 +78,7 @@ export class Lease {
   async keep(signal: AbortSignal, onRenewed: () => void): Promise<'revoked' | 'ended'> {
     const request = { kind: 'renewLease', format: 0n, id: this.#options.claim.id } as const;
     for (;;) {
-      await rest(this.problem === undefined ? leaseHeartbeatMs : RETRY_PAUSE_MS, signal);
+      await rest(this.problem === undefined ? leaseHeartbeatMs : retryPauseMs, signal);
       if (signal.aborted) return 'ended';
       const response = await this.#ask(request, signal).catch(ignoreExpected);
       if (response?.state === 'held') onRenewed();
@@ -91,7 +91,7 @@ export class Lease {
     const request = { kind: 'leaveLease', format: 0n, id: this.#options.claim.id } as const;
     for (let isDone = false; !isDone && !signal.aborted; ) {
       isDone = await this.#ask(request, signal).then(Boolean, (error) => !isTransient(error));
-      if (!isDone) await rest(RETRY_PAUSE_MS, signal);
+      if (!isDone) await rest(retryPauseMs, signal);
     }
     this.abandon();
   }
@@ -106,8 +106,8 @@ export class Lease {
     let search: AbortController | undefined;
     try {
       if (this.#connection?.closed !== false) {
-        const limit = eitherOf(AbortSignal.timeout(MAX_TIMEOUT_MS), signal);
-        const wary = new WaryServerList(servers, this.#suspect, HEAD_START_MS);
+        const limit = eitherOf(AbortSignal.timeout(maxTimeoutMs), signal);
+        const wary = new WaryServerList(servers, this.#suspect, headStartMs);
         this.#connection = await connectToLeader(wary, limit);
       }
       const sentAtMs = nowMs();
@@ -120,14 +120,14 @@ export class Lease {
       }
       const response = await Promise.race(outcomes);
       if (response.state === 'held')
-        this.validUntilMs = sentAtMs + USABLE_FRACTION * claim.durationMs;
-      this.#timeoutMs = Math.max(FIRST_TIMEOUT_MS, 0.9 * this.#timeoutMs);
+        this.validUntilMs = sentAtMs + usableFraction * claim.durationMs;
+      this.#timeoutMs = Math.max(firstTimeoutMs, 0.9 * this.#timeoutMs);
       this.#suspect = undefined;
       this.problem = undefined;
       return response;
     } catch (error) {
       if (error instanceof ClientError && error.code === 'timeout') {
-        this.#timeoutMs = Math.min(2 * this.#timeoutMs, MAX_TIMEOUT_MS);
+        this.#timeoutMs = Math.min(2 * this.#timeoutMs, maxTimeoutMs);
         this.#suspect = this.#connection?.address;
       }
       this.#connection?.close();
@@ -145,10 +145,7 @@ async function failOnceDeposed(
   servers: ServerList,
   signal: AbortSignal,
 ): Promise<never> {
-  const leader = await connectToLeader(
-    new WaryServerList(servers, address, MAX_TIMEOUT_MS),
-    signal,
-  );
+  const leader = await connectToLeader(new WaryServerList(servers, address, maxTimeoutMs), signal);
   leader.close();
   throw new ClientError('notLeader', `${address} has stopped responding`);
 }

@@ -21,10 +21,10 @@ import { pathOfDescriptor } from '../runtime/native/linux-system.ts';
  * The size of a placeholder. We check only this, here and in vfs.rs, so that any read of the file is
  * somebody else's. No SQLite database has this size, because it is not a multiple of 512.
  */
-const PLACEHOLDER_BYTES = 1000;
+const placeholderBytes = 1000;
 
 /** Opens a directory without the right to list it. Node.js does not define this flag. */
-const O_PATH = 0o10000000;
+const oPath = 0o10000000;
 
 const placeholder = `${`This file is a placeholder for a database in a dqlited cluster.
 
@@ -33,7 +33,7 @@ It holds no data, so a copy of it is not a backup, and deleting it does not drop
 If a program reports "file is not a database", start the program with \`dqlited run\`. If the error
 persists, the program has its own copy of SQLite, and must load the extension that
 \`dqlited run --print-extension\` names.
-`.padEnd(PLACEHOLDER_BYTES - 1)}\n`;
+`.padEnd(placeholderBytes - 1)}\n`;
 
 /**
  * A path at which the program finds a database of the cluster. The path holds a placeholder, which
@@ -69,7 +69,7 @@ export class MappedFile {
   /** True if the placeholder has been deleted or overwritten. */
   get isDisturbed(): boolean {
     const found = this.#stat();
-    if (found?.size !== PLACEHOLDER_BYTES) return true;
+    if (found?.size !== placeholderBytes) return true;
     this.#intact = found;
     return false;
   }
@@ -99,7 +99,7 @@ export class MappedFile {
   /** Root may be writing in a directory that another user controls, so no symbolic link is followed. */
   #write(): void {
     const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants;
-    const directory = openSync(dirname(this.path), O_PATH | O_DIRECTORY);
+    const directory = openSync(dirname(this.path), oPath | O_DIRECTORY);
     let file: number | undefined;
     try {
       const pinned = pathOfDescriptor(directory);
@@ -143,7 +143,7 @@ export class MappedFile {
     if (found?.isFile() === false)
       throw new UsageError(`cannot map ${shown}: it is not a regular file`);
     const size = found?.size ?? 0;
-    if (size === PLACEHOLDER_BYTES) {
+    if (size === placeholderBytes) {
       this.#intact = found;
       return true;
     }

@@ -1,11 +1,11 @@
 import { UsageError } from '../base/errors.ts';
 import type { MappedFile } from './mapped-file.ts';
 
-const INTERVAL_MS = 1000;
+const intervalMs = 1000;
 /** A suspicious event is reported after this long, unless an innocent explanation has turned up. */
-const DOUBT_MS = 3000;
+const doubtMs = 3000;
 /** A program may open its database late, but after this long the user should know that it has not. */
-const PATIENCE_MS = 60_000;
+const warnAfterMs = 60_000;
 
 const checkPath = 'check that --map names the path that it opens';
 const ownSqlite =
@@ -30,7 +30,7 @@ export class MistakeMonitor {
   readonly #suspicions: readonly Suspicion[];
   readonly #warn: (message: string) => void;
   readonly #startedAt = performance.now();
-  readonly #timer = setInterval(() => this.#check(performance.now()), INTERVAL_MS);
+  readonly #timer = setInterval(() => this.#check(performance.now()), intervalMs);
   /** The first database that the program has opened outside the cluster. */
   #unmapped: { readonly path: string; readonly at: number } | undefined;
 
@@ -66,8 +66,8 @@ export class MistakeMonitor {
 
   #check(now: number): void {
     const isIdle =
-      now - this.#startedAt >= PATIENCE_MS && !this.#files.some(({ wasOpened }) => wasOpened);
-    const other = now - (this.#unmapped?.at ?? now) >= DOUBT_MS ? this.#unmapped?.path : undefined;
+      now - this.#startedAt >= warnAfterMs && !this.#files.some(({ wasOpened }) => wasOpened);
+    const other = now - (this.#unmapped?.at ?? now) >= doubtMs ? this.#unmapped?.path : undefined;
     for (const [index, suspicion] of this.#suspicions.entries()) {
       const file = this.#files[index] as MappedFile;
       const wasRead = takeUnexcusedRead(suspicion, now);
@@ -106,7 +106,7 @@ function takeUnexcusedRead({ probes, reads }: Suspicion, now: number): boolean {
   const excused = Math.min(reads.length, probes.length);
   for (const times of [reads, probes]) times.splice(0, excused);
   const expire = (times: number[]) =>
-    times.splice(0, times.filter((at) => now - at >= DOUBT_MS).length);
+    times.splice(0, times.filter((at) => now - at >= doubtMs).length);
   expire(probes);
   return expire(reads).length > 0;
 }

@@ -56,12 +56,12 @@ interface Upload {
 }
 
 const database = 0n;
-const RETRY_PAUSE_MS = 20;
-const HEARTBEAT_MS = 250;
+const retryPauseMs = 20;
+const heartbeatMs = 250;
 /** A large commit gets this much additional time for each page, which allows for 4 MB/s. */
-const COMMIT_MS_PER_PAGE = 1;
+const commitMsPerPage = 1;
 /** A commit that has been cut off this many times fails, in case it is itself the cause. */
-const MAX_COMMIT_ATTEMPTS = 10;
+const maxCommitAttempts = 10;
 
 /**
  * Runs the transactions of one SQLite connection on the leader, and carries them over to the next
@@ -114,7 +114,7 @@ export class PageClient {
         connection.ask({ kind: 'pinPages', database }, 'pinned', deadline),
       );
       const beganAt = performance.now();
-      const heartbeatAt = beganAt + HEARTBEAT_MS;
+      const heartbeatAt = beganAt + heartbeatMs;
       this.#snapshot = { version: pinned.version, connection, beganAt, heartbeatAt };
       return pinned;
     });
@@ -182,10 +182,10 @@ export class PageClient {
     this.#upload ??= { connection: undefined, pageCount: 0, attempts: 0 };
     const upload = this.#upload;
     if (isFirst) {
-      if (++upload.attempts > MAX_COMMIT_ATTEMPTS) {
+      if (++upload.attempts > maxCommitAttempts) {
         throw new ClientError(
           'connection',
-          `the connection was lost ${MAX_COMMIT_ATTEMPTS} times during a commit`,
+          `the connection was lost ${maxCommitAttempts} times during a commit`,
         );
       }
       upload.pageCount = 0;
@@ -198,7 +198,7 @@ export class PageClient {
     upload.pageCount += numbers.length;
     const sequence = isLast ? ++this.#sequence : 0;
     const request = { kind: 'commitPages', database, sequence, numbers, pages } as const;
-    const deadline = this.#deadline(isLast ? upload.pageCount * COMMIT_MS_PER_PAGE : 0);
+    const deadline = this.#deadline(isLast ? upload.pageCount * commitMsPerPage : 0);
     if (!isLast) return this.#sendPart(connection.ask(request, 'empty', deadline));
     try {
       const pinned = await this.lease.commit(() => connection.ask(request, 'pinned', deadline));
@@ -234,7 +234,7 @@ export class PageClient {
       if (this.#options.isReachable()) await this.keepAlive();
     } else if (snapshot !== undefined && this.#isHeartbeatDue()) {
       const isOverdue = performance.now() - snapshot.beganAt > this.#options.maxTransactionMs;
-      snapshot.heartbeatAt = isOverdue ? Infinity : performance.now() + HEARTBEAT_MS;
+      snapshot.heartbeatAt = isOverdue ? Infinity : performance.now() + heartbeatMs;
       if (isOverdue) return 'overdue';
       // A snapshot alone blocks nobody, so even a frozen reader keeps it.
       if (snapshot.lock === undefined || snapshot.owner?.isRunning() === true)
@@ -357,7 +357,7 @@ export class PageClient {
         this.#disconnect();
         if (deadline.hasPassed || this.#closing.signal.aborted) throw error;
       }
-      if (attempt > 0) await pause(RETRY_PAUSE_MS, this.#closing.signal);
+      if (attempt > 0) await pause(retryPauseMs, this.#closing.signal);
     }
   }
 

@@ -22,11 +22,11 @@ export interface PageServiceOptions {
 }
 
 /** The interval at which finished snapshots are released and waiting clients check the leader. */
-const TICK_MS = 100;
+const tickMs = 100;
 /** A warning is not repeated within this time, since every connection tends to hit the same error. */
-const QUIET_MS = 5000;
+const quietMs = 5000;
 /** After this long, the user is told why the program has not started yet. */
-const PATIENCE_MS = 3000;
+const warnAfterMs = 3000;
 
 /** Accepts the extension's connections, and serves them from the cluster. */
 export class PageService {
@@ -54,7 +54,7 @@ export class PageService {
     const { files, servers, timeoutMs } = this.#options;
     // Unlike other commands, wait even if every server refuses connections, because an application
     // is often started together with its cluster.
-    const notice = setTimeout(() => this.#warn('waiting for the cluster'), PATIENCE_MS);
+    const notice = setTimeout(() => this.#warn('waiting for the cluster'), warnAfterMs);
     const connecting = connectToLeader(servers, AbortSignal.timeout(timeoutMs));
     (await connecting.finally(() => clearTimeout(notice))).close();
     for (const file of files) {
@@ -76,7 +76,7 @@ export class PageService {
   async listen(path: string): Promise<void> {
     await this.#listenOn(this.#server, path);
     await this.#listenOn(this.#guestServer, join(dirname(path), 'guests'));
-    this.#timer = setInterval(() => void this.#tick(), TICK_MS);
+    this.#timer = setInterval(() => void this.#tick(), tickMs);
   }
 
   close(): void {
@@ -136,7 +136,7 @@ export class PageService {
 
   async #tick(): Promise<void> {
     for (const link of this.#links) link.tidyUp();
-    if (![...this.#links].some(({ client }) => (client?.activeMs ?? 0) >= TICK_MS)) return;
+    if (![...this.#links].some(({ client }) => (client?.activeMs ?? 0) >= tickMs)) return;
     const leader = await this.#monitor.check();
     if (leader === undefined) return;
     for (const link of this.#links) {
@@ -148,7 +148,7 @@ export class PageService {
   #warn(message: string): void {
     if (this.#recentWarnings.has(message)) return;
     this.#recentWarnings.add(message);
-    setTimeout(() => this.#recentWarnings.delete(message), QUIET_MS).unref();
+    setTimeout(() => this.#recentWarnings.delete(message), quietMs).unref();
     this.#options.warn(message);
   }
 }

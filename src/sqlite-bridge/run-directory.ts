@@ -17,7 +17,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 /** Such a path needs no quoting in LD_PRELOAD, or in the options of any runtime. */
 const plainPath = /^[\w./@+-]+$/;
 /** This leaves room for the name of a Unix socket. */
-const MAX_PARENT_LENGTH = 78;
+const maxParentLength = 78;
 
 const others = { read: 0o004, search: 0o001 } as const;
 
@@ -31,7 +31,7 @@ export class RunDirectory {
   constructor() {
     const preferred = resolve(tmpdir());
     const isUsable =
-      plainPath.test(preferred) && preferred.length <= MAX_PARENT_LENGTH && existsSync(preferred);
+      plainPath.test(preferred) && preferred.length <= maxParentLength && existsSync(preferred);
     const parents = isUsable ? [preferred] : ['/tmp'];
     if (isUsable && this.#hasGuests && !isPublic(preferred, others.search)) parents.unshift('/tmp');
     this.path = createIn(parents);

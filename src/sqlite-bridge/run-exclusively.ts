@@ -12,12 +12,12 @@ export interface ExclusiveOptions extends RunOptions {
 }
 
 /** A program whose lease is running out has this fraction of it between SIGTERM and SIGKILL. */
-const GRACE_FRACTION = 0.1;
-const CHECK_MS = 50;
+const graceFraction = 0.1;
+const checkMs = 50;
 /** How long a launcher tries to give up its claim, before it leaves that to expire. */
-const LEAVE_MS = 2000;
+const leaveMs = 2000;
 /** A standby reports a problem only if it lasts longer than an election. */
-const PATIENCE_MS = 3000;
+const warnAfterMs = 3000;
 
 const stopSignals = ['SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
 /** These are meant for the program, and must not end a standby. */
@@ -93,7 +93,7 @@ class Candidacy {
       if (this.#mayBeRunning) {
         this.#options.warn('the lease is left to expire, because the program may still be running');
         this.#lease.abandon();
-      } else await this.#lease.leave(AbortSignal.timeout(LEAVE_MS));
+      } else await this.#lease.leave(AbortSignal.timeout(leaveMs));
     }
   }
 
@@ -109,7 +109,7 @@ class Candidacy {
         ? `${response.holder || 'another instance'} holds the lease`
         : (lease.problem ?? 'a transaction that began before the lease is still writing');
       this.#launcher.notify('WATCHDOG=1');
-      if (reason === lastReported || (!isStandby && performance.now() - settledAt < PATIENCE_MS))
+      if (reason === lastReported || (!isStandby && performance.now() - settledAt < warnAfterMs))
         return;
       lastReported = reason;
       this.#options.warn(`waiting as a standby: ${reason}`);
@@ -145,9 +145,9 @@ class Candidacy {
         if (reason === 'ended') this.#publish(0, program);
       });
     const timer = setInterval(() => {
-      if (lease.validUntilMs - bootTimeMs() > GRACE_FRACTION * leaseMs) return;
+      if (lease.validUntilMs - bootTimeMs() > graceFraction * leaseMs) return;
       this.#end(program, `the lease cannot be renewed (${lease.problem ?? 'no response in time'})`);
-    }, CHECK_MS);
+    }, checkMs);
     const { code, isGone, wasKilled } = await program.ended;
     this.#mayBeRunning = !isGone;
     clearInterval(timer);

@@ -1,9 +1,9 @@
 import { constants } from 'node:os';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 
-const RETRY_MS = 20;
+const retryMs = 20;
 /** Later messages are dropped while this many are waiting for room in systemd's queue. */
-const MAX_WAITING = 100;
+const maxWaiting = 100;
 
 /**
  * These assignments do not survive the relay: this process must remain the main one, and the others
@@ -28,14 +28,14 @@ export class ServiceNotifier {
 
   notify(assignments: readonly string[]): void {
     const text = assignments.filter((line) => !withheld.test(line)).join('\n');
-    if (text === '' || this.#waiting.length >= MAX_WAITING) return;
+    if (text === '' || this.#waiting.length >= maxWaiting) return;
     if (this.#waiting.push(text) === 1) this.#flush();
   }
 
   #flush(): void {
     for (let text = this.#waiting[0]; text !== undefined; text = this.#waiting[0]) {
       if (this.#send(text) === -constants.errno.EAGAIN) {
-        setTimeout(() => this.#flush(), RETRY_MS).unref();
+        setTimeout(() => this.#flush(), retryMs).unref();
         return;
       }
       this.#waiting.shift();

@@ -45,9 +45,9 @@ export interface Ending {
 
 /** The exit codes that shells use for a program that cannot be started, or is killed by a signal. */
 const shellCodes = { cannotExecute: 126, notFound: 127, signalBase: 128 } as const;
-const STANDARD_STREAMS = 3;
+const standardStreams = 3;
 /** `uptime` is rounded down to this. */
-const UPTIME_TICK_MS = 10;
+const uptimeTickMs = 10;
 
 /**
  * One run of the program. Its parent is a small native process, which kills it and all its descendants
@@ -70,7 +70,7 @@ export class Supervisor {
   constructor(options: SupervisorOptions) {
     this.#options = options;
     const { args, environment: env, killAtMs, program, socketCount } = options;
-    const inherited = Array.from({ length: STANDARD_STREAMS + socketCount }, (_, at) => at);
+    const inherited = Array.from({ length: standardStreams + socketCount }, (_, at) => at);
     const numbers = [inherited.length, wholeMs(killAtMs ?? Number.POSITIVE_INFINITY)].map(String);
     const child = spawn(findSupervisor(), [...numbers, program, ...args], {
       env,
@@ -166,6 +166,6 @@ export function bootTimeMs(): number {
 function measureUptimeOffset(): number {
   const before = uptime() * 1000;
   const actual = Number(execFileSync(findSupervisor(), ['--now'], { encoding: 'utf8' }));
-  const after = uptime() * 1000 + UPTIME_TICK_MS;
+  const after = uptime() * 1000 + uptimeTickMs;
   return actual >= before - 1 && actual <= after ? 0 : Math.floor(actual - after);
 }

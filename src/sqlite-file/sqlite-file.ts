@@ -10,13 +10,13 @@ import { describeMissing } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
-const ENTRY = new URL(
+const workerEntry = new URL(
   import.meta.url.endsWith('.ts') ? './examination-worker.ts' : './examination-worker.js',
   import.meta.url,
 );
 
 /** The number of pages to read at a time. */
-export const PART_PAGES = 256;
+export const partPages = 256;
 
 /** Controls how a file is validated. */
 export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
@@ -65,8 +65,8 @@ export async function withSqliteFile<T>(
     const sound = explained(examination.sound);
     sound.catch(() => {});
     async function* pages(): AsyncGenerator<Buffer> {
-      for (let first = 0; first < pageCount && !examination.hasFailed; first += PART_PAGES) {
-        const part = Buffer.allocUnsafe(Math.min(PART_PAGES, pageCount - first) * pageBytes);
+      for (let first = 0; first < pageCount && !examination.hasFailed; first += partPages) {
+        const part = Buffer.allocUnsafe(Math.min(partPages, pageCount - first) * pageBytes);
         opened.read(part, first * pageBytes);
         yield part;
       }
@@ -98,7 +98,7 @@ class Examination {
   constructor(workerData: ExaminationData) {
     // Disable descriptor tracking, because the files that the worker opens must stay open after it
     // exits.
-    const worker = new Worker(ENTRY, { workerData, trackUnmanagedFds: false });
+    const worker = new Worker(workerEntry, { workerData, trackUnmanagedFds: false });
     this.#worker = worker;
     this.sound = new Promise((resolve, reject) => {
       worker.on('error', reject).on('message', (message: FromExamination) => {

@@ -3,10 +3,10 @@ import { stat } from 'node:fs/promises';
 import type { LoadedFile } from '../admin/load.ts';
 import { UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { changeDetector, PART_PAGES, regularFile } from './sqlite-file.ts';
+import { changeDetector, partPages, regularFile } from './sqlite-file.ts';
 
 /** The offset of the page count in the file header. */
-const PAGE_COUNT_OFFSET = 28;
+const pageCountOffset = 28;
 
 /**
  * Returns a file's pages exactly as they are. SQLite does not read them, so the database may be
@@ -24,13 +24,13 @@ export async function uncheckedFile(name: string): Promise<LoadedFile> {
   }
   const pageCount = (await stat(path)).size / pageBytes;
   const [first] = await createReadStream(path, { end: pageBytes - 1 }).toArray();
-  if (pageCount < 1 || first.readUInt32BE(PAGE_COUNT_OFFSET) !== pageCount) {
+  if (pageCount < 1 || first.readUInt32BE(pageCountOffset) !== pageCount) {
     throw new UsageError(
       `${name} is truncated, or is not an SQLite database with pages of ${pageBytes} bytes`,
     );
   }
   async function* pages(): AsyncGenerator<Buffer> {
-    yield* createReadStream(path, { highWaterMark: PART_PAGES * pageBytes });
+    yield* createReadStream(path, { highWaterMark: partPages * pageBytes });
     await refuseChanges();
   }
   return { pageCount, pages };

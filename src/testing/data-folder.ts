@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** A memory-backed directory on Linux. */
-const IN_MEMORY = '/dev/shm';
+const inMemory = '/dev/shm';
 /**
  * The free space required: the initial size of several servers' logs, plus as much again for data.
  * In containers, /dev/shm is often smaller than this.
  */
-const NEEDED_BYTES = 512 * 1024 ** 2;
+const neededBytes = 512 * 1024 ** 2;
 
 /**
  * A directory for a test cluster's data, in memory if there is enough space. It is removed on
@@ -16,7 +16,7 @@ const NEEDED_BYTES = 512 * 1024 ** 2;
  */
 export class ClusterDirectory {
   readonly path = mkdtempSync(
-    join(hasEnoughSpace(IN_MEMORY) ? IN_MEMORY : tmpdir(), 'dqlited-test-'),
+    join(hasEnoughSpace(inMemory) ? inMemory : tmpdir(), 'dqlited-test-'),
   );
   readonly #remove = (): void => rmSync(this.path, { recursive: true, force: true });
 
@@ -33,7 +33,7 @@ export class ClusterDirectory {
 function hasEnoughSpace(directory: string): boolean {
   try {
     const { bavail, bsize } = statfsSync(directory);
-    return bavail * bsize >= NEEDED_BYTES;
+    return bavail * bsize >= neededBytes;
   } catch {
     return false;
   }

@@ -9,11 +9,11 @@ import { TestServer } from './test-server.ts';
 const defaultSettings: ServerSettings = { roleInterval: 200 };
 
 /** The polling interval of `leader`. */
-const POLL_MS = 5;
+const pollMs = 5;
 /**
  * How long to wait for a leader. An election takes less than a second, but the machine may be busy.
  */
-const ELECTION_TIMEOUT_MS = 30_000;
+const electionTimeoutMs = 30_000;
 
 /**
  * Starts a cluster for an application's tests, and resolves once it has elected a leader. The
@@ -80,10 +80,10 @@ export class TestCluster {
    * @throws Error if there is no leader after 30 seconds
    */
   async leader(): Promise<TestServer> {
-    for (const end = performance.now() + ELECTION_TIMEOUT_MS; performance.now() < end; ) {
+    for (const end = performance.now() + electionTimeoutMs; performance.now() < end; ) {
       const leader = this.servers.find((server) => server.isLeader && this.#hasMajority(server));
       if (leader !== undefined) return leader;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
     throw new Error(
       'there is no leader: more than half of the servers must be running and able to reach each other',

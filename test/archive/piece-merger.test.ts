@@ -4,16 +4,16 @@ import { DirectoryStore } from '../../src/archive/directory-store.ts';
 import { PieceMerger } from '../../src/archive/piece-merger.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 
 t.test('a merge is bounded by the size of its entries, however well they compress', async (t) => {
   const store = new DirectoryStore(await temporaryDirectory(t));
   const timeline = await new Archive(store, 'cluster', undefined).newestTimeline();
-  const merger = new PieceMerger(timeline, 4 * MIB);
+  const merger = new PieceMerger(timeline, 4 * mib);
   for (let index = 1; index <= 10; index++) {
-    const entries = [{ index, term: 1, type: 'barrier', data: Buffer.alloc(MIB) }];
+    const entries = [{ index, term: 1, type: 'barrier', data: Buffer.alloc(mib) }];
     const bytes = await timeline.packLog({ entries, chain: undefined });
-    const piece = { first: index, last: index, timeMs: 1e12, jumps: [], bytes, contentBytes: MIB };
+    const piece = { first: index, last: index, timeMs: 1e12, jumps: [], bytes, contentBytes: mib };
     await timeline.writeLog(piece, bytes);
     merger.stored(piece);
   }

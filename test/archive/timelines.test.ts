@@ -6,7 +6,7 @@ import { connect } from '../../packages/client/src/database.ts';
 import { chainAfter } from '../../src/archive/chain.ts';
 import { findArchive } from '../../src/archive/find-archive.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { BUG_NOTICE } from '../../src/cli/failure.ts';
+import { bugNotice } from '../../src/cli/failure.ts';
 import { encodeFrames } from '../../src/protocol/commands.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -275,7 +275,7 @@ t.test('a restore from a damaged archive is right, or leaves the old file', asyn
       if (result === values.join()) continue;
       refused++;
       t.match(result, /archive|timeline/, path);
-      t.notMatch(result, BUG_NOTICE);
+      t.notMatch(result, bugNotice);
       t.equal(readFileSync(one.out, 'utf8'), 'old');
     }
     writeFileSync(path, whole);

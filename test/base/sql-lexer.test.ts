@@ -9,7 +9,7 @@ import { isBlankFrom, StatementSplitter, statementSpans } from '../../src/base/s
 import { numberSetting } from '../support/settings.ts';
 
 t.setTimeout(600_000);
-const SEEDS = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
+const seeds = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
 
 /**
  * Runs the check that `question` names on each SQL text in native SQLite (see
@@ -140,11 +140,11 @@ function agree(t, texts, ours, theirs) {
     if (JSON.stringify(found) === JSON.stringify(wanted)) continue;
     return t.strictSame(found, wanted, `seed ${seed}: ${JSON.stringify(text)}`);
   }
-  return t.equal(texts.length % SEEDS, 0, `${texts.length} texts`);
+  return t.equal(texts.length % seeds, 0, `${texts.length} texts`);
 }
 
-const soups = Array.from({ length: SEEDS }, (_, seed) => soup(seed));
-const programs = Array.from({ length: SEEDS }, (_, seed) => program(seed));
+const soups = Array.from({ length: seeds }, (_, seed) => soup(seed));
+const programs = Array.from({ length: seeds }, (_, seed) => program(seed));
 
 t.test('any text is cut where sqlite3_complete cuts it', async (t) => {
   const ends = native('complete', soups);

@@ -3,11 +3,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { claimPorts } from '../../src/cli/demo/cluster.ts';
-import { DATABASE, DemoLoad } from '../../src/cli/demo/load.ts';
+import { DemoLoad, demoDatabase } from '../../src/cli/demo/load.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
-const DEADLINE_MS = 60_000;
+const deadlineMs = 60_000;
 
 /** Runs `dqlited demo` in a separate process, and captures its output. */
 class Demo {
@@ -59,7 +59,7 @@ class Demo {
 }
 
 async function until<T>(look: () => T | undefined, wanted: () => string): Promise<T> {
-  const deadline = performance.now() + DEADLINE_MS;
+  const deadline = performance.now() + deadlineMs;
   for (;;) {
     const found = look();
     if (found !== undefined) return found;
@@ -133,7 +133,7 @@ t.test('keys kill a server and start it again', async (t) => {
 
 t.test('an acknowledged write that is missing counts as lost', async (t) => {
   const servers = [(await daemonFor(t)).address];
-  const load = await DemoLoad.start(servers, AbortSignal.timeout(DEADLINE_MS));
+  const load = await DemoLoad.start(servers, AbortSignal.timeout(deadlineMs));
   t.teardown(() => load.close());
   await until(
     () => load.acknowledged > 10 || undefined,
@@ -141,7 +141,7 @@ t.test('an acknowledged write that is missing counts as lost', async (t) => {
   );
   await load.end();
   t.match(await load.check(), { lost: 0, staleReads: 0 });
-  const client = await connect({ servers, database: DATABASE });
+  const client = await connect({ servers, database: demoDatabase });
   await client.exec('DELETE FROM writes WHERE id = 1');
   client.close();
 

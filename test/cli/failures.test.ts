@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import type { Command } from 'commander';
 import t, { type Test } from 'tap';
-import { BUG_NOTICE } from '../../src/cli/failure.ts';
+import { bugNotice } from '../../src/cli/failure.ts';
 import { run } from '../../src/cli/main.ts';
 import { createProgram } from '../../src/cli/program.ts';
 import { responses } from '../../src/protocol/responses.ts';
@@ -17,12 +17,12 @@ import { program as executable, temporaryDirectory } from '../support/daemon.ts'
 import { outside } from '../support/outside.ts';
 import { withTimerWaits } from '../support/timer-waits.ts';
 
-const TIMEOUT_MS = 300;
+const timeoutMs = 300;
 /**
- * A command must fail within this time. The limit is generous compared with the TIMEOUT_MS that the
+ * A command must fail within this time. The limit is generous compared with the timeoutMs that the
  * test gives the commands, yet short enough to catch one that falls back to a long default timeout.
  */
-const LONGEST_MS = 20_000;
+const longestMs = 20_000;
 
 interface Ended {
   readonly code: number | null;
@@ -151,12 +151,7 @@ for (const [behaviour, respond] of Object.entries(behaviours)) {
 
     await Promise.all(
       Object.entries(onServer).map(async ([name, argumentsFor]) => {
-        const args = [
-          ...name.split(' '),
-          '--timeout',
-          String(TIMEOUT_MS),
-          ...argumentsFor(address),
-        ];
+        const args = [...name.split(' '), '--timeout', String(timeoutMs), ...argumentsFor(address)];
         await failsWithOneLine(t, args);
       }),
     );
@@ -184,8 +179,8 @@ async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void>
   const name = args.join(' ');
   t.equal(code, 1, `${name}: exit code`);
   t.match(err, /^dqlited: [^\n]+\n$/, name);
-  t.notMatch(err, BUG_NOTICE, name);
-  t.ok(waitedMs < LONGEST_MS, `${name} waited for ${waitedMs} ms`);
+  t.notMatch(err, bugNotice, name);
+  t.ok(waitedMs < longestMs, `${name} waited for ${waitedMs} ms`);
 }
 
 t.test('commands fail with one line when the data directory is damaged or a file', async (t) => {

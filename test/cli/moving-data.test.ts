@@ -4,7 +4,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } fr
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { BUG_NOTICE } from '../../src/cli/failure.ts';
+import { bugNotice } from '../../src/cli/failure.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -279,7 +279,7 @@ t.test('exit code 0 means the new content, and any other the old state', async (
     t.ok(found !== 'damaged' && allowed.includes(found), what, { found, allowed });
     if (!move.mayFail && !fault.flips)
       t.ok(code === 0 || code === null, 'the command gets over the fault');
-    t.notMatch(err, BUG_NOTICE);
+    t.notMatch(err, bugNotice);
     // A killed command may still commit late. Wait for that, because it would change the next
     // round's initial state.
     if (code === null)

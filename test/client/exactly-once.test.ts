@@ -6,13 +6,13 @@ import { numberSetting } from '../support/settings.ts';
 
 const { startTestCluster } = await packageModule('testing');
 
-const WRITERS = 8;
+const writers = 8;
 const rounds = numberSetting('LOST_LEADERS', { short: 4, full: 5, nightly: 10 });
 
 t.test('no write is doubled or lost, and none stays in doubt, when leaders are lost', async (t) => {
   const cluster = await startTestCluster(3);
   t.teardown(() => cluster.stop());
-  const database = await cluster.connect('app', { exactlyOnce: true, connections: WRITERS });
+  const database = await cluster.connect('app', { exactlyOnce: true, connections: writers });
   t.teardown(() => database.close());
   // The table has no unique constraint, so a write that is executed twice shows up as a duplicate
   // row.
@@ -40,7 +40,7 @@ t.test('no write is doubled or lost, and none stays in doubt, when leaders are l
     }
     return number;
   };
-  const writing = Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(writer)));
+  const writing = Promise.all(Array.from({ length: writers }, (_, writer) => write(writer)));
   writing.catch(() => {});
   // A fault can miss every COMMIT, so add rounds until one has left a write in doubt.
   for (let round = 0; round < (doubts > 0 ? rounds : 5 * rounds); round++) {

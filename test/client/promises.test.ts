@@ -11,9 +11,9 @@ const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 5, nightly: 10 
  * The number of steps that each workload must complete after one server kill and before the next,
  * to show that it still works.
  */
-const STEPS = 3;
+const stepCount = 3;
 /** The pause between a workload's steps, so that read-only workloads do not starve the others. */
-const PAUSE_MS = 5;
+const pauseMs = 5;
 
 t.setTimeout(60_000 + rounds * 20_000);
 
@@ -44,7 +44,7 @@ t.test('they hold while leaders are killed', async (t) => {
   const running = works.map(async ({ step }, at) => {
     for (; !isOver; steps[at] = (steps[at] ?? 0) + 1) {
       await step();
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   });
   // Suppress unhandled rejections for now. Failures are reported at the end of the test.
@@ -53,7 +53,7 @@ t.test('they hold while leaders are killed', async (t) => {
   const goOn = async (round: number) => {
     const before = [...steps];
     await until(
-      () => steps.every((count, at) => count >= (before[at] ?? 0) + STEPS),
+      () => steps.every((count, at) => count >= (before[at] ?? 0) + stepCount),
       () => `every program goes on after ${round} deaths: ${before} to ${steps}`,
     );
   };

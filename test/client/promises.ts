@@ -58,8 +58,8 @@ function reading(read: () => Promise<string | undefined>): Work {
 }
 
 /** Enough rows to fill several protocol messages. */
-const ROWS = 200;
-const numbers = `WITH RECURSIVE n(v) AS (VALUES (1) UNION ALL SELECT v + 1 FROM n WHERE v < ${ROWS})
+const rowCount = 200;
+const numbers = `WITH RECURSIVE n(v) AS (VALUES (1) UNION ALL SELECT v + 1 FROM n WHERE v < ${rowCount})
   SELECT v, hex(zeroblob(100)) AS filler FROM n`;
 
 /**
@@ -158,7 +158,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
         // only if no row had arrived yet.
         return last > 0 ? undefined : String(error);
       }
-      return last === ROWS ? undefined : `${last} rows without an error`;
+      return last === rowCount ? undefined : `${last} rows without an error`;
     });
   },
 

@@ -86,17 +86,17 @@ const flags = ['--busy-timeout', '0', '--slow-disk-handover', '0'];
  * The election timeout is 15 times this latency, or 1.5 s. It has to be that long because some
  * requests must arrive after a server is killed but before the others notice.
  */
-const LATENCY_MS = 100;
-const FIRST_PORT = 22400;
+const latencyMs = 100;
+const firstPort = 22400;
 /** The wire code of the standby role. */
-const STANDBY = 1;
-const SETTLING_MS = 10_000;
-const PATIENCE_MS = 90_000;
+const standby = 1;
+const settlingMs = 10_000;
+const warnAfterMs = 90_000;
 /**
  * The wire codes of the LEADER, DUMP and CLUSTER requests. Their responses depend on what the
  * server has learned from its peers, so the replay lets the cluster settle before it sends them.
  */
-const SETTLING = [0, 15, 16];
+const settling = [0, 15, 16];
 
 t.test(
   'the servers of a cluster give the recorded answers of C dqlite 1.18.6',
@@ -104,7 +104,7 @@ t.test(
   async (t) => {
     const files = await Promise.all(
       recordings.map(async (one, i) => {
-        const comparisons = await play(t, one, 'master-1.18.6', 'dqlited', FIRST_PORT + 10 * i);
+        const comparisons = await play(t, one, 'master-1.18.6', 'dqlited', firstPort + 10 * i);
         return { file: one.file, comparisons };
       }),
     );
@@ -139,7 +139,7 @@ t.test(
     const chosen = recordings.filter(({ file }) => file !== '10-assign-timeout');
     await Promise.all(
       chosen.map(async (one, i) => {
-        const comparisons = await play(t, one, 'debian-1.11.1', 'C', FIRST_PORT + 50 + 10 * i);
+        const comparisons = await play(t, one, 'debian-1.11.1', 'C', firstPort + 50 + 10 * i);
         const different = comparisons.filter((found) => !found.equal && !isChance(found));
         t.same(different, [], `${one.file}: ${comparisons.length} answers`);
       }),
@@ -149,7 +149,7 @@ t.test(
 
 t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 }, async (t) => {
   const dialled = recording('master-1.18.6', '23-raft-connect');
-  const cluster = await MixedCluster.create(t, { firstPort: FIRST_PORT + 90 });
+  const cluster = await MixedCluster.create(t, { firstPort: firstPort + 90 });
   const { port, address } = await cluster.add('dqlited');
   for (let server = 2; server <= 3; server++) await cluster.add('dqlited', 'spare');
   /**
@@ -192,13 +192,13 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
     const heard = firstBytes(peer, said.length);
     const { port: peerPort } = peer.address() as AddressInfo;
     await ask(port, request.add(4, `127.0.0.1:${peerPort}`));
-    await ask(port, request.assign(4, STANDBY));
+    await ask(port, request.assign(4, standby));
 
     // The position of the message's length field, which the comparison ignores. Our message may be
     // longer than the recorded one, because it appends the cluster name, which C servers ignore.
-    const LENGTH = { at: 8, bytes: 4 };
+    const length = { at: 8, bytes: 4 };
     const withoutLength = (bytes: Buffer): Buffer =>
-      Buffer.concat([bytes.subarray(0, LENGTH.at), bytes.subarray(LENGTH.at + LENGTH.bytes)]);
+      Buffer.concat([bytes.subarray(0, length.at), bytes.subarray(length.at + length.bytes)]);
     t.same(withoutLength(await heard), withoutLength(fromHere(said)));
   });
 });
@@ -240,7 +240,7 @@ async function play(
   firstPort: number,
 ): Promise<Comparison[]> {
   const { file, servers, voters, serverOf, before } = recorded;
-  const options = { firstPort, latencyMs: LATENCY_MS, snapshotEvery: 1024, apart: true, flags };
+  const options = { firstPort, latencyMs, snapshotEvery: 1024, apart: true, flags };
   const cluster = await MixedCluster.create(t, options);
   for (let server = 1; server <= servers; server++) {
     if (server <= voters) await cluster.add(kind);
@@ -272,13 +272,13 @@ async function play(
       if (prepare !== undefined) await prepare(actions);
       else await settle(cast.portOf(event.connection), event, expected);
     },
-    patienceMs: PATIENCE_MS,
+    patienceMs: warnAfterMs,
   };
   return replayOn(recording(set, file), cast);
 }
 
 /**
- * For a request type in `SETTLING`, waits until the server would return the recorded response.
+ * For a request type in `settling`, waits until the server would return the recorded response.
  * During recording, the servers had time to synchronize before each request.
  */
 async function settle(
@@ -286,7 +286,7 @@ async function settle(
   { bytes }: Recorded,
   expected: Received | undefined,
 ): Promise<void> {
-  if (expected?.kind !== 'message' || !SETTLING.includes(bytes.readUInt8(4))) return;
+  if (expected?.kind !== 'message' || !settling.includes(bytes.readUInt8(4))) return;
   await until(async () => isSame(expected, { kind: 'message', bytes: await ask(port, bytes) }));
 }
 
@@ -295,7 +295,7 @@ async function settle(
  * will then fail.
  */
 async function until(condition: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + SETTLING_MS;
+  const deadline = performance.now() + settlingMs;
   while (!(await condition()) && performance.now() < deadline) {
     await new Promise((resolve) => setTimeout(resolve, 20));
   }

@@ -21,13 +21,13 @@ export interface ReplayTarget {
   readonly address: string;
 }
 
-const HANDSHAKE_BYTES = 8;
-const PATIENCE_MS = 10_000;
+const handshakeBytes = 8;
+const warnAfterMs = 10_000;
 /** How long to wait when the recording has no response. */
-const SILENCE_MS = 300;
-const INTERRUPT_TYPE = 10;
-const EMPTY_TYPE = 8;
-const NOT_LEADER = 10250;
+const silenceMs = 300;
+const interruptType = 10;
+const emptyType = 8;
+const notLeader = 10250;
 
 /** The servers that stand in for the recorded ones. */
 export interface Cast {
@@ -57,7 +57,7 @@ export function replay(
     portOf: () => target.port,
     addresses: new Map(from === undefined ? [] : [[from, target.address]]),
     before: async () => {},
-    patienceMs: PATIENCE_MS,
+    patienceMs: warnAfterMs,
     casesWithResponse,
   });
 }
@@ -78,7 +78,7 @@ export async function replayOn(events: readonly Recorded[], cast: Cast): Promise
   const player = new Player(cast);
   try {
     for (const [i, event] of ours.entries()) {
-      if (event.direction === 'c2s' && event.bytes.length > HANDSHAKE_BYTES) {
+      if (event.direction === 'c2s' && event.bytes.length > handshakeBytes) {
         const response = ours
           .slice(i)
           .find((one) => one.direction === 's2c' && one.connection === event.connection);
@@ -135,7 +135,7 @@ class Player {
       this.#connections.set(event.connection, connection);
     }
     const type = event.bytes.length > 8 ? event.bytes.readUInt8(4) : -1;
-    if (type === INTERRUPT_TYPE) connection.interrupted = true;
+    if (type === interruptType) connection.interrupted = true;
     if (type === 3) connection.database = event.bytes.toString('latin1', 8).split('\0')[0];
     connection.wire.send(event.bytes);
   }
@@ -153,8 +153,8 @@ class Player {
     const connection = this.#connections.get(event.connection);
     if (connection === undefined) throw new Error(`nothing was sent on ${event.connection}`);
     const actual = connection.early ?? (await this.#next(connection, event, expected));
-    const cutShort = connection.interrupted && typeOf(actual) === EMPTY_TYPE;
-    const isEnd = typeOf(expected) === EMPTY_TYPE;
+    const cutShort = connection.interrupted && typeOf(actual) === emptyType;
+    const isEnd = typeOf(expected) === emptyType;
     connection.early = cutShort && !isEnd ? actual : undefined;
     if (isEnd) connection.interrupted = false;
     this.comparisons.push({
@@ -181,7 +181,7 @@ class Player {
 
   #next(connection: Played, { name }: Recorded, expected: Received): Promise<Received> {
     const staysSilent = expected.kind === 'silent' && !this.#cast.casesWithResponse?.includes(name);
-    return connection.wire.receive(staysSilent ? SILENCE_MS : this.#cast.patienceMs);
+    return connection.wire.receive(staysSilent ? silenceMs : this.#cast.patienceMs);
   }
 }
 
@@ -253,7 +253,7 @@ function withoutPages(message: Buffer): Buffer {
 async function untilWritable(port: number, database: string): Promise<void> {
   for (;;) {
     const failure = await lockAndRelease(port, database);
-    if (failure === undefined || failure.code === NOT_LEADER) return;
+    if (failure === undefined || failure.code === notLeader) return;
     if (failure.message !== 'database is locked') throw failure;
   }
 }

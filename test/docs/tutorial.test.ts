@@ -14,7 +14,7 @@ import { codeBlocksOf, root } from './page.ts';
 t.setTimeout(300_000);
 
 /** Printed after each block, so that the test knows when the block has finished. */
-const DONE = '<done>\n';
+const done = '<done>\n';
 
 /** Opens a shell in the root of the checkout. The shell exits if a command fails. */
 function openShell(t: Test, network: string, home: string) {
@@ -41,14 +41,14 @@ function openShell(t: Test, network: string, home: string) {
   child.stdin.write(`date() { command date -d "@$(node -p 'Date.now() / 1000')" "$@"; }\n`);
   return {
     /** Returns the shell's output since the last code block was started. */
-    output: () => output.replace(DONE, ''),
+    output: () => output.replace(done, ''),
     start(block: string): void {
       output = '';
       // Without the redirection, a command could read the following lines as its input.
-      child.stdin.write(`{\n${block}\n} < /dev/null\nprintf '${DONE}'\n`);
+      child.stdin.write(`{\n${block}\n} < /dev/null\nprintf '${done}'\n`);
     },
     async finished(): Promise<void> {
-      const isOver = () => output.includes(DONE) || child.exitCode !== null;
+      const isOver = () => output.includes(done) || child.exitCode !== null;
       await until(isOver, () => `the block finishes; it has printed ${output}`);
       if (child.exitCode !== null) throw new Error(`a command has failed: ${output}`);
     },

@@ -14,7 +14,7 @@ import { noDiskHandover } from '../support/test-cluster.ts';
 t.setTimeout(240_000);
 
 /** The disk size. A server's preallocated log segments take up half of it. */
-const DISK_MIB = 48;
+const diskMib = 48;
 
 const insert = 'INSERT INTO t (body) VALUES (randomblob(65536))';
 
@@ -43,7 +43,7 @@ function killLater(t: Test, daemon: ServerProcess): ServerProcess {
 t.test(
   'a server with a full disk refuses writes, answers reads, and recovers by itself',
   async (t) => {
-    const place = await smallFileSystem(t, DISK_MIB);
+    const place = await smallFileSystem(t, diskMib);
     if (place === undefined) return;
     const directory = join(place, 'data');
     mkdirSync(directory);
@@ -93,7 +93,7 @@ async function until(what: string, check: () => Promise<boolean>): Promise<void>
 t.test(
   'a follower with a full disk does not stop the others, can vote, and catches up by itself',
   async (t) => {
-    const place = await smallFileSystem(t, DISK_MIB);
+    const place = await smallFileSystem(t, diskMib);
     if (place === undefined) return;
     const full = join(place, 'data');
     const [first, second] = [await temporaryDirectory(t), await temporaryDirectory(t)];
@@ -151,7 +151,7 @@ t.test(
 );
 
 t.test('a leader with a full disk hands over to a server with space, once', ciOnly, async (t) => {
-  const place = await smallFileSystem(t, DISK_MIB);
+  const place = await smallFileSystem(t, diskMib);
   if (place === undefined) return;
   const full = join(place, 'data');
   mkdirSync(full);

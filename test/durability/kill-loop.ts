@@ -7,17 +7,17 @@ import {
 } from '../support/server-process.ts';
 import { NoResponse, SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
-const DATABASE = 'durable';
-const CONNECTIONS = 6;
+const database = 'durable';
+const connections = 6;
 /**
  * In each round, the kill comes after a random number of acknowledged writes up to this limit,
- * followed by a random delay of up to `MAXIMUM_DELAY_MS`.
+ * followed by a random delay of up to `maximumDelayMs`.
  */
-const MAXIMUM_ACKNOWLEDGED = 100;
-const MAXIMUM_DELAY_MS = 30;
-const MAXIMUM_START_MS = 600;
-const ROWS_OF_TRANSACTION = 5;
-const MAXIMUM_DATA_BYTES = 12_000;
+const maximumAcknowledged = 100;
+const maximumDelayMs = 30;
+const maximumStartMs = 600;
+const rowsOfTransaction = 5;
+const maximumDataBytes = 12_000;
 
 /**
  * The result of a kill loop. In its counts, one write is either a single row or a whole multi-row
@@ -66,19 +66,18 @@ export async function killLoop(
     await createTable(servers);
     await check(servers, ledger, report, round);
     const running = { over: false };
-    const loading = Array.from({ length: CONNECTIONS }, () =>
+    const loading = Array.from({ length: connections }, () =>
       load(servers, ledger, random, running),
     );
-    await ledger.untilAcknowledged(random.int(0, MAXIMUM_ACKNOWLEDGED));
-    await new Promise((resolve) => setTimeout(resolve, random.int(0, MAXIMUM_DELAY_MS)));
+    await ledger.untilAcknowledged(random.int(0, maximumAcknowledged));
+    await new Promise((resolve) => setTimeout(resolve, random.int(0, maximumDelayMs)));
     report.kills += await servers.kill(random);
-    if (servers.hasMajority)
-      await ledger.untilAcknowledged(random.int(0, MAXIMUM_ACKNOWLEDGED / 5));
+    if (servers.hasMajority) await ledger.untilAcknowledged(random.int(0, maximumAcknowledged / 5));
     running.over = true;
     for (const failure of await Promise.all(loading)) {
       if (failure !== undefined) broken.push(`round ${round}: ${failure}`);
     }
-    if (random.int(0, 2) === 0) await servers.startAndKillOne(random.int(0, MAXIMUM_START_MS));
+    if (random.int(0, 2) === 0) await servers.startAndKillOne(random.int(0, maximumStartMs));
   }
   await servers.start();
   await check(servers, ledger, report, rounds);
@@ -158,7 +157,7 @@ async function findLeader(
     for (const port of servers.ports) {
       let connection: SqlConnection | undefined;
       try {
-        connection = await SqlConnection.open(port, DATABASE);
+        connection = await SqlConnection.open(port, database);
         await connection.query('SELECT 1');
         return { connection, port };
       } catch (error) {
@@ -173,12 +172,12 @@ async function findLeader(
 
 /** Returns whether an error is expected while servers are being killed. */
 function isPassing(error: unknown): boolean {
-  if (error instanceof WireFailure) return PASSING_CODES.includes(error.code);
+  if (error instanceof WireFailure) return passingCodes.includes(error.code);
   return error instanceof NoResponse || isNetworkError(error);
 }
 
 /** SQLITE_BUSY, "not leader" (not executed) and "leadership lost" (outcome unknown). */
-const PASSING_CODES = [5, 10250, 10506];
+const passingCodes = [5, 10250, 10506];
 
 type UnitState = 'sent' | 'acknowledged' | 'unanswered';
 
@@ -253,12 +252,12 @@ async function load(
 }
 
 async function writeUnit(connection: SqlConnection, ledger: Ledger, random: Random): Promise<void> {
-  const rows = random.int(0, 3) === 0 ? ROWS_OF_TRANSACTION : 1;
+  const rows = random.int(0, 3) === 0 ? rowsOfTransaction : 1;
   const unit = ledger.add(rows);
   try {
     if (rows > 1) await connection.exec('BEGIN IMMEDIATE');
     for (let n = 0; n < rows; n++) {
-      const data = Buffer.alloc(random.int(0, MAXIMUM_DATA_BYTES), unit.id & 255);
+      const data = Buffer.alloc(random.int(0, maximumDataBytes), unit.id & 255);
       await connection.exec('INSERT INTO t VALUES (?, ?, ?)', [unit.id, n, data]);
     }
     if (rows > 1) await connection.exec('COMMIT');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { READ_ENTRIES } from '../../src/raft/describe.ts';
+import { readEntries } from '../../src/raft/describe.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
@@ -34,7 +34,7 @@ t.test('a start leaves the pages of a long log on the disk, and applies all of i
 
   server = await startDaemon({ directory, port, flags: [...flags, '--trace', 'raft'] });
   t.match(server.log(), /commits entries 1\/1/);
-  t.notMatch(server.log(), READ_ENTRIES, 'nothing of the log is read twice');
+  t.notMatch(server.log(), readEntries, 'nothing of the log is read twice');
   connection = await SqlConnection.open(port, 'long');
   t.same(await connection.query(fingerprint), expected);
   t.same(await connection.query('PRAGMA integrity_check'), [['ok']]);

@@ -10,10 +10,10 @@ import { takePeakBytes } from './memory-limit.ts';
 
 t.setTimeout(900_000);
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 /** The size of each value. Smaller runs scale the memory for clients down to match. */
 const megabytes = numberSetting('BURST_MEGABYTES', { short: 1, full: 1, nightly: 8 });
-const CLIENTS = numberSetting('BURST_CLIENTS', { short: 20, full: 20, nightly: 30 });
+const clients = numberSetting('BURST_CLIENTS', { short: 20, full: 20, nightly: 30 });
 const text = randomBytes(megabytes * 5e5).toString('hex');
 const hugeBytes = Math.max(20e6, megabytes * 8e6);
 
@@ -33,7 +33,7 @@ const daemon = await startDaemon({ directory, port: unlimited.port, flags });
 t.teardown(() => daemon.kill());
 const url = `http://${daemon.address}/app`;
 const servers = [daemon.address];
-const database = await connect({ servers, database: 'app', connections: CLIENTS, timeoutMs: 9e5 });
+const database = await connect({ servers, database: 'app', connections: clients, timeoutMs: 9e5 });
 t.teardown(() => database.close());
 
 const firstValue = (response) => response.result?.rows[0][0].value ?? response;
@@ -61,13 +61,13 @@ const frontEnds = {
   },
 };
 
-async function burst(t, name, run, wanted, count = CLIENTS) {
+async function burst(t, name, run, wanted, count = clients) {
   const one = async () => {
     const found = await run().catch(({ message }) => message);
     return String(found) === String(wanted) ? [] : [JSON.stringify(found).slice(0, 200)];
   };
   t.same([...new Set((await Promise.all(Array.from({ length: count }, one))).flat())], [], name);
-  const peakMib = Math.round(takePeakBytes(daemon) / MIB);
+  const peakMib = Math.round(takePeakBytes(daemon) / mib);
   t.ok(peakMib < 512, `${name}: ${peakMib} MiB at most`);
 }
 

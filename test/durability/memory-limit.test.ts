@@ -3,7 +3,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor, errorLines } from '../support/daemon.ts';
 import { takePeakBytes } from './memory-limit.ts';
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 const series = (count: number) => `generate_series(1, ${count})`;
 const times = <T>(count: number, run: (i: number) => Promise<T>) =>
   Promise.allSettled(Array.from({ length: count }, (_, i) => run(i)));
@@ -26,7 +26,7 @@ t.test(
     await database.exec('CREATE TABLE t (x)');
     const check = async (name: string, results: PromiseSettledResult<unknown>[]) => {
       const reasons = reasonsOf(results);
-      const peakMib = Math.round(takePeakBytes(daemon) / MIB);
+      const peakMib = Math.round(takePeakBytes(daemon) / mib);
       t.ok(
         peakMib < 512,
         `${name}: ${peakMib} MiB at most, ${reasons.length} of ${results.length} refused`,
@@ -58,7 +58,7 @@ t.test(
     const long = async () => (await database.query('SELECT zeroblob(4000000)').all()).length;
     await check('large results', await times(24, long));
 
-    const blob = Buffer.alloc(12 * MIB, 1);
+    const blob = Buffer.alloc(12 * mib, 1);
     await check(
       'large requests',
       await times(24, () => database.exec('INSERT INTO t VALUES (?)', [blob])),

@@ -12,8 +12,8 @@ import { NoResponse, SqlConnection, WireFailure } from '../support/sql-connectio
 t.setTimeout(240_000);
 
 /** The minimum delay of each durable log write on a slow disk. */
-const MIN_DELAY_MS = 100;
-const WRITERS = 8;
+const minDelayMs = 100;
+const writers = 8;
 
 interface Server {
   readonly id: bigint;
@@ -35,7 +35,7 @@ async function slowWrites(t: Test): Promise<string> {
     return Date.now() - beganAt;
   });
   const medianMs = samples.sort((a, b) => a - b)[4] ?? 0;
-  return `pwritev2:delay_enter=${1000 * Math.max(MIN_DELAY_MS, 20 * medianMs)}`;
+  return `pwritev2:delay_enter=${1000 * Math.max(minDelayMs, 20 * medianMs)}`;
 }
 
 /**
@@ -121,7 +121,7 @@ async function load(servers: readonly Server[], rows: Rows, goOn: () => boolean)
       }
     }
   };
-  await Promise.all(Array.from({ length: WRITERS }, writer));
+  await Promise.all(Array.from({ length: writers }, writer));
 }
 
 /** Inserts rows for about `ms` milliseconds. Returns the rows per second. */

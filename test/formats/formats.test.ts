@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import stringWidth from 'string-width';
 import t from 'tap';
-import { PIECE_LENGTH } from '../../src/formats/long-text.ts';
+import { pieceLength } from '../../src/formats/long-text.ts';
 import { rowFormats, rowPrinter } from '../../src/formats/row-printers.ts';
 import { simpleWidth } from '../../src/formats/text-width.ts';
 
@@ -64,7 +64,7 @@ t.test('long values leave unchanged, in short pieces', async (t) => {
   const rows = [[text(prose), { type: 'blob', value: blob }]];
   for (const format of rowFormats) {
     const pieces = await piecesOf(format, [prose.slice(0, 19 * 1000), 'b'], rows);
-    t.ok(Math.max(...pieces.map(({ length }) => length)) < 8 * PIECE_LENGTH, format);
+    t.ok(Math.max(...pieces.map(({ length }) => length)) < 8 * pieceLength, format);
   }
   const [{ a, b }] = JSON.parse(await printed('json', ['a', 'b'], rows));
   t.ok(a === prose && b === blob.toString('base64'), 'JSON');

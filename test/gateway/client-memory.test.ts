@@ -1,6 +1,6 @@
 import t from 'tap';
-import { HOARDING_MS } from '../../src/gateway/sessions/client-memory.ts';
-import { STALL_MS } from '../../src/gateway/sessions/upload-queue.ts';
+import { hoardingMs } from '../../src/gateway/sessions/client-memory.ts';
+import { stallMs } from '../../src/gateway/sessions/upload-queue.ts';
 import { frame, request } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
@@ -202,7 +202,7 @@ t.test('a client that stops sending loses its turn, and queues again later', asy
   const harness = paced();
   const [slow, other] = [await harness.open(), await harness.open()];
   for (const client of [slow, other]) client.send(uploadStart);
-  await harness.advance(2 * STALL_MS);
+  await harness.advance(2 * stallMs);
   await harness.settle();
   t.ok(other.reading);
   slow.send(uploadRest.subarray(0, 100 * kibibyte));
@@ -245,9 +245,9 @@ t.test('with pacing, unread rows are evicted only after they have delayed others
   reader.stalled = true;
   reader.send(request.querySql(`SELECT zeroblob(${4000 * kibibyte})`));
   await harness.settle();
-  await harness.advance(HOARDING_MS);
+  await harness.advance(hoardingMs);
   t.ok(clientMemory.delaysRead());
-  await harness.advance(HOARDING_MS);
+  await harness.advance(hoardingMs);
   await harness.settle();
   t.same([reader.closed, clientMemory.delaysRead()], [true, false]);
 });

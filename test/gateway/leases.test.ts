@@ -8,8 +8,8 @@ import { readLeases } from '../../src/replica/lease-file.ts';
 import { GivenIdentity } from '../support/identities.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-const LEASE_MS = 5000;
-const REFUSED = 'failure 8 "test.db" is leased to machine a, so other clients may only read it';
+const leaseMs = 5000;
+const refused = 'failure 8 "test.db" is leased to machine a, so other clients may only read it';
 
 function ask(client: Client, kind: Request['kind'], fields = {}) {
   const to = new Writer();
@@ -37,7 +37,7 @@ class Instance {
   }
 
   async send(kind: Request['kind'], client = this.harness.connect()): Promise<string> {
-    const claim = { name: `machine ${this.#letter}`, durationMs: LEASE_MS };
+    const claim = { name: `machine ${this.#letter}`, durationMs: leaseMs };
     const response = await ask(client, kind, { id: this.id, databases: this.#databases, ...claim });
     return response?.kind === 'lease' ? response.state : show(response);
   }
@@ -47,7 +47,7 @@ class Instance {
 
   /** Keeps claiming, and returns how long it took to get the lease. */
   async waitMs(): Promise<number> {
-    for (let ms = 0; ms < 4 * LEASE_MS; ms += 100) {
+    for (let ms = 0; ms < 4 * leaseMs; ms += 100) {
       if ((await this.claim()) === 'held') return ms;
       await this.harness.advance(100);
     }
@@ -104,14 +104,14 @@ for (const moving of ['none', 'all']) {
         'ANALYZE',
         'BEGIN EXCLUSIVE; PRAGMA delete_database; COMMIT',
       ]) {
-        t.equal(await (await harness.open()).exec(write), REFUSED, write.slice(0, 40));
+        t.equal(await (await harness.open()).exec(write), refused, write.slice(0, 40));
       }
       const proposed = harness.consensus.proposed.length;
       await sql.exec('PRAGMA optimize=0x10002');
       t.equal(harness.consensus.proposed.length, proposed, 'a hidden write');
       const file = { first: 1, pageCount: 2, pages: Buffer.alloc(4096) };
-      t.equal(show(await ask(await harness.open(), 'load', file)), REFUSED);
-      t.equal(await b.lock(), REFUSED);
+      t.equal(show(await ask(await harness.open(), 'load', file)), refused);
+      t.equal(await b.lock(), refused);
       t.equal(await a.lock(), 'granted');
       t.equal(await a.commit(7), 'pinned');
       t.equal(await sql.query('SELECT *, count(*) FROM pragma_user_version, t'), '7|1|1');
@@ -128,7 +128,7 @@ t.test('a lease is not held until the transaction before it is committed', async
   t.equal(await a.claim(), 'draining');
   consensus.committing = false;
   t.equal(await sql.exec('INSERT INTO t VALUES (4); COMMIT'), 'nothing');
-  t.equal(show(await queued.next()), REFUSED);
+  t.equal(show(await queued.next()), refused);
   t.equal(await a.claim(), 'draining');
   consensus.commit();
   t.equal(await a.claim(), 'held');
@@ -150,7 +150,7 @@ t.test('a standby takes over at the expiry, and the former holder is fenced', as
   const { a, b, sql } = await setUp();
   await a.claim();
   await a.lock();
-  t.equal(await b.waitMs(), LEASE_MS);
+  t.equal(await b.waitMs(), leaseMs);
   t.match(await a.commit(7), /^failure 8 the lease .* has ended/);
   t.equal(await a.renew(), 'none');
   t.match(await a.lock(), /leased to machine b/);
@@ -163,11 +163,11 @@ t.test('a new leader assumes that the lease has just been renewed', async (t) =>
   const { a, b, harness } = await setUp();
   await a.claim();
   const next = followerOf(harness);
-  await next.advance(3 * LEASE_MS);
+  await next.advance(3 * leaseMs);
   next.consensus.lead();
-  t.equal(await (await next.open()).exec('DELETE FROM t'), REFUSED);
+  t.equal(await (await next.open()).exec('DELETE FROM t'), refused);
   b.harness = next;
-  t.equal(await b.waitMs(), LEASE_MS);
+  t.equal(await b.waitMs(), leaseMs);
 });
 
 t.test('a new leader continues the countdown of a silent holder', async (t) => {
@@ -180,7 +180,7 @@ t.test('a new leader continues the countdown of a silent holder', async (t) => {
     await next.advance(3000);
     next.consensus.lead();
     b.harness = next;
-    t.equal(await b.waitMs(), returns ? LEASE_MS : LEASE_MS - 3300);
+    t.equal(await b.waitMs(), returns ? leaseMs : leaseMs - 3300);
   }
 });
 
@@ -197,7 +197,7 @@ t.test('a revoked lease passes to the first standby when its holder leaves', asy
   t.match(await sql.exec('DELETE FROM t'), /leased to machine b/);
   t.strictSame([await c.claim(), await b.claim()], ['standby', 'held']);
   await b.send('revokeLease');
-  await harness.advance(LEASE_MS - 1000);
+  await harness.advance(leaseMs - 1000);
   await b.renew();
   t.equal(await c.waitMs(), 1000, 'a revoked lease is not extended');
 });
@@ -220,8 +220,8 @@ t.test('a restored cluster waits out a lease, but does not serve its holder', as
   await restored.advance(600);
   a.harness = restored;
   b.harness = restored;
-  t.strictSame([await a.renew(), await a.claim(), await a.lock()], ['none', 'none', REFUSED]);
-  t.equal(await b.waitMs(), LEASE_MS - 600);
+  t.strictSame([await a.renew(), await a.claim(), await a.lock()], ['none', 'none', refused]);
+  t.equal(await b.waitMs(), leaseMs - 600);
 });
 
 t.test('every member must be known to enforce leases', async (t) => {

@@ -2,7 +2,7 @@ import { describeResponse } from '../compat/describe.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
 /** How long to wait for a response. */
-const ANSWER_MS = 60_000;
+const responseMs = 60_000;
 
 /**
  * Sends `first` and then `messages`, waiting for the response to each message. Returns the last
@@ -31,7 +31,7 @@ export async function lastResponse(
 /** Waits for the final response to a request, since rows may span several messages. */
 async function responseOf(wire: WireConnection): Promise<string> {
   for (;;) {
-    const response = describeResponse(await wire.receive(ANSWER_MS));
+    const response = describeResponse(await wire.receive(responseMs));
     if (!response.startsWith('ROWS') || !response.endsWith('part')) return response;
   }
 }

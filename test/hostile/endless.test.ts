@@ -12,7 +12,7 @@ t.setTimeout(300_000);
 const fewThreads = ['--sql-threads', '2'];
 
 /** The number of small requests that run alongside each statement. */
-const ROUNDS = 5;
+const rounds = 5;
 
 /** Opens a client and ensures that its table has a row. */
 async function open(port: number, database: string): Promise<SqlConnection> {
@@ -42,7 +42,7 @@ t.test('beside every endless statement others are served, and INTERRUPT ends it'
   let rows = 1n;
   for (const { name, sql, writes } of endlessStatements) {
     hostile.wire.send(request.querySql(sql));
-    for (let i = 0; i < ROUNDS; i++) {
+    for (let i = 0; i < rounds; i++) {
       t.same(await same.query('SELECT v FROM t'), [['first']]);
       t.equal((await other.exec('INSERT INTO t VALUES (?)', [name])).rowsAffected, 1n);
       t.same(await other.query('SELECT count(*) FROM t'), [[++rows]]);
@@ -74,7 +74,7 @@ t.test(
     await t.rejects(hostile.query('SELECT x FROM c'), { message: /nested too deeply/ });
     const search = "instr(printf('%.9000000c', 'a'), printf('%.4000000c', 'a') || 'b')";
     hostile.wire.send(request.querySql(`SELECT ${search}`));
-    for (let i = 0; i < ROUNDS; i++) t.same(await other.query('SELECT * FROM kept'), [[7n]]);
+    for (let i = 0; i < rounds; i++) t.same(await other.query('SELECT * FROM kept'), [[7n]]);
     t.equal(await endOf(hostile, 0), 'silent');
     for (const client of [hostile, other]) client.close();
   },

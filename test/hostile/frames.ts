@@ -20,11 +20,11 @@ const recordingNames = [
  * Request types that carry a server address. They are never mutated, because the server under test
  * would connect to that address.
  */
-const CONNECT = 11;
-const ADD = 12;
-const REMOVE = 14;
+const connect = 11;
+const add = 12;
+const remove = 14;
 /** No server listens on this address. */
-const DEAD_ADDRESS = '127.0.0.1:21699';
+const deadAddress = '127.0.0.1:21699';
 
 /** The databases that well-formed frames open. */
 export const databaseNames = [
@@ -130,7 +130,7 @@ export class FrameSource {
     const id = this.#random.int(0, 4);
     switch (this.#random.int(0, 3)) {
       case 0:
-        return request.add(id, DEAD_ADDRESS);
+        return request.add(id, deadAddress);
       case 1:
         return request.assign(id, this.#random.int(0, 3));
       case 2:
@@ -168,7 +168,7 @@ export class FrameSource {
           bytes = Buffer.concat([bytes, this.#pick(this.#recorded)]);
           break;
       }
-      if (bytes.length > MAXIMUM_FRAME_BYTES) break;
+      if (bytes.length > maximumFrameBytes) break;
     }
     return withoutServers(bytes);
   }
@@ -184,7 +184,7 @@ export class FrameSource {
   }
 }
 
-const MAXIMUM_FRAME_BYTES = 64 * 1024;
+const maximumFrameBytes = 64 * 1024;
 
 /** Returns all requests in these recordings. */
 function recordedRequests(names: readonly string[]): Buffer[] {
@@ -193,7 +193,7 @@ function recordedRequests(names: readonly string[]): Buffer[] {
     for (const name of names) {
       for (const { direction, bytes } of recording(set, name)) {
         const isRequest = direction === 'c2s' && bytes.length >= 16;
-        if (isRequest && bytes.length <= MAXIMUM_FRAME_BYTES) requests.push(withoutServers(bytes));
+        if (isRequest && bytes.length <= maximumFrameBytes) requests.push(withoutServers(bytes));
       }
     }
   }
@@ -208,7 +208,7 @@ function recordedRequests(names: readonly string[]): Buffer[] {
 function withoutServers(bytes: Buffer): Buffer {
   const copy = Buffer.from(bytes);
   for (let at = 4; at < copy.length; at += 8) {
-    if (copy[at] === ADD || copy[at] === CONNECT) copy[at] = REMOVE;
+    if (copy[at] === add || copy[at] === connect) copy[at] = remove;
   }
   return copy;
 }

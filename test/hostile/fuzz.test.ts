@@ -14,22 +14,22 @@ const frames = numberSetting('FUZZ_FRAMES', 20_000);
 const timeoutMs = 120_000 + 2 * frames;
 t.setTimeout(timeoutMs);
 
-const AT_ONCE = 8;
-const STATEMENT_TIMEOUT_MS = '300';
-const FRAMES_OF_CONNECTION = 24;
-const FRAMES_BETWEEN_CHECKS = 5000;
+const atOnce = 8;
+const statementTimeoutMs = '300';
+const framesOfConnection = 24;
+const framesBetweenChecks = 5000;
 /** Frequent snapshots keep the log short, so the server's memory usage should stay low. */
 const flags = [
-  ...['--statement-timeout', STATEMENT_TIMEOUT_MS, '--busy-timeout', '20'],
+  ...['--statement-timeout', statementTimeoutMs, '--busy-timeout', '20'],
   ...['--snapshot-threshold', '256', '--snapshot-trailing', '256'],
 ];
-const PROGRESS_FRAMES = 100_000;
-const MAXIMUM_RESIDENT_BYTES = 1 << 30;
+const progressFrames = 100_000;
+const maximumResidentBytes = 1 << 30;
 /**
  * How long the server may take to respond and close the connection after the client has closed its
  * side.
  */
-const CLOSE_TIMEOUT_MS = 30_000;
+const closeTimeoutMs = 30_000;
 
 t.test(
   'random frames neither stop the server nor fill its memory',
@@ -43,22 +43,22 @@ t.test(
     let sent = 0;
     let checkAt = 0;
     while (sent < frames) {
-      const batch = Array.from({ length: AT_ONCE }, () => script(source, random));
+      const batch = Array.from({ length: atOnce }, () => script(source, random));
       await Promise.all(batch.map((one) => play(daemon.port, one)));
       sent += batch.reduce((sum, one) => sum + one.frames, 0);
       if (sent < checkAt) continue;
-      checkAt = sent + FRAMES_BETWEEN_CHECKS;
+      checkAt = sent + framesBetweenChecks;
       // The short timeout is meant for endless random statements, not for the test's own.
       await setStatementTimeout(daemon.address, '0');
       await stillServes(daemon.port);
       await deleteDatabases(daemon.port);
-      await setStatementTimeout(daemon.address, STATEMENT_TIMEOUT_MS);
+      await setStatementTimeout(daemon.address, statementTimeoutMs);
       const resident = daemon.residentBytes();
-      if (sent % PROGRESS_FRAMES < FRAMES_BETWEEN_CHECKS) {
+      if (sent % progressFrames < framesBetweenChecks) {
         t.comment(`${sent} frames, ${Math.round(resident / 2 ** 20)} MiB resident`);
       }
       const errors = errorLines(daemon);
-      if (resident > MAXIMUM_RESIDENT_BYTES) t.fail(`${resident} bytes after ${sent} frames`);
+      if (resident > maximumResidentBytes) t.fail(`${resident} bytes after ${sent} frames`);
       if (errors.length > 0) t.same(errors, [], `no error was logged in ${sent} frames`);
       if (!t.passing()) break;
     }
@@ -94,7 +94,7 @@ async function deleteDatabases(port: number): Promise<void> {
  * disconnected.
  */
 async function beginWriting(connection: SqlConnection): Promise<void> {
-  const deadline = performance.now() + CLOSE_TIMEOUT_MS;
+  const deadline = performance.now() + closeTimeoutMs;
   for (;;) {
     try {
       await connection.exec('BEGIN IMMEDIATE');
@@ -117,7 +117,7 @@ interface Script {
 
 /** Generates a random script. */
 function script(source: FrameSource, random: Random): Script {
-  const count = random.int(1, FRAMES_OF_CONNECTION);
+  const count = random.int(1, framesOfConnection);
   const parts = [source.opening()];
   // On one connection in three, a third of the frames are malformed. On the others, only the last
   // frame is.
@@ -140,7 +140,7 @@ function play(port: number, { bytes, cuts, ending }: Script): Promise<void> {
     const timer = setTimeout(() => {
       reject(new Error(`the server did not close: ${bytes.toString('hex')}`));
       socket.destroy();
-    }, CLOSE_TIMEOUT_MS);
+    }, closeTimeoutMs);
     socket.setNoDelay(true);
     socket.on('error', () => {});
     socket.on('close', () => {

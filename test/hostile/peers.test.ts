@@ -14,7 +14,7 @@ import { emptySnapshot, falsePeer, type Named, peerMessage } from './false-peer.
 
 t.setTimeout(300_000);
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 const stranger: Named = { id: 99, address: '127.0.0.1:21299' };
 
 t.test('a server that is not a member', async (t) => {
@@ -51,8 +51,8 @@ t.test('a server that is not a member', async (t) => {
     const before = sizeOf(directory);
     const wire = await falsePeer(daemon.port, stranger);
     wire.send(peerMessage.snapshot(9, members, 2 ** 50));
-    await flood(wire, 64 * MIB);
-    t.ok(sizeOf(directory) - before < MIB, 'the server stores nothing');
+    await flood(wire, 64 * mib);
+    t.ok(sizeOf(directory) - before < mib, 'the server stores nothing');
     wire.destroy();
   });
 
@@ -61,11 +61,11 @@ t.test('a server that is not a member', async (t) => {
     const wires: WireConnection[] = [];
     for (let id = 100; id < 116; id++) {
       const wire = await falsePeer(daemon.port, { id, address: `127.0.0.1:${21200 + id}` });
-      wire.send(peerMessage.entries(9, 1, 400 * MIB));
+      wire.send(peerMessage.entries(9, 1, 400 * mib));
       wires.push(wire);
     }
-    await Promise.all(wires.map((wire) => flood(wire, 32 * MIB)));
-    t.ok(daemon.residentBytes() - before < 128 * MIB, 'memory is bounded');
+    await Promise.all(wires.map((wire) => flood(wire, 32 * mib)));
+    t.ok(daemon.residentBytes() - before < 128 * mib, 'memory is bounded');
     for (const wire of wires) wire.destroy();
   });
 
@@ -127,7 +127,7 @@ t.test('a false peer with the id of a member cannot raise the term', async (t) =
 
 /** Sends `sizeBytes`, or as many bytes as the server accepts in two seconds. */
 async function flood(wire: WireConnection, sizeBytes: number): Promise<void> {
-  const chunk = Buffer.alloc(MIB, 7);
+  const chunk = Buffer.alloc(mib, 7);
   const stopped = new Promise<false>((resolve) => {
     setTimeout(() => resolve(false), 2000).unref();
     wire.socket.once('close', () => resolve(false));

@@ -97,7 +97,7 @@ const grammar: Readonly<Record<string, Rule>> = {
   ],
 };
 
-const MAXIMUM_DEPTH = 5;
+const maximumDepth = 5;
 
 /** Generates a random string that is usually valid SQL. */
 export function randomSql(random: Random): string {
@@ -108,6 +108,6 @@ function expanded(template: string, random: Random, depth: number): string {
   return template.replaceAll(/\{(\w+)\}/g, (_, rule: string) => {
     const alternatives = grammar[rule] ?? [];
     const chosen = alternatives[random.int(0, alternatives.length - 1)] ?? '';
-    return depth >= MAXIMUM_DEPTH ? '1' : expanded(chosen, random, depth + 1);
+    return depth >= maximumDepth ? '1' : expanded(chosen, random, depth + 1);
   });
 }

@@ -8,7 +8,7 @@ import { goReport } from './reports.ts';
 import { goProgram, pythonProgram, shellProgram } from './tools.ts';
 
 const execute = promisify(execFile);
-const DEADLINE_MS = 60_000;
+const deadlineMs = 60_000;
 
 t.setTimeout(300_000);
 
@@ -25,7 +25,7 @@ t.test('a program on go-dqlite works over TLS', { skip: go.missing ?? false }, a
   if (go.missing !== undefined) return;
   const { address, certificates } = await serverWithTls(t);
   const args = [...go.args, address, 'app', join(certificates, 'ops')];
-  const { stdout } = await execute(go.command, args, { timeout: DEADLINE_MS });
+  const { stdout } = await execute(go.command, args, { timeout: deadlineMs });
   t.same(JSON.parse(stdout), goReport('app', 300));
 });
 
@@ -36,7 +36,7 @@ t.test('the dqlite shell accepts our certificates', { skip: shell.missing ?? fal
   const args = ['--cert', join(own, 'tls.crt'), '--key', join(own, 'tls.key'), '-s', address];
 
   const { stdout } = await execute('dqlite', [...args, 'app', 'SELECT 40 + 2'], {
-    timeout: DEADLINE_MS,
+    timeout: deadlineMs,
   });
 
   t.match(stdout, /^42$/m);
@@ -52,7 +52,7 @@ t.test(
     const program = join(import.meta.dirname, 'python/over-tls.py');
 
     const args = [program, address, join(certificates, 'ops'), 'SELECT 40 + 2'];
-    const { stdout } = await execute(python.command, args, { timeout: DEADLINE_MS });
+    const { stdout } = await execute(python.command, args, { timeout: deadlineMs });
 
     t.equal(stdout, '42\n');
   },

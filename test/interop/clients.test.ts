@@ -11,7 +11,7 @@ import { goReport, pythonReport } from './reports.ts';
 import { goProgram, pythonProgram, shellProgram, type Tool } from './tools.ts';
 
 const execute = promisify(execFile);
-const DEADLINE_MS = 60_000;
+const deadlineMs = 60_000;
 
 interface Program {
   readonly name: string;
@@ -95,7 +95,7 @@ t.test(
     t.teardown(() => daemon.kill());
 
     const args = ['-s', `${host}:${daemon.port}`, 'app', 'SELECT 40 + 2'];
-    t.match((await execute('dqlite', args, { timeout: DEADLINE_MS })).stdout, /^42$/m);
+    t.match((await execute('dqlite', args, { timeout: deadlineMs })).stdout, /^42$/m);
   },
 );
 
@@ -107,7 +107,7 @@ async function reportOf(
 ): Promise<unknown> {
   if (tool.missing !== undefined) throw new Error(tool.missing);
   const args = [...variables, tool.command, ...tool.args, server.address, database];
-  const { stdout } = await execute('/usr/bin/env', args, { timeout: DEADLINE_MS });
+  const { stdout } = await execute('/usr/bin/env', args, { timeout: deadlineMs });
   return JSON.parse(stdout);
 }
 
@@ -142,7 +142,7 @@ async function shellSession(t: Test, server: ServerProcess): Promise<Record<stri
     const text = command.replace('ADDRESS', server.address);
     const run = execute('dqlite', ['-s', server.address, 'app', text], {
       cwd: directory,
-      timeout: DEADLINE_MS,
+      timeout: deadlineMs,
     });
     const { stdout, stderr } = await run.catch((error) => error);
     const output = `${stdout}${stderr}`.replaceAll(server.address, 'ADDRESS');

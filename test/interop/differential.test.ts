@@ -16,7 +16,7 @@ const sessions = numberSetting('DIFFERENTIAL_SESSIONS', 30);
 const timeoutMs = 120_000 + sessions * 5000;
 t.setTimeout(timeoutMs);
 
-const DONE = Buffer.alloc(8, 0xff);
+const done = Buffer.alloc(8, 0xff);
 
 t.test(
   'dqlited answers random sessions as the C library does',
@@ -94,7 +94,7 @@ async function responseOf(wire: WireConnection): Promise<string> {
     const isPart =
       received.kind === 'message' &&
       received.bytes[4] === 7 &&
-      !received.bytes.subarray(-8).equals(DONE);
+      !received.bytes.subarray(-8).equals(done);
     if (!isPart) return batches.join(' ');
   }
 }

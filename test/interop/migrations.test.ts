@@ -18,7 +18,7 @@ const rounds = numberSetting('MIGRATION_ROUNDS', 2);
 const random = seededRandom(numberSetting('MIGRATION_SEED', 1));
 
 /** Enough rows that a rebuild lasts long enough for a fault to interrupt it. */
-const ROWS = 20_000;
+const rowCount = 20_000;
 
 t.setTimeout(900_000 + rounds * 240_000);
 
@@ -27,7 +27,7 @@ const drizzleSchema = `CREATE TABLE posts (id integer PRIMARY KEY NOT NULL, titl
     FOREIGN KEY (_parent_id) REFERENCES posts(id) ON UPDATE no action ON DELETE cascade);
   CREATE INDEX by_parent ON posts_tags (_parent_id)`;
 
-const rows = `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${ROWS})
+const rows = `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${rowCount})
     INSERT INTO posts (id, title) SELECT i, 'post ' || i FROM n;
   INSERT INTO posts_tags (id, _order, _parent_id) SELECT id, 1, id FROM posts`;
 
@@ -145,7 +145,7 @@ async function rebuilds(
     const count = (table?: string) => database.query(`SELECT count(*) FROM ${table}`).value();
     t.strictSame(
       [await count(tables[0]?.name), await count('posts_tags')],
-      [ROWS, ROWS],
+      [rowCount, rowCount],
       `${what}: no row is lost`,
     );
     if (failure === undefined)

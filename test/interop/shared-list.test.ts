@@ -32,13 +32,13 @@ t.test(
     const addresses = await Promise.all(
       [1, 2, 3].map(async () => `127.0.0.1:${await lastingPort()}`),
     );
-    const SERVERS = addresses.join();
-    const PATH = [join(root, 'bin'), dirname(process.execPath), textSetting('PATH', '')].join(
+    const serverList = addresses.join();
+    const path = [join(root, 'bin'), dirname(process.execPath), textSetting('PATH', '')].join(
       delimiter,
     );
     const servers = spawn(...outside(process.execPath, ['servers.js']), {
       cwd: directory,
-      env: { LD_PRELOAD: textSetting('LD_PRELOAD', ''), PATH, SERVERS },
+      env: { LD_PRELOAD: textSetting('LD_PRELOAD', ''), PATH: path, SERVERS: serverList },
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -60,7 +60,7 @@ t.test(
       args: [join(directory, 'app.js')],
       port,
       ready: 'Open',
-      environment: { SERVERS, PORT: String(port) },
+      environment: { SERVERS: serverList, PORT: String(port) },
     });
     t.teardown(() => app.kill());
     const browser = await chromium.launch({

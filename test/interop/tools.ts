@@ -28,7 +28,9 @@ const { lock } = (await import(join(import.meta.dirname, '../../scripts/lock.mjs
   lock: (path: string) => { release: () => void };
 };
 
-const { SHIPPED_NODE } = await import(join(import.meta.dirname, '../../scripts/node-releases.mjs'));
+const { shippedNodeVersion } = await import(
+  join(import.meta.dirname, '../../scripts/node-releases.mjs')
+);
 
 /** Runs `install` under a lock, since several test processes may need the same program at once. */
 function installAlone(name: string, install: () => Tool): Tool {
@@ -136,7 +138,7 @@ export function nodeRelease(version: string): Tool {
 
 /** Installs the release of Node.js that the Debian package bundles. */
 export function shippedNode(): Tool {
-  return nodeRelease(SHIPPED_NODE);
+  return nodeRelease(shippedNodeVersion);
 }
 
 function installNode(version: string): Tool {

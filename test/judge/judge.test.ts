@@ -19,7 +19,7 @@ const lanes = numberSetting('JUDGE_LANES', 6);
  * A run with at least this many seeds exercises every front end (each way of accessing the
  * database, such as the wire protocol or HTTP).
  */
-const ENOUGH_SEEDS = 100;
+const enoughSeeds = 100;
 
 t.setTimeout(300_000 + seeds * 5000);
 
@@ -65,6 +65,6 @@ t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, a
   for (const [name, { done, failed, lost, unknown }] of counts) {
     const statements = `${name}: ${done} done, ${failed} failed, ${lost} lost, ${unknown} unknown`;
     // Guard against a vacuous pass: servers that reject everything never give a wrong result.
-    if (seedsRun >= ENOUGH_SEEDS) t.ok(done > lost + unknown, statements);
+    if (seedsRun >= enoughSeeds) t.ok(done > lost + unknown, statements);
   }
 });

@@ -59,14 +59,14 @@ export interface Program {
   readonly hasCounters: boolean;
 }
 
-const BLOCKS = 10;
+const blockCount = 10;
 
 /** Generates a program deterministically from the seed. */
 export function programOf(seed: number): Program {
   const reservesIds = seed % 3 === 0;
   const random = seededRandom(Math.imul(seed, 0x9e3779b1));
   const maker = new BlockMaker(random);
-  const blocks = Array.from({ length: BLOCKS }, () => maker.block());
+  const blocks = Array.from({ length: blockCount }, () => maker.block());
   const { schema, content, hasVirtualTables } = maker.statements;
   // Inject no faults for 30 consecutive seeds in every 100. The stretch has to be long because
   // seeds run concurrently on one cluster, where a fault affects them all. During such a stretch,
@@ -81,7 +81,7 @@ export function programOf(seed: number): Program {
     // checked after it.
     doomed: {
       ...doomedOf(random, random.int(0, 1), reservesIds),
-      before: random.int(BLOCKS - 3, BLOCKS - 1),
+      before: random.int(blockCount - 3, blockCount - 1),
     },
     content,
     hasCounters: !hasVirtualTables,

@@ -19,8 +19,8 @@ import type { Servers } from './servers.ts';
 import { pick, plain, type Statement } from './statements.ts';
 import { failureOfWire, isBroken, type Seen, type Told, textOf } from './told.ts';
 
-const SESSIONS = 3;
-const STEPS = 80;
+const sessions = 3;
+const stepCount = 80;
 
 /**
  * A request that resets a session's `changes()` and `last_insert_rowid()`. This keeps them equal to
@@ -105,7 +105,7 @@ export class Race {
     this.#converts = seed % 2 === 0;
     this.#reservesIds = seed % 4 >= 2;
     this.#committed = judge;
-    this.#sessions = Array.from({ length: SESSIONS }, (_, at) => {
+    this.#sessions = Array.from({ length: sessions }, (_, at) => {
       return { name: 'ABC'[at] ?? '', connection: undefined, open: undefined };
     });
   }
@@ -121,9 +121,9 @@ export class Race {
   async run(): Promise<void> {
     try {
       await this.#createSchema();
-      const faultAt = this.#oneIn(8) ? this.#random.int(0, STEPS) : -1;
+      const faultAt = this.#oneIn(8) ? this.#random.int(0, stepCount) : -1;
       let fault: Promise<void> | undefined;
-      for (let step = 0; step < STEPS; step++) {
+      for (let step = 0; step < stepCount; step++) {
         if (step === faultAt) {
           fault = this.#servers.disturb(
             this.#oneIn(5) ? 'kill' : 'transfer',

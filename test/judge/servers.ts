@@ -12,7 +12,7 @@ import type { Fault } from './program.ts';
  * A fault can still affect clients this long after it has ended, because a server takes a while to
  * notice that its pooled sessions have lost their leader.
  */
-const AFTERMATH_MS = 1000;
+const aftermathMs = 1000;
 
 /** A three-server cluster with fault injection. */
 export class Servers {
@@ -79,7 +79,7 @@ export class Servers {
    * Returns whether the leader may have changed since `time`, because of a fault or a busy machine.
    */
   async wasDisturbedSince(time: number): Promise<boolean> {
-    const isKnown = () => this.#fault !== undefined || this.#disturbedAt > time - AFTERMATH_MS;
+    const isKnown = () => this.#fault !== undefined || this.#disturbedAt > time - aftermathMs;
     if (!isKnown()) await this.#noteTerm().catch(() => {});
     return isKnown();
   }

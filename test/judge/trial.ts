@@ -31,7 +31,7 @@ const frontEnds: Record<FrontEndName, (place: Place) => FrontEnd> = {
  * stream only after 10 s of idleness, but a busy machine can delay the next request by the
  * difference.
  */
-const LONG_SILENCE_MS = 5000;
+const longSilenceMs = 5000;
 
 /** The state that all seeds of a run share. */
 export interface Court {
@@ -280,7 +280,7 @@ export class Trial {
       client.knowsCounters = false;
       const isExcused =
         /run it again|RESPONSE_TOO_LARGE|too large/.test(one.error ?? '') ||
-        performance.now() - silentSince > LONG_SILENCE_MS ||
+        performance.now() - silentSince > longSilenceMs ||
         (await this.#court.servers.wasDisturbedSince(client.sessionBeganAt));
       if (!isExcused) throw new Mismatch(`told ${one.error}, but the leader has not changed`);
     }

@@ -24,19 +24,19 @@ const layouts: readonly (readonly Kind[])[] = [
 // These tests start many processes, which is slow on a busy machine.
 t.setTimeout(layouts.length * 300_000);
 
-const FIRST_PORT = 21900;
-const PORTS_PER_LAYOUT = 10;
+const firstPort = 21900;
+const portsPerLayout = 10;
 /**
  * The number of writes in a burst. This is more log entries than the servers retain, so a server
  * that misses a burst needs a snapshot to catch up.
  */
-const BURST = 100;
+const burst = 100;
 
 for (const [i, layout] of layouts.entries()) {
   const skip = cNodeMissing() ?? (i < 2 ? false : nightlyOnly.skip);
   t.test(`${layout.join(', ')}`, { skip, timeout: 300_000 }, async (t) => {
     const cluster = await MixedCluster.create(t, {
-      firstPort: FIRST_PORT + i * PORTS_PER_LAYOUT,
+      firstPort: firstPort + i * portsPerLayout,
     });
     const data = new Data(cluster);
     for (const { name, run } of scenarios) {
@@ -60,7 +60,7 @@ const scenarios: readonly Scenario[] = [
       // Write pages that no later log entry contains, so that a joining server can get them only
       // from a snapshot.
       await data.fill();
-      await data.insert(BURST);
+      await data.insert(burst);
       await until(
         async () => (await firstEntry(leader)) > 1,
         () => `${first} removes old entries`,
@@ -103,7 +103,7 @@ const scenarios: readonly Scenario[] = [
         await cluster.lead(victim);
         await data.insert(3);
         await victim.process.kill();
-        await data.insert(BURST);
+        await data.insert(burst);
         await leadByDqlited(cluster, victim);
         await restartBehind(t, cluster, victim);
         await data.check(t, `after the loss of a leader of kind ${victim.kind}`);
@@ -119,7 +119,7 @@ const scenarios: readonly Scenario[] = [
           if (leader.kind === 'C' && victim.kind === 'C') continue;
           await cluster.lead(leader);
           await victim.process.kill();
-          await data.insert(BURST);
+          await data.insert(burst);
           await restartBehind(t, cluster, victim);
           await data.check(t, `${leader.kind} leads, ${victim.kind} starts again`);
         }
@@ -148,7 +148,7 @@ const scenarios: readonly Scenario[] = [
   {
     name: 'a cluster whose servers are all killed during writes loses nothing',
     async run(t, cluster, data) {
-      const writing = data.insert(3 * BURST).catch(() => {});
+      const writing = data.insert(3 * burst).catch(() => {});
       await data.progress();
       await Promise.all(cluster.members.map(({ process }) => process.kill()));
       for (const member of cluster.members) await cluster.restart(member);

@@ -2,9 +2,9 @@ import type { Test } from 'tap';
 import { disagreements } from './images.ts';
 import type { MixedCluster } from './mixed-cluster.ts';
 
-const DATABASES = ['one', 'two', 'three'];
+const databases = ['one', 'two', 'three'];
 /** The number of additional rows that each call to `fill` writes. Each row takes one page. */
-const FILL_STEP = 20;
+const fillStep = 20;
 
 /** Three databases with known contents. Row `id` holds a blob of `id % 1000` bytes. */
 export class Data {
@@ -19,7 +19,7 @@ export class Data {
   }
 
   async create(): Promise<void> {
-    for (const database of DATABASES) {
+    for (const database of databases) {
       await this.#cluster.exec(
         database,
         'CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, b BLOB)',
@@ -32,7 +32,7 @@ export class Data {
     for (let i = 0; i < rows; i++) {
       const id = ++this.#rows;
       const sql = 'INSERT OR REPLACE INTO t VALUES (?, ?)';
-      const database = DATABASES[id % DATABASES.length] ?? '';
+      const database = databases[id % databases.length] ?? '';
       await this.#cluster.exec(database, sql, [id, Buffer.alloc(id % 1000, id)]);
       this.#acknowledged++;
     }
@@ -51,7 +51,7 @@ export class Data {
    * server can neither dump nor snapshot the database.
    */
   async fill(): Promise<void> {
-    this.#filled = this.#widest += FILL_STEP;
+    this.#filled = this.#widest += fillStep;
     await this.#cluster.transaction('one', [
       'CREATE TABLE IF NOT EXISTS f (id INTEGER PRIMARY KEY, b BLOB)',
       `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${this.#filled}) INSERT OR REPLACE INTO f SELECT i, randomblob(3500) FROM n`,
@@ -71,7 +71,7 @@ export class Data {
   async check(t: Test, when = 'at the end'): Promise<void> {
     const addresses = this.#cluster.members.map(({ address }) => address);
     const wrong = this.#cluster.losses();
-    for (const database of DATABASES) {
+    for (const database of databases) {
       const isFilled = this.#filled > 0 && database === 'one';
       const query = `SELECT count(*), sum(id), sum(length(b)) FROM t;${isFilled ? 'SELECT count(*) FROM f' : ''}`;
       const expected = [this.#expected(database), ...(isFilled ? [String(this.#filled)] : [])];
@@ -82,10 +82,10 @@ export class Data {
   }
 
   #expected(database: string): string {
-    const place = DATABASES.indexOf(database);
+    const place = databases.indexOf(database);
     let [count, sum, bytes] = [0, 0, 0];
     for (let id = 1; id <= this.#rows; id++) {
-      if (id % DATABASES.length !== place) continue;
+      if (id % databases.length !== place) continue;
       count++;
       sum += id;
       bytes += id % 1000;

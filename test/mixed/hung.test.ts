@@ -8,13 +8,13 @@ import { type Member, MixedCluster } from './mixed-cluster.ts';
 
 t.setTimeout(300_000);
 
-const FIRST_PORT = 21880;
+const firstPort = 21880;
 
 t.test(
   'a C server that hangs during a transfer to it does not depose the leader when it wakes',
   { skip: cNodeMissing() ?? false },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: FIRST_PORT });
+    const cluster = await MixedCluster.create(t, { firstPort });
     const leader = await cluster.add('dqlited');
     await cluster.add('dqlited');
     const hung = await cluster.add('C');

@@ -18,11 +18,11 @@ interface Image {
   readonly response: string;
 }
 
-const PAGE_BYTES = 4096;
-const PAGE_COUNT_OFFSET = 28;
+const pageBytes = 4096;
+const pageCountOffset = 28;
 /** The deadline is this long because a C dqlite leader resends a lost snapshot only after 30 s. */
-const DEADLINE_MS = 45_000;
-const PAUSE_MS = 50;
+const deadlineMs = 45_000;
+const pauseMs = 50;
 
 /**
  * Dumps a database from one server and reads it with `sqlite3`, which also checkpoints the
@@ -62,13 +62,13 @@ async function outputOf(path: string, sql: string): Promise<string> {
  * leaves stale pages at the end.
  */
 function usedPages(bytes: Buffer): Buffer {
-  return bytes.subarray(0, bytes.readUInt32BE(PAGE_COUNT_OFFSET) * PAGE_BYTES);
+  return bytes.subarray(0, bytes.readUInt32BE(pageCountOffset) * pageBytes);
 }
 
 /** Dumps a database to a file, with its write-ahead log next to it. Returns their sizes. */
 async function dumpTo(path: string, address: string, database: string): Promise<number[]> {
   const sizes: number[] = [];
-  const signal = AbortSignal.timeout(DEADLINE_MS);
+  const signal = AbortSignal.timeout(deadlineMs);
   for await (const { sizeBytes, chunks } of dumpFiles(address, database, signal)) {
     const file = await open(sizes.length === 0 ? path : `${path}-wal`, 'w');
     for await (const chunk of chunks) await file.write(chunk);
@@ -89,7 +89,7 @@ export async function disagreements(
   query: string,
   expected: string,
 ): Promise<string[]> {
-  const deadline = performance.now() + DEADLINE_MS;
+  const deadline = performance.now() + deadlineMs;
   for (;;) {
     const images = await Promise.all(addresses.map((address) => imageAt(address, database, query)));
     const wrong = images.flatMap((image, i) => {
@@ -98,7 +98,7 @@ export async function disagreements(
       });
     });
     if (wrong.length === 0 || performance.now() > deadline) return wrong;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
@@ -120,7 +120,7 @@ function differences(a: Buffer, b: Buffer): string[] {
   if (a.equals(b)) return [];
   if (a.length !== b.length) return [`${a.length} bytes instead of ${b.length}`];
   const at = a.findIndex((byte, i) => byte !== b[i]);
-  const [page, offset] = [Math.floor(at / PAGE_BYTES) + 1, at % PAGE_BYTES];
+  const [page, offset] = [Math.floor(at / pageBytes) + 1, at % pageBytes];
   const hex = (bytes: Buffer) => bytes.subarray(at, at + 16).toString('hex');
   return [`page ${page} from byte ${offset}: ${hex(a)} instead of ${hex(b)}`];
 }

@@ -12,7 +12,7 @@ const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
  * retains after a snapshot, and to more bytes than it sends to an unresponsive server, so the
  * follower should need a snapshot.
  */
-const MISSED_WRITES = 80;
+const missedWrites = 80;
 
 /** Sets up a cluster in which server 1 leads, and a live query on server 2 has seen a write. */
 async function followed(t, firstPort: number) {
@@ -43,9 +43,9 @@ t.test('a live query sees a write that only a snapshot brings to its server', as
   // entries, so it may be able to catch up without one.
   for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
     process.kill(follower.process.processId, 'SIGSTOP');
-    for (let i = 0; i < 2 * MISSED_WRITES; i++) {
+    for (let i = 0; i < 2 * missedWrites; i++) {
       await cluster.exec('app', 'REPLACE INTO filler VALUES (1, randomblob(300000))');
-      if (i === MISSED_WRITES) await set(++n);
+      if (i === missedWrites) await set(++n);
     }
     process.kill(follower.process.processId, 'SIGCONT');
     await live.until(lineOf(n));

@@ -29,11 +29,11 @@ export interface Load {
   kill(): void;
 }
 
-const PAUSE_MS = 5;
-const REQUEST_TIMEOUT_MS = 20_000;
-const READ_EVERY = 10;
+const pauseMs = 5;
+const requestTimeoutMs = 20_000;
+const readEvery = 10;
 /** The error code with which a C 1.11 server rejects writes during a leadership transfer. */
-const HANDING_OVER = 7;
+const handingOver = 7;
 
 /** Starts a workload that uses go-dqlite. Returns undefined if its program cannot be built. */
 export async function startGoLoad(
@@ -67,7 +67,7 @@ export async function startGoLoad(
 
 /** Starts a workload that uses this project's client. */
 export async function startOwnLoad(database: string, servers: readonly string[]): Promise<Load> {
-  const client = await connect({ servers, database, timeoutMs: REQUEST_TIMEOUT_MS });
+  const client = await connect({ servers, database, timeoutMs: requestTimeoutMs });
   await client.exec('CREATE TABLE load (n INTEGER PRIMARY KEY, at TEXT)');
   const stopping = new AbortController();
   let writes = 0;
@@ -104,8 +104,8 @@ async function run(
       acknowledged++;
     });
     onWrite();
-    if (n % READ_EVERY === 0) await attempt('read', read);
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    if (n % readEvery === 0) await attempt('read', read);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
   await attempt('read', read);
   return { acknowledged, repeated, failed, wrong };
@@ -125,7 +125,7 @@ async function write(client: Database, n: number): Promise<number> {
     } catch (error) {
       const isClientError = error instanceof ClientError;
       const isUnknown = isClientError && ['leadershipLost', 'connection'].includes(error.code);
-      const isRefusal = isClientError && error.wire === HANDING_OVER;
+      const isRefusal = isClientError && error.wire === handingOver;
       if (isRefusal) refusals++;
       else if (!isUnknown) throw error;
     }

@@ -13,7 +13,7 @@ t.setTimeout(600_000);
  * while answering a query, even without dqlited in the cluster. The test is retried only after such
  * a crash.
  */
-const ATTEMPTS = 3;
+const attempts = 3;
 
 t.test(
   'a cluster moves from C to dqlited and back under load, as docs/operations/migration.md says',
@@ -27,7 +27,7 @@ t.test(
         return;
       } catch (error) {
         const crash = operator.endedByItself('C');
-        if (crash === undefined || attempt === ATTEMPTS) throw error;
+        if (crash === undefined || attempt === attempts) throw error;
         t.comment(`attempt ${attempt}: ${crash}; the test starts again`);
         killLoads();
         await operator.stopAllBut([]);

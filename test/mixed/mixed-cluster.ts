@@ -42,9 +42,9 @@ export interface MixedOptions {
   readonly flags?: readonly string[];
 }
 
-const DEADLINE_MS = 30_000;
-const ATTEMPT_MS = 5000;
-const PAUSE_MS = 30;
+const deadlineMs = 30_000;
+const attemptMs = 5000;
+const pauseMs = 30;
 
 /**
  * A cluster of C and dqlited servers, each in its own process. The test assigns the roles, since C
@@ -132,7 +132,7 @@ export class MixedCluster {
     if (await hasRole()) return;
     await this.#until(`server ${member.id} is ${role}`, async () => {
       await this.#cluster()
-        .assign(member.id, role, AbortSignal.timeout(DEADLINE_MS))
+        .assign(member.id, role, AbortSignal.timeout(deadlineMs))
         .catch(ignoreRefusal);
       return hasRole();
     });
@@ -141,7 +141,7 @@ export class MixedCluster {
   /** Removes a server from the cluster, and kills its process. */
   async remove(member: Member): Promise<void> {
     await this.#until(`server ${member.id} is removed`, async () => {
-      await this.#cluster().remove(member.id, AbortSignal.timeout(ATTEMPT_MS)).catch(ignoreRefusal);
+      await this.#cluster().remove(member.id, AbortSignal.timeout(attemptMs)).catch(ignoreRefusal);
       return !(await this.roles()).has(member.id);
     });
     await member.process.kill();
@@ -152,7 +152,7 @@ export class MixedCluster {
   async roles(): Promise<Map<bigint, Role>> {
     let roles = new Map<bigint, Role>();
     await this.#until('the leader knows the members', async () => {
-      const { members } = await this.#cluster().members(AbortSignal.timeout(ATTEMPT_MS));
+      const { members } = await this.#cluster().members(AbortSignal.timeout(attemptMs));
       roles = new Map(members.map(({ id, role }) => [id, role]));
       return true;
     });
@@ -163,7 +163,7 @@ export class MixedCluster {
   async leader(): Promise<Member> {
     let found: Member | undefined;
     await this.#until('there is a leader', async () => {
-      const address = await this.#cluster().leader(AbortSignal.timeout(ATTEMPT_MS));
+      const address = await this.#cluster().leader(AbortSignal.timeout(attemptMs));
       found = this.members.find((member) => member.address === address);
       return found !== undefined;
     });
@@ -175,7 +175,7 @@ export class MixedCluster {
   async lead(member: Member): Promise<void> {
     await this.#until(`server ${member.id} leads`, async () => {
       if ((await this.leader()) === member) return true;
-      const signal = AbortSignal.timeout(ATTEMPT_MS);
+      const signal = AbortSignal.timeout(attemptMs);
       await this.#cluster().transfer(member.id, signal).catch(ignoreRefusal);
       return (await this.leader()) === member;
     });
@@ -189,7 +189,7 @@ export class MixedCluster {
   ): Promise<void> {
     const client = this.#database(database);
     await this.#until(sql, async () => {
-      await client.exec(sql, parameters, { timeoutMs: ATTEMPT_MS });
+      await client.exec(sql, parameters, { timeoutMs: attemptMs });
       return true;
     });
   }
@@ -202,7 +202,7 @@ export class MixedCluster {
         async (transaction) => {
           for (const sql of statements) await transaction.exec(sql);
         },
-        { timeoutMs: ATTEMPT_MS },
+        { timeoutMs: attemptMs },
       );
       return true;
     });
@@ -214,7 +214,7 @@ export class MixedCluster {
     id: bigint,
   ): Promise<void> {
     await this.#until(`server ${id} is a member`, async () => {
-      await request(this.#cluster(), AbortSignal.timeout(ATTEMPT_MS)).catch(ignoreRefusal);
+      await request(this.#cluster(), AbortSignal.timeout(attemptMs)).catch(ignoreRefusal);
       return (await this.roles()).has(id);
     });
   }
@@ -235,7 +235,7 @@ export class MixedCluster {
 
   /** Retries `attempt` until it returns true. A client error counts as false. */
   async #until(goal: string, attempt: () => Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + DEADLINE_MS;
+    const deadline = performance.now() + deadlineMs;
     let reason: unknown;
     do {
       try {
@@ -244,7 +244,7 @@ export class MixedCluster {
         if (!(error instanceof ClientError)) throw error;
         reason = error;
       }
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     } while (performance.now() < deadline);
     const logs = this.members.map(({ id, kind, process }) => {
       return `--- server ${id} (${kind}), ${process.ending}\n${process.log().slice(-4000)}`;

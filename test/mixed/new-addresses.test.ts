@@ -12,8 +12,8 @@ import { until } from '../support/until.ts';
 t.setTimeout(240_000);
 
 /** Enough writes that every server takes part in replicating some of them. */
-const WRITES = 50;
-const C_ID = 3n;
+const writes = 50;
+const cId = 3n;
 
 t.test(
   'a C server continues while both others get new addresses',
@@ -23,7 +23,7 @@ t.test(
     await servers.startAll();
     const port = await lastingPort();
     const directory = await temporaryDirectory(t);
-    const c = await startServer(cNodeCommand({ id: Number(C_ID), port, directory }));
+    const c = await startServer(cNodeCommand({ id: Number(cId), port, directory }));
     t.teardown(() => c.kill());
     const untilVoters = async (): Promise<readonly string[]> => {
       let found: readonly string[] = [];
@@ -39,20 +39,20 @@ t.test(
       );
       return found;
     };
-    await new Cluster(servers.addresses).add(C_ID, c.address, AbortSignal.timeout(30_000));
+    await new Cluster(servers.addresses).add(cId, c.address, AbortSignal.timeout(30_000));
     await untilVoters();
 
     const ports = [await lastingPort(), await lastingPort()];
     const moved = ports.map((one) => `127.0.0.1:${one}`);
     const load = await Load.start([...servers.addresses, ...moved, c.address]);
     t.teardown(() => load.close());
-    await load.more(WRITES);
+    await load.more(writes);
     await servers.moveAll(ports);
     await servers.startAll();
     await untilVoters();
-    await load.more(WRITES);
-    await new Cluster(moved).transfer(C_ID, AbortSignal.timeout(30_000));
-    await load.more(WRITES);
+    await load.more(writes);
+    await new Cluster(moved).transfer(cId, AbortSignal.timeout(30_000));
+    await load.more(writes);
     await load.stop();
     t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);
     t.ok(c.running);

@@ -15,8 +15,8 @@ import { type Kind, MixedCluster } from './mixed-cluster.ts';
 const execute = promisify(execFile);
 const page = readFileSync(join(import.meta.dirname, '../../docs/operations/migration.md'), 'utf8');
 
-/** The address 10.0.0.N:9001 in docs/operations/migration.md maps to local port FIRST_PORT + N. */
-const FIRST_PORT = 21980;
+/** The address 10.0.0.N:9001 in docs/operations/migration.md maps to local port firstPort + N. */
+const firstPort = 21980;
 /** Executes the commands in docs/operations/migration.md on this machine. */
 export class Operator {
   readonly #directory: string;
@@ -29,13 +29,13 @@ export class Operator {
 
   /** Starts with three C servers, at 10.0.0.1 to 10.0.0.3. */
   static async ofCCluster(t: Test): Promise<Operator> {
-    const options = { firstPort: FIRST_PORT + 1, snapshotEvery: 200 };
+    const options = { firstPort: firstPort + 1, snapshotEvery: 200 };
     const cluster = await MixedCluster.create(t, options);
     const operator = new Operator(cluster.directory);
     t.teardown(() => operator.stopAllBut([]));
     for (let servers = 0; servers < 3; servers++) {
       const { port, process } = await cluster.add('C');
-      operator.#servers.set(port - FIRST_PORT, process);
+      operator.#servers.set(port - firstPort, process);
     }
     return operator;
   }
@@ -124,7 +124,7 @@ export class Operator {
   }
 
   async #start(command: ServerCommand): Promise<void> {
-    this.#servers.set(command.port - FIRST_PORT, await startServer(command));
+    this.#servers.set(command.port - firstPort, await startServer(command));
   }
 
   #directoryFor(port: number): string {
@@ -164,7 +164,7 @@ export class Operator {
 
 /** Translates the addresses used in docs/operations/migration.md to local ones. */
 function here(line: string): string {
-  return line.replace(/10\.0\.0\.(\d+):9001/g, (_, n) => `127.0.0.1:${FIRST_PORT + Number(n)}`);
+  return line.replace(/10\.0\.0\.(\d+):9001/g, (_, n) => `127.0.0.1:${firstPort + Number(n)}`);
 }
 
 function portOf(address: string): number {

@@ -16,7 +16,7 @@ import { namespacesMissing, SeparateHosts } from './namespaces.ts';
 t.setTimeout(240_000);
 
 /** Enough writes that every server takes part in replicating some of them. */
-const WRITES = 50;
+const writes = 50;
 
 t.test('all servers get new addresses, one after another', ciOnly, async (t) => {
   const servers = await Listed.of(t, 3);
@@ -46,7 +46,7 @@ t.test('all servers get new addresses at once, and lose no acknowledged write', 
     ...ports.map((port) => `127.0.0.1:${port}`),
   ]);
   t.teardown(() => load.close());
-  await load.more(WRITES);
+  await load.more(writes);
 
   await servers.moveAll(ports);
   await servers.startAll();
@@ -54,7 +54,7 @@ t.test('all servers get new addresses at once, and lose no acknowledged write', 
   const ids = (all: typeof members) => all.map(({ id }) => id);
   t.strictSame(ids(moved), ids(members), 'they are the same members');
   t.strictSame(moved.map(({ address }) => address).sort(), servers.addresses.sort());
-  await load.more(WRITES);
+  await load.more(writes);
   await load.stop();
   t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);
 });
@@ -68,9 +68,9 @@ t.test(
     const before = await cluster.members(AbortSignal.timeout(30_000));
     const load = await Load.start(hosts.addresses);
     t.teardown(() => load.close());
-    await load.more(WRITES);
+    await load.more(writes);
     await hosts.exchangeAddresses();
-    await load.more(WRITES);
+    await load.more(writes);
     await load.stop();
     t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);
     const after = await cluster.members(AbortSignal.timeout(30_000));

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { ROLE_CHANGED } from '../../src/cluster/members/role-manager.ts';
+import { roleChanged } from '../../src/cluster/members/role-manager.ts';
 import { dqlited } from '../support/command-line.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
@@ -116,7 +116,7 @@ t.test('a cluster of three', async (t) => {
     t.strictSame(await load.check(), allWell);
     await cluster.untilRoles({ voter: 3 });
     const logs = cluster.nodes.map(({ process }) => process.log()).join('');
-    t.notMatch(logs, ROLE_CHANGED, 'no server was demoted or promoted');
+    t.notMatch(logs, roleChanged, 'no server was demoted or promoted');
     await identical(cluster);
   });
 

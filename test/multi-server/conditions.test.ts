@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { ALL_IS_WELL, clusterText } from '../../src/cli/output/cluster-text.ts';
+import { allIsWell, clusterText } from '../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { breakArchive } from '../archive/break-archive.ts';
 import { TestAuthority } from '../support/certificates.ts';
@@ -44,7 +44,7 @@ async function shows(t: Test, server: Observed, names: readonly string[]): Promi
     t.match(forConsole, `"${name}"`);
     t.ok(overview.conditions?.find((one) => one.name === name)?.next, `${name} has a next step`);
   }
-  if (names.length > 0) t.notMatch(text, ALL_IS_WELL);
+  if (names.length > 0) t.notMatch(text, allIsWell);
   return text;
 }
 

@@ -15,12 +15,12 @@ import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { type Host, namespacesMissing, SeparateHosts } from './namespaces.ts';
 
-const SEED = numberSetting('EXCLUSIVE_SEED', 1);
-const ROUNDS = numberSetting('EXCLUSIVE_ROUNDS', { short: 4, full: 4, nightly: 10 });
-const LEASE_MS = 3000;
+const seed = numberSetting('EXCLUSIVE_SEED', 1);
+const rounds = numberSetting('EXCLUSIVE_ROUNDS', { short: 4, full: 4, nightly: 10 });
+const leaseMs = 3000;
 const application = join(import.meta.dirname, 'exclusive-app.py');
 
-t.setTimeout(600_000 + ROUNDS * 60_000);
+t.setTimeout(600_000 + rounds * 60_000);
 
 /** One run of the program. */
 interface Tenure {
@@ -51,7 +51,7 @@ class Instance {
   log = '';
 
   constructor(hosts: SeparateHosts, role: string, cwd: string, shared: string) {
-    const exclusive = role === 'holder' ? ['--exclusive', '--lease', `${LEASE_MS}ms`] : [];
+    const exclusive = role === 'holder' ? ['--exclusive', '--lease', `${leaseMs}ms`] : [];
     const flags = ['-s', hosts.addresses.join(), '--timeout', '5min', '--map', 'app.db=app'];
     this.machine = hosts.addMachine();
     const [ip, ...prefix] = this.machine.prefix;
@@ -147,8 +147,8 @@ function signal(pid: number, name: NodeJS.Signals): void {
   } catch {}
 }
 
-t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? false }, async (t) => {
-  const random = seededRandom(SEED);
+t.test(`${rounds} rounds with seed ${seed}`, { skip: namespacesMissing() ?? false }, async (t) => {
+  const random = seededRandom(seed);
   const hosts = await SeparateHosts.start(t, 3, []);
   const database = await connect({ servers: hosts.addresses, database: 'app', timeoutMs: 60_000 });
   t.teardown(() => database.close());
@@ -167,7 +167,7 @@ t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? fals
   };
 
   const handoversMs: number[] = [];
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < rounds; round++) {
     await eventually(() => instances.some(({ isStandby }) => isStandby), 'a standby');
     await untilBothWrite();
     await pause(random.int(0, 300));
@@ -182,7 +182,7 @@ t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? fals
     try {
       // A leader's failure delays the handover most if it comes before the holder's silence is
       // logged, or just before the lease expires.
-      const earliestMs = [0, 0, LEASE_MS - 500, random.int(0, LEASE_MS - 500)][random.int(0, 3)];
+      const earliestMs = [0, 0, leaseMs - 500, random.int(0, leaseMs - 500)][random.int(0, 3)];
       const laterMs = earliestMs + random.int(0, 500);
       await pause(laterMs);
       cures.unshift(
@@ -193,7 +193,7 @@ t.test(`${ROUNDS} rounds with seed ${SEED}`, { skip: namespacesMissing() ?? fals
         const ms = Math.round(successor.startedAt - struckAt);
         handoversMs.push(ms);
         const what = `holder ${ofHolder}, leader ${ofLeader ?? 'well'} ${laterMs} ms later`;
-        t.ok(ms <= LEASE_MS + 2000, `${what}: ${ms} ms`, { log: successor.log });
+        t.ok(ms <= leaseMs + 2000, `${what}: ${ms} ms`, { log: successor.log });
         await eventually(() => tenures.at(-1)?.instance === successor, 'the successor runs');
       }
       await untilBothWrite();

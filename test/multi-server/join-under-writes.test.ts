@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 // Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(300_000);
 
-const ROWS = 200;
+const rowCount = 200;
 const flags = ['--max-log-size', '1MiB', '--role-interval', '200'];
 
 t.test('a server that joins under heavy writes gets one snapshot, and then the log', async (t) => {
@@ -18,8 +18,8 @@ t.test('a server that joins under heavy writes gets one snapshot, and then the l
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
   const write = (id: number) =>
-    database.exec('INSERT OR REPLACE INTO t VALUES (?, randomblob(200000))', [id % ROWS]);
-  for (let id = 0; id < ROWS; id++) await write(id);
+    database.exec('INSERT OR REPLACE INTO t VALUES (?, randomblob(200000))', [id % rowCount]);
+  for (let id = 0; id < rowCount; id++) await write(id);
   let isWriting = true;
   const writing = (async () => {
     for (let id = 0; isWriting; id++) await write(id);
@@ -36,7 +36,7 @@ t.test('a server that joins under heavy writes gets one snapshot, and then the l
   // leader to take snapshots in the meantime, even on a fast machine.
   const { commitIndex } = await statusOf(first);
   await until(
-    async () => (await statusOf(second)).appliedIndex > commitIndex + ROWS,
+    async () => (await statusOf(second)).appliedIndex > commitIndex + rowCount,
     () => 'the new server follows the writes',
     3,
   );

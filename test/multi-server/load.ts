@@ -4,9 +4,9 @@ import type { TlsOptions } from '../../packages/client/src/options.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 
 /** How long the clients stay at full speed after `more`, so that the next fault interrupts writes. */
-const BURST_MS = 300;
+const burstMs = 300;
 /** Each client's pause between writes while the test waits for something else, such as a restart. */
-const PAUSE_MS = 25;
+const pauseMs = 25;
 
 /**
  * Clients that insert numbered rows and record the outcomes. The table has no unique index, so a
@@ -25,7 +25,7 @@ export class Load extends Acknowledgements {
   readonly #workers: Promise<void>[];
   #next = 0;
   #stopped = false;
-  #fullSpeedUntilMs = performance.now() + BURST_MS;
+  #fullSpeedUntilMs = performance.now() + burstMs;
 
   /** Creates the table and starts the clients. */
   static async start(
@@ -55,7 +55,7 @@ export class Load extends Acknowledgements {
   override async more(count: number): Promise<void> {
     this.#fullSpeedUntilMs = Number.POSITIVE_INFINITY;
     await super.more(count);
-    this.#fullSpeedUntilMs = performance.now() + BURST_MS;
+    this.#fullSpeedUntilMs = performance.now() + burstMs;
   }
 
   /** Stops the clients after their current writes. */
@@ -87,7 +87,7 @@ export class Load extends Acknowledgements {
       } catch (error) {
         this.failed.push({ value, error: error as Error });
       }
-      if (this.isPaced && performance.now() > this.#fullSpeedUntilMs) await pause(PAUSE_MS);
+      if (this.isPaced && performance.now() > this.#fullSpeedUntilMs) await pause(pauseMs);
     }
   }
 }

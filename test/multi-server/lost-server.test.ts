@@ -8,7 +8,7 @@ import { Listed, untilThreeVoters } from './listed.ts';
 t.setTimeout(240_000);
 
 /** How long a client keeps trying to write. */
-const TRY_MS = 4000;
+const tryMs = 4000;
 
 /** The servers that are running when the first server returns without its data. */
 const cases = {
@@ -41,7 +41,7 @@ for (const [when, running] of Object.entries(cases)) {
         () => 'the first server answers',
       );
       await t.rejects(
-        database.exec("INSERT INTO notes VALUES ('lost')", [], { timeoutMs: TRY_MS }),
+        database.exec("INSERT INTO notes VALUES ('lost')", [], { timeoutMs: tryMs }),
         'no client can write into a second cluster',
       );
       const { cluster: found = cluster } = await reportOf(first);

@@ -8,7 +8,7 @@ import { type ServerProcess, startServer } from '../support/server-process.ts';
 import { noDiskHandover } from '../support/test-cluster.ts';
 
 const program = join(import.meta.dirname, '../../bin/dqlited');
-const PORT = 9001;
+const port = 9001;
 
 /**
  * Tries to create a network namespace. Returns undefined on success, or the command that is not
@@ -178,7 +178,7 @@ export class SeparateHosts {
       number,
       ip: `${this.#subnet}.${number}`,
       get address() {
-        return `${this.ip}:${PORT}`;
+        return `${this.ip}:${port}`;
       },
       directory: this.#directory(number),
       process: server,
@@ -191,7 +191,7 @@ export class SeparateHosts {
 
   /** Starts a server. All servers get the same flags, except for the data directory. */
   #start(number: number, count: number): Promise<ServerProcess> {
-    const list = Array.from({ length: count }, (_, at) => `${this.#subnet}.${at + 1}:${PORT}`);
+    const list = Array.from({ length: count }, (_, at) => `${this.#subnet}.${at + 1}:${port}`);
     const args = [
       ...['start', '--insecure', '--data-dir', this.#directory(number)],
       ...['--cluster', list.join(), ...this.#flags],
@@ -199,7 +199,7 @@ export class SeparateHosts {
     return startServer({
       command: 'ip',
       args: ['netns', 'exec', this.#namespace(number), program, ...args],
-      port: PORT,
+      port,
       ready: 'ready',
     });
   }

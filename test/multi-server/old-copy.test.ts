@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { ALL_IS_WELL } from '../../src/cli/output/cluster-text.ts';
+import { allIsWell } from '../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
@@ -19,7 +19,7 @@ t.setTimeout(300_000);
 
 const run = promisify(execFile);
 /** The number of acknowledged writes that end up only on the old leader. */
-const LOST = 20;
+const lost = 20;
 
 /**
  * How the test forks the cluster's history. The old leader keeps the first history, while the other
@@ -109,7 +109,7 @@ async function forked(t: Test, { away, flags, writes }: Fork) {
   const [old = '', ...others] = order.map((at) => servers.addresses[at] as string);
   const putBack = await copyOf(servers, b);
   await servers.kill(c);
-  await write([old], 'INSERT INTO t VALUES (1)', LOST);
+  await write([old], 'INSERT INTO t VALUES (1)', lost);
   await servers.kill(b);
   if (away === 'paused') signal(servers, a, 'SIGSTOP');
   else await servers.processes[a]?.stop();
@@ -161,13 +161,13 @@ for (const [at, [name, fork]] of Object.entries(forks).entries()) {
       (await run(program, ['status', '--data-dir', servers.directory(server)])).stdout;
     const elsewhere = await statusOn(b);
     t.match(elsewhere, `next: ${servers.addresses[a]} had data that diverged from the cluster`);
-    t.notMatch(elsewhere, ALL_IS_WELL);
+    t.notMatch(elsewhere, allIsWell);
     const http = async (path: string) =>
       (await fetch(`http://${servers.addresses[a]}${path}`)).text();
     t.match(elsewhere, /^CRITICAL data_set_aside on /m);
     t.match(await http('/metrics'), 'dqlited_condition{name="data_set_aside"} 1');
     t.match(await http('/api/overview'), '"data_set_aside"');
-    t.equal(await readAside(t, await statusOn(a)), `${LOST}+0`, 'the lost writes can be read');
+    t.equal(await readAside(t, await statusOn(a)), `${lost}+0`, 'the lost writes can be read');
 
     // The old leader is a voter again, so the cluster must survive the loss of another server.
     await servers.kill(b);
@@ -182,11 +182,11 @@ t.test('a follower whose directory went back catches up by itself', async (t) =>
   const [, b] = order;
   const address = servers.addresses[b] as string;
   const putBack = await copyOf(servers, b);
-  await write(servers.addresses, 'INSERT INTO t VALUES (1)', LOST);
-  await untilRows(t, address, `${LOST}+0`);
+  await write(servers.addresses, 'INSERT INTO t VALUES (1)', lost);
+  await untilRows(t, address, `${lost}+0`);
   await putBack();
   await servers.start(b);
-  await untilRows(t, address, `${LOST}+0`);
+  await untilRows(t, address, `${lost}+0`);
   const { setAside } = await askControl(servers.directory(b), 'status', 10_000);
   t.strictSame(setAside, []);
 });

@@ -13,7 +13,7 @@ import { until } from '../support/until.ts';
 const packaging = join(import.meta.dirname, '../../packaging');
 const { missing } = prometheusProgram('promtool');
 /** A range that covers every sample, so that late or failed scrapes do not affect a query. */
-const WHOLE_RUN = '1h';
+const wholeRun = '1h';
 
 /** Returns the expressions of all panels, with Grafana's variables substituted. */
 function dashboardExpressions(): string[] {
@@ -21,7 +21,7 @@ function dashboardExpressions(): string[] {
   return dashboard.panels
     .flatMap(({ targets = [] }: { targets?: { expr: string }[] }) => targets)
     .map(({ expr }: { expr: string }) =>
-      expr.replaceAll('$__rate_interval', WHOLE_RUN).replaceAll(/\$(job|instance)/g, '.+'),
+      expr.replaceAll('$__rate_interval', wholeRun).replaceAll(/\$(job|instance)/g, '.+'),
     );
 }
 
@@ -92,7 +92,7 @@ t.test(
         () => expression,
       );
     }
-    const isLeader = `last_over_time(dqlited_raft_is_leader[${WHOLE_RUN}])`;
+    const isLeader = `last_over_time(dqlited_raft_is_leader[${wholeRun}])`;
     await until(
       async () => (await valuesOf(isLeader)).length === 3,
       () => 'every server has been scraped',

@@ -7,7 +7,7 @@ import { Load } from './load.ts';
 t.setTimeout(900_000);
 
 /** Six rounds take half a minute. */
-const ROUNDS = numberSetting('REPLACEMENTS', { short: 3, full: 6 });
+const rounds = numberSetting('REPLACEMENTS', { short: 3, full: 6 });
 
 t.test('servers that lose their disks one after another lose no acknowledged write', async (t) => {
   const servers = await Listed.of(t, 3);
@@ -16,7 +16,7 @@ t.test('servers that lose their disks one after another lose no acknowledged wri
   t.teardown(() => load.close());
 
   const ids = new Set<bigint>();
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < rounds; round++) {
     const at = round % 3;
     await servers.lose(at);
     await load.next();
@@ -27,6 +27,6 @@ t.test('servers that lose their disks one after another lose no acknowledged wri
     await load.next();
   }
   await load.stop();
-  t.equal(ids.size, ROUNDS, 'each replacement has an id of its own');
+  t.equal(ids.size, rounds, 'each replacement has an id of its own');
   t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);
 });

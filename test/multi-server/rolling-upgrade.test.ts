@@ -14,7 +14,7 @@ import { Load } from './load.ts';
 t.setTimeout(900_000);
 
 /** Enough writes that every server takes part in replicating some of them. */
-const WRITES = 200;
+const writes = 200;
 
 const earlier = releases().filter(({ version }) => version !== packageVersion());
 
@@ -35,9 +35,9 @@ for (const { commit, version } of earlier) {
         t.equal(await node.process.stop(), 0);
         cluster.command = command;
         await cluster.start(node, flags);
-        await load.more(WRITES);
+        await load.more(writes);
       };
-      await load.more(WRITES);
+      await load.more(writes);
       await newCommandsReach(t, cluster, version);
 
       const waiting = new Set(cluster.nodes);

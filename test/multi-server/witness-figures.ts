@@ -17,10 +17,10 @@ import { allWell } from './acknowledgements.ts';
 import { Load } from './load.ts';
 
 const [mebibytes = 1024, rounds = 10] = process.argv.slice(2).map(Number);
-const WITNESS = 2;
-const ROW_BYTES = 32 * 1024;
-const ROWS_A_WRITE = 32;
-const rows = (mebibytes * 2 ** 20) / ROW_BYTES;
+const witnessIndex = 2;
+const rowBytes = 32 * 1024;
+const rowsAWrite = 32;
+const rows = (mebibytes * 2 ** 20) / rowBytes;
 
 const base = directoryUntilExit();
 const ports = [await lastingPort(), await lastingPort(), await lastingPort()];
@@ -30,14 +30,14 @@ const statusOf = (at: number) => askControl(directoryOf(at), 'status', 60_000);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
 function start(at: number): Promise<ServerProcess> {
-  const flags = ['--cluster', addresses.join(), ...(at === WITNESS ? ['--witness'] : [])];
+  const flags = ['--cluster', addresses.join(), ...(at === witnessIndex ? ['--witness'] : [])];
   const port = ports[at] as number;
   return startDaemon({ id: 'generated', directory: directoryOf(at), port, flags });
 }
 
 /** Returns the peak resident memory of the current witness process. */
 function witnessMegabytes(): number {
-  const status = readFileSync(`/proc/${servers[WITNESS]?.processId}/status`, 'utf8');
+  const status = readFileSync(`/proc/${servers[witnessIndex]?.processId}/status`, 'utf8');
   return Math.round((Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024) / 1e6);
 }
 
@@ -54,10 +54,10 @@ async function caughtUp(at: number): Promise<void> {
 const servers = await Promise.all([0, 1, 2].map(start));
 const database = await connect({ servers: addresses, database: 'large', timeoutMs: 120_000 });
 await database.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
-for (let filled = 0; filled < rows; filled += ROWS_A_WRITE) {
+for (let filled = 0; filled < rows; filled += rowsAWrite) {
   await database.exec(
-    `WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < ${ROWS_A_WRITE})
-     INSERT INTO t (v) SELECT randomblob(${ROW_BYTES}) FROM c`,
+    `WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < ${rowsAWrite})
+     INSERT INTO t (v) SELECT randomblob(${rowBytes}) FROM c`,
   );
 }
 for (const at of [0, 1, 2]) await caughtUp(at);
@@ -72,13 +72,13 @@ let isWriting = true;
 const changing = (async () => {
   while (isWriting) {
     const id = 1 + Math.floor(Math.random() * rows);
-    const update = `UPDATE t SET v = randomblob(${ROW_BYTES}) WHERE id = ?`;
+    const update = `UPDATE t SET v = randomblob(${rowBytes}) WHERE id = ?`;
     await database.exec(update, [id]).catch(() => {});
   }
 })();
 for (let round = 0; round < rounds; round++) {
   for (const at of [0, 1, 2]) {
-    if (at === WITNESS) memory.push(witnessMegabytes());
+    if (at === witnessIndex) memory.push(witnessMegabytes());
     await servers[at]?.kill();
     // Wait for 50 more writes. The first few responses may have been in flight before the kill, and
     // do not prove that writes have resumed.

@@ -15,23 +15,23 @@ import { Load } from './load.ts';
 t.setTimeout(400_000);
 
 const run = promisify(execFile);
-const WITNESS = 2;
+const witnessIndex = 2;
 const rounds = numberSetting('WITNESS_ROUNDS', { short: 1, full: 2 });
 
 async function started(t: Test) {
   const servers = await Listed.of(t, 3);
-  servers.ownFlags.set(WITNESS, ['--witness']);
+  servers.ownFlags.set(witnessIndex, ['--witness']);
   await servers.startAll();
   const { members } = await untilThreeVoters(servers);
-  const witness = servers.addresses[WITNESS] as string;
+  const witness = servers.addresses[witnessIndex] as string;
   const statusOf = (at: number) => askControl(servers.directory(at), 'status', 30_000);
   /** Waits until a server other than the witness is the leader, and returns it. */
   const leader = async (): Promise<number> => {
-    let at = WITNESS;
+    let at = witnessIndex;
     await until(
       async () => {
         at = servers.addresses.indexOf(await new Cluster(servers.addresses).leader());
-        return at !== WITNESS;
+        return at !== witnessIndex;
       },
       () => 'the witness hands over',
     );
@@ -63,7 +63,7 @@ t.test('two servers and a witness', async (t) => {
     }
     const dump = run(program, ['dump', '--from', witness, 'app', '-']);
     await t.rejects(dump, { stderr: /this server is a witness/ });
-    t.equal((await statusOf(WITNESS)).isWitness, true);
+    t.equal((await statusOf(witnessIndex)).isWitness, true);
     const probes = [`${witness}/readyz`, `${witness}/readyz?sql`, `${leading}/readyz?sql`];
     const statuses = probes.map(async (url) => (await fetch(`http://${url}`)).status);
     t.same(await Promise.all(statuses), [200, 503, 200]);
@@ -102,9 +102,9 @@ t.test('two servers and a witness', async (t) => {
       await load.more(50);
       t.equal(await leader(), second, 'the witness has handed over');
       await caughtUp(first);
-      await servers.kill(WITNESS);
+      await servers.kill(witnessIndex);
       await load.more(50);
-      await caughtUp(WITNESS);
+      await caughtUp(witnessIndex);
     }
     await load.stop();
     t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);

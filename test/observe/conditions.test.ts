@@ -33,7 +33,7 @@ const healthy = {
   certificateEnds: {},
   hasSetAside: false,
 };
-const GIB = 1024 ** 3;
+const gib = 1024 ** 3;
 const archive = {
   to: '/mnt',
   writer: 'b:1',
@@ -49,8 +49,8 @@ t.test('a server finds its own conditions', async (t) => {
   t.same(namesWith({}), []);
   t.same(namesWith({ archive }), ['archive_lagging']);
   t.same(namesWith({ hasSetAside: true }), ['data_set_aside']);
-  t.same(namesWith({ space: { freeBytes: 6 * GIB, totalBytes: 1000 * GIB } }), []);
-  t.same(namesWith({ space: { freeBytes: 4 * GIB, totalBytes: 1000 * GIB } }), [
+  t.same(namesWith({ space: { freeBytes: 6 * gib, totalBytes: 1000 * gib } }), []);
+  t.same(namesWith({ space: { freeBytes: 4 * gib, totalBytes: 1000 * gib } }), [
     'disk_nearly_full',
   ]);
   const inDays = (days: number) => ({

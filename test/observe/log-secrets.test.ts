@@ -7,7 +7,7 @@ import { inspect, promisify } from 'node:util';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { ServerLog } from '../../src/observe/server-log.ts';
-import { NODE_WARNING } from '../../src/runtime/process/node-warnings.ts';
+import { nodeWarning } from '../../src/runtime/process/node-warnings.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -105,7 +105,7 @@ t.test(
     t.match(await curl('let me do:', '/app', 'SELECT 1'), 'LOGIN_NEEDED');
     const swapped = { user: 'let me do', password: 'boss', tls: { ca: server.texts.ca } };
     await t.rejects(connect({ servers: [daemon.address], database: 'app', ...swapped }));
-    t.notMatch(daemon.log(), NODE_WARNING, 'a long answer causes no warning');
+    t.notMatch(daemon.log(), nodeWarning, 'a long answer causes no warning');
     // `Connection: close` keeps the request off the fast path, which creates no response object.
     await curl('boss:let me do', '/app?warn', 'SELECT 1', '-H', 'Connection: close');
     await until(

@@ -13,7 +13,7 @@ import { Machine } from './machine.ts';
 
 t.setTimeout(3600_000);
 
-const WRITES = 10;
+const writes = 10;
 const ports = [9001, 9002, 9003];
 const servers = ports.map((port) => `127.0.0.1:${port}`).join();
 const run = (file: string, database: string) =>
@@ -155,14 +155,14 @@ for (const [index, [title, application]] of Object.entries(applications).entries
     const writer = new Writer(await application.start(machine, 'app'));
     const mainProcess = () => machine.must(`systemctl show --value --property MainPID ${unit}`);
     const started = await mainProcess();
-    await writer.write(WRITES);
+    await writer.write(writes);
     t.strictSame([...writer.failed], [], 'no request fails in a healthy cluster');
 
     const leader = await findLeader(machine);
-    const writing = writer.write(WRITES);
+    const writing = writer.write(writes);
     await machine.must(`systemctl kill --signal KILL server-${leader}`);
     await writing;
-    await writer.write(WRITES);
+    await writer.write(writes);
     t.ok(writer.failed.size <= 1, 'at most one request fails', { failed: [...writer.failed] });
     t.equal(await mainProcess(), started, 'the application has not restarted');
 

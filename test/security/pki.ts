@@ -3,7 +3,7 @@ import { KeyObject, webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const DAY_MS = 86_400_000;
+const dayMs = 86_400_000;
 
 /**
  * A certificate with its key pair, issued by the test code itself. Tests need these because
@@ -35,8 +35,8 @@ export async function issue(name: string, shape: Shape = {}): Promise<Issued> {
   const certificate = await x509.X509CertificateGenerator.create({
     subject: `CN=${name}`,
     issuer: `CN=${by?.name ?? name}`,
-    notBefore: new Date(Date.now() - DAY_MS),
-    notAfter: new Date(Date.now() + days * DAY_MS),
+    notBefore: new Date(Date.now() - dayMs),
+    notAfter: new Date(Date.now() + days * dayMs),
     publicKey: keys.publicKey,
     signingKey: (by?.keys ?? keys).privateKey,
     signingAlgorithm: algorithm,

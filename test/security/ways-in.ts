@@ -40,7 +40,7 @@ export interface Visit {
 type Way = (t: Test, credential: Credential, place: Place) => Promise<Visit>;
 
 const begin = ['BEGIN', 'INSERT INTO t VALUES (1)'];
-const FAILURE = 0;
+const failure = 0;
 
 const wire: Way = async (t, { secret, tls }, { database, leads, server }) => {
   const connection = await WireConnection.secure(server.port, tls);
@@ -49,7 +49,7 @@ const wire: Way = async (t, { secret, tls }, { database, leads, server }) => {
   const succeeds = async (bytes: Buffer) => {
     connection.send(bytes);
     const response = await connection.receive(60_000);
-    return response.kind === 'message' && response.bytes[4] !== FAILURE;
+    return response.kind === 'message' && response.bytes[4] !== failure;
   };
   connection.send(handshake);
   const [password = '', user = ''] = secret?.split(':').reverse() ?? [];

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { SqlConnection } from '../support/sql-connection.ts';
 
-const PAUSE_MS = 5;
+const pauseMs = 5;
 
 /**
  * Increments and reads one counter on every server at once. Each client stays with its server, so a
@@ -61,9 +61,9 @@ export class Counter {
       } catch {
         connection?.close();
         connection = undefined;
-        await pause(4 * PAUSE_MS);
+        await pause(4 * pauseMs);
       }
-      await pause(PAUSE_MS);
+      await pause(pauseMs);
     }
     connection?.close();
   }

@@ -125,8 +125,8 @@ export function ruleOfSeed(seed: number): string {
   return names[seed % names.length] ?? '';
 }
 
-const SQLITE_CONSTRAINT = 19;
-const SQLITE_BUSY_SNAPSHOT = 517;
+const sqliteConstraint = 19;
+const sqliteBusySnapshot = 517;
 
 /**
  * Runs one of a rule's concurrent transactions, and checks that the rule still holds.
@@ -156,8 +156,8 @@ export async function tryRule(
     await sql.exec('COMMIT');
   } catch (error) {
     const { code } = error as { code?: number };
-    const isRefused = code !== undefined && (code & 0xff) === SQLITE_CONSTRAINT;
-    if (!isRefused && code !== SQLITE_BUSY_SNAPSHOT) throw error;
+    const isRefused = code !== undefined && (code & 0xff) === sqliteConstraint;
+    if (!isRefused && code !== sqliteBusySnapshot) throw error;
     await sql.exec('ROLLBACK').catch((failure: Error) => {
       if (!failure.message.includes('no transaction is active')) throw failure;
     });

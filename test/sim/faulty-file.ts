@@ -1,7 +1,7 @@
 import type { Random } from '../../src/base/random.ts';
 
 /** Sector writes are atomic. Sectors are smaller than log blocks, so a crash can tear a block. */
-const SECTOR_BYTES = 512;
+const sectorBytes = 512;
 
 /** An in-flight write. */
 export interface WriteUnderWay {
@@ -98,9 +98,9 @@ export class FaultyFile {
   /** Simulates a torn write by persisting none, some or all of its sectors. */
   #tear(random: Random, { offset, bytes }: WriteUnderWay): void {
     const chance = random.int(0, 3);
-    for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
+    for (let at = 0; at < bytes.length; at += sectorBytes) {
       const reached = chance === 3 ? random.int(0, 1) === 1 : chance === 2;
-      if (reached) this.#durable.put(bytes.subarray(at, at + SECTOR_BYTES), offset + at);
+      if (reached) this.#durable.put(bytes.subarray(at, at + sectorBytes), offset + at);
     }
   }
 }

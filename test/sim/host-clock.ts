@@ -7,7 +7,7 @@ interface Due {
 }
 
 /** Added to every delay, so that a timer never fires early because of rounding. */
-const ROUNDING_MS = 0.001;
+const roundingMs = 0.001;
 
 /**
  * The clock of one thread on a simulated host, with its own drift and offset. Timers are deferred
@@ -56,7 +56,7 @@ export class HostClock implements Clock {
 
   after(delayMs: number, run: () => void): Timer {
     const due: Due = { life: this.#life, run };
-    this.#world.after(Math.max(0, delayMs) / this.#rate + ROUNDING_MS, () => this.#fire(due));
+    this.#world.after(Math.max(0, delayMs) / this.#rate + roundingMs, () => this.#fire(due));
     return {
       cancel: () => {
         due.run = undefined;

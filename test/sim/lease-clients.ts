@@ -17,7 +17,7 @@ import type { VirtualClock } from './virtual-clock.ts';
 
 const database = 'leased.db';
 /** The counter is the database's `user_version`, so that a transaction needs only page 1. */
-const COUNTER_OFFSET = 60;
+const counterOffset = 60;
 
 /** One time that an instance has held the lease. */
 interface Tenure {
@@ -129,12 +129,12 @@ export class LeaseClients implements Clients {
     try {
       const { pageCount } = await client.begin();
       const page = pageCount === 0 ? emptyDatabasePage() : Buffer.from(await client.read(1, 1));
-      const seen = page.readUInt32BE(COUNTER_OFFSET);
+      const seen = page.readUInt32BE(counterOffset);
       this.#checkRead(seen, floor);
       onRead(seen);
       await client.lock();
       await pause(this.#random.int(0, 30), undefined);
-      page.writeUInt32BE(seen + 1, COUNTER_OFFSET);
+      page.writeUInt32BE(seen + 1, counterOffset);
       const part = { numbers: [1], pages: page, isFirst: true, isLast: true };
       while ((await client.commit(part)) === 'resend');
       this.acknowledged++;

@@ -18,7 +18,7 @@ export interface Operation {
 }
 
 /** The search gives up after this many states, and reports the history as undecided. */
-const STATES_LIMIT = 2_000_000;
+const statesLimit = 2_000_000;
 
 export type Verdict = 'linearizable' | 'not linearizable' | 'undecided';
 
@@ -75,7 +75,7 @@ class Search {
         this.#mark(placed, 1);
         const after = operation.kind === 'write' ? operation.value : state;
         if (this.#isNew(after)) {
-          if (this.#seen.size > STATES_LIMIT) return 'undecided';
+          if (this.#seen.size > statesLimit) return 'undecided';
           stack.push({ state, next: placed + 1, placed });
           state = after;
           next = 0;

@@ -15,7 +15,7 @@ interface Dependencies extends Pick<NemesisDependencies, 'clock' | 'random' | 'h
   readonly replace: (host: Host) => Host;
 }
 
-const POLL_MS = 10;
+const pollMs = 10;
 
 /** Loses and damages disks, suspends machines, and restarts servers with different timing. */
 export class MachineFaults {
@@ -169,7 +169,7 @@ export class MachineFaults {
   }
 
   #poll(isDone: () => boolean): void {
-    this.#deps.clock.after(POLL_MS, () => isDone() || this.#poll(isDone));
+    this.#deps.clock.after(pollMs, () => isDone() || this.#poll(isDone));
   }
 }
 

@@ -10,7 +10,7 @@ import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** The percentage of requests that lose their connection while faults are being injected. */
-const BROKEN_PERCENT = 5;
+const brokenPercent = 5;
 
 /** Errors that guarantee that nothing was executed. */
 const certain: readonly string[] = ['busy', 'notLeader', 'noLeader', 'refused'];
@@ -81,7 +81,7 @@ export class OnceClients implements Clients {
       timeoutMs: Number.POSITIVE_INFINITY,
       exactlyOnce: true,
       inProcess: dialIn(this.#clock, this.#random, this.#hosts, () =>
-        this.#calm ? 0 : (this.#options.brokenPercent ?? BROKEN_PERCENT),
+        this.#calm ? 0 : (this.#options.brokenPercent ?? brokenPercent),
       ),
     });
     await this.#certainly(() => database.exec('CREATE TABLE IF NOT EXISTS writes (number)'));

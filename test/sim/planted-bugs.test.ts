@@ -13,7 +13,7 @@ import { Violation } from './violation.ts';
  * The maximum number of seeds to try for each planted bug. A search stops at the first seed that
  * finds its bug, so only a failing search reaches this limit.
  */
-const SEEDS_LIMIT = numberSetting('SIM_PLANTED', 100);
+const seedsLimit = numberSetting('SIM_PLANTED', 100);
 
 t.setTimeout(3600 * 1000);
 
@@ -61,7 +61,7 @@ async function checkSearches(
   const names = Object.entries(plantedBugs).flatMap(([name, bug], i) =>
     isWanted(bug, i) ? name : [],
   );
-  await seekAll(names, SEEDS_LIMIT, (name, { found, otherFailures }) => {
+  await seekAll(names, seedsLimit, (name, { found, otherFailures }) => {
     const how = found ? `seed ${found.seed} violates "${found.invariant}"` : 'not found';
     t.ok(found, `${name} (${how})`, { violates: plantedBugs[name]?.violates, otherFailures });
   });

@@ -15,24 +15,24 @@ import type { Plan } from './world.ts';
  * Give up after this many seeds have failed in a way that the planted bug does not list in
  * `violates`. That list is then probably wrong.
  */
-const MAX_OTHER_FAILURES = 10;
+const maxOtherFailures = 10;
 /**
  * A seed of the cluster formation simulator takes only a few milliseconds, so its seed limit is
  * multiplied by this factor.
  */
-const FORMING_FACTOR = 200;
+const formingFactor = 200;
 
 const [name = '', limit = '1'] = process.argv.slice(2);
 const bug = plantedBugs[name];
 if (bug === undefined) throw new Error(`no bug is called ${name}`);
 
 const { world = 'registers' } = bug;
-const lastSeed = Number(limit) * (world === 'forming' ? FORMING_FACTOR : 1);
+const lastSeed = Number(limit) * (world === 'forming' ? formingFactor : 1);
 const plan = world in scenarios ? scenarios[world as ScenarioName] : (world as Plan);
 
 let found: Found | undefined;
 const otherFailures: string[] = [];
-for (let seed = 1; seed <= lastSeed && otherFailures.length < MAX_OTHER_FAILURES; seed++) {
+for (let seed = 1; seed <= lastSeed && otherFailures.length < maxOtherFailures; seed++) {
   const outcome = await (world === 'forming' ? runForming(seed, 3, true) : runSeed(seed, 0, plan));
   if (outcome.kind === 'passed') continue;
   const invariant = invariantOf(outcome.error);

@@ -4,9 +4,9 @@ import { takeTurns } from './turns.ts';
 import { Violation } from './violation.ts';
 
 /** How long the servers may take to form one cluster after the last fault. */
-const PATIENCE_MS = 45_000;
+const warnAfterMs = 45_000;
 /** How long to observe servers that have lost too much data and must wait for an operator. */
-const WATCHED_MS = 10_000;
+const watchedMs = 10_000;
 
 /** The result of a run. */
 export type FormingOutcome =
@@ -36,7 +36,7 @@ export async function runForming(
   // If a majority loses its data, the cluster cannot recover unaided. Even then, no second cluster
   // may form.
   const mustEnd = faults.losing * 2 < count;
-  const endMs = faults.untilMs + (mustEnd ? PATIENCE_MS : WATCHED_MS);
+  const endMs = faults.untilMs + (mustEnd ? warnAfterMs : watchedMs);
   const world = new FormingWorld(random, count, faults);
   await takeTurns(() => {
     world.clock.runNext(endMs);

@@ -6,7 +6,7 @@ import { isClosedSegment, type Stage } from './stage.ts';
 import { electionTimeoutMs } from './world-settings.ts';
 
 /** Three entries of this size fill one of the scenarios' 4 KiB log segments. */
-const LARGE_BYTES = 1200;
+const largeBytes = 1200;
 
 const noSnapshots = { snapshotThreshold: 1000 };
 const frequentSnapshots = { snapshotThreshold: 3, snapshotTrailing: 0 };
@@ -36,7 +36,7 @@ const storageScenarios = {
       const index = () => server.life?.service.index ?? 0;
       while (index() < 16) {
         const before = index();
-        stage.write(server, 1, LARGE_BYTES);
+        stage.write(server, 1, largeBytes);
         await stage.until(() => index() > before, 1);
       }
       // Write one more entry, which goes into the open segment. That segment's name does not
@@ -92,7 +92,7 @@ const storageScenarios = {
     raft: noSnapshots,
     faultyMs: 2000,
     async play(stage) {
-      const [deposed] = await diverge(stage, LARGE_BYTES);
+      const [deposed] = await diverge(stage, largeBytes);
       stage.nemesis.repairNetwork();
       // Half of the time, cut the power while the deposed leader is truncating its log. Otherwise
       // cut it after the truncation.
@@ -403,7 +403,7 @@ function contention(rule: string): Scenario {
 async function leaveBehind(
   stage: Stage,
   writes: number,
-  { follower, bytes = LARGE_BYTES }: { follower?: Host; bytes?: number } = {},
+  { follower, bytes = largeBytes }: { follower?: Host; bytes?: number } = {},
 ): Promise<Host> {
   const [leader, first] = stage.cast();
   const absent = follower ?? first;

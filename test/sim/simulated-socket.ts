@@ -8,11 +8,11 @@ import type { SqlService } from './sql-service.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** The maximum delay between a client and a server. */
-const MAX_DELAY_MS = 2;
+const defaultMaxDelayMs = 2;
 /** How late a request may arrive after its client has abandoned the connection. */
-const MAX_LATE_MS = 60;
+const maxLateMs = 60;
 /** How long a server's kernel takes to reset the connections of a process that has exited. */
-const RESET_MS = 20;
+const resetMs = 20;
 
 /**
  * Returns the function with which the client library connects to these servers.
@@ -57,7 +57,7 @@ class SimulatedSocket extends Duplex {
     }
     const received = (bytes: Buffer): void => void (this.destroyed || this.push(bytes));
     const ended = (): void => void this.destroy();
-    const maxDelayMs = MAX_DELAY_MS;
+    const maxDelayMs = defaultMaxDelayMs;
     this.#link = new GatewayLink(
       { clock, random, host, maxDelayMs, received, ended },
       Buffer.alloc(0),
@@ -87,7 +87,7 @@ class SimulatedSocket extends Duplex {
     const link = this.#link;
     this.#link = undefined;
     const arrives = this.#random.int(0, 1) === 0;
-    this.#clock.after(this.#random.int(0, MAX_LATE_MS), () => {
+    this.#clock.after(this.#random.int(0, maxLateMs), () => {
       if (arrives) link?.send(chunk);
       link?.hangUp();
     });
@@ -99,7 +99,7 @@ class SimulatedSocket extends Duplex {
   }
 
   #watch(link: GatewayLink): void {
-    this.#clock.after(RESET_MS, () => {
+    this.#clock.after(resetMs, () => {
       if (this.destroyed) return;
       if (link.isDead) this.#break('ECONNRESET');
       else this.#watch(link);

@@ -23,7 +23,7 @@ export interface StageDependencies {
 }
 
 /** How long a script waits for something before it abandons the round. */
-const PATIENCE_MS = 5 * electionTimeoutMs;
+const warnAfterMs = 5 * electionTimeoutMs;
 
 /**
  * Aborts a round in which the cluster did not do what the script expected. This is not a test
@@ -98,7 +98,7 @@ export class Stage {
 
   /** Waits until the condition holds, or abandons the round on timeout. */
   async until(holds: () => boolean, pollMs = 2): Promise<void> {
-    const endMs = this.#deps.clock.now() + PATIENCE_MS;
+    const endMs = this.#deps.clock.now() + warnAfterMs;
     while (!holds()) {
       if (this.#deps.clock.now() > endMs) throw new MissedCue();
       await this.wait(pollMs);

@@ -2,7 +2,7 @@
  * The number of immediates to schedule at once. One event loop iteration runs them all, which saves
  * time.
  */
-const TURNS_PER_ROUND = 32;
+const turnsPerRound = 32;
 
 /**
  * Calls `turn` until it returns false. Each call runs in its own event loop turn, so every promise
@@ -11,7 +11,7 @@ const TURNS_PER_ROUND = 32;
 export function takeTurns(turn: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     let over = false;
-    let left = TURNS_PER_ROUND;
+    let left = turnsPerRound;
     let failure: unknown;
     const next = () => {
       if (!over) {
@@ -31,6 +31,6 @@ export function takeTurns(turn: () => boolean): Promise<void> {
       if (failure === undefined) resolve();
       else reject(failure);
     };
-    for (let at = 0; at < TURNS_PER_ROUND; at++) setImmediate(next);
+    for (let at = 0; at < turnsPerRound; at++) setImmediate(next);
   });
 }

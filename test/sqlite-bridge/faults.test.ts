@@ -14,9 +14,9 @@ import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
 
-const FIRST_SEED = numberSetting('RUN_SEED', 1);
-const SEEDS = numberSetting('RUN_SEEDS', { short: 1, full: 1, nightly: 5 });
-const ROUNDS = numberSetting('RUN_ROUNDS', { short: 1, full: 1, nightly: 3 });
+const firstSeed = numberSetting('RUN_SEED', 1);
+const seeds = numberSetting('RUN_SEEDS', { short: 1, full: 1, nightly: 5 });
+const rounds = numberSetting('RUN_ROUNDS', { short: 1, full: 1, nightly: 3 });
 
 t.setTimeout(3600_000);
 
@@ -126,7 +126,7 @@ async function injectFaults(cluster: TestCluster, apps, random: Random, history:
     () => freeze(anyApp().runner.pid, history),
   ];
   const everyone = ['sql', ...Object.keys(drivers)];
-  for (const fault of Array(ROUNDS).fill(faults).flat()) {
+  for (const fault of Array(rounds).fill(faults).flat()) {
     await history.untilMore(...everyone);
     await pause(random.int(0, 300));
     await fault();
@@ -145,7 +145,7 @@ async function check(t: Test, cluster: TestCluster, { inDoubt, stored }: History
   t.strictSame(misplaced, [], 'each transaction has seen all earlier ones');
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
   t.test(`seed ${seed}`, async (t) => {
     const limits = ['--idle-transaction-timeout', '1500', '--max-transaction-pages', '300'];
     const cluster = await TestCluster.of(t, 3, limits);

@@ -7,7 +7,7 @@ import { lastingPort } from '../support/ports.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { Application } from './application.ts';
 
-const ROWS = 2000;
+const rowCount = 2000;
 const flags = ['--idle-transaction-timeout', '1500', '--busy-timeout', '1min'];
 const place = { directory: await temporaryDirectory(t), port: await lastingPort(), flags };
 let daemon = await startDaemon(place);
@@ -17,7 +17,7 @@ const driver = () => ['python3', join(import.meta.dirname, 'cursor.py')];
 const app = await Application.start(t, [daemon.address], { driver });
 await app.run(
   'CREATE TABLE t (v)',
-  `CREATE TABLE users AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${ROWS})
+  `CREATE TABLE users AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rowCount})
     SELECT i, hex(zeroblob(100)) AS filler FROM n`,
 );
 
@@ -51,8 +51,8 @@ await t.test('a write transaction lives as long as its program', async (t) => {
 await t.test('a slow loop reaches every row of its snapshot', async (t) => {
   await startLoop();
   await outlastIdleTimeout();
-  const rest = Array.from({ length: ROWS - 10 }, (_, at) => [at + 11]);
-  t.strictSame(await app.run(`FETCH ${ROWS}`), rest);
+  const rest = Array.from({ length: rowCount - 10 }, (_, at) => [at + 11]);
+  t.strictSame(await app.run(`FETCH ${rowCount}`), rest);
 });
 
 for (const [name, processId] of [
@@ -101,7 +101,7 @@ await t.test('a query that loses its snapshot is aborted, and never busy', async
   await startLoop();
   await daemon.kill();
   daemon = await startDaemon(place);
-  await t.rejects(app.run(`FETCH ${ROWS}`), { code: 516 });
+  await t.rejects(app.run(`FETCH ${rowCount}`), { code: 516 });
   await app.untilWarning(/did not survive a change of leader/);
-  t.equal(await app.value('SELECT count(*) FROM users'), ROWS);
+  t.equal(await app.value('SELECT count(*) FROM users'), rowCount);
 });

@@ -6,10 +6,10 @@ import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { writeSnapshotData } from '../../src/storage/snapshot/snapshot-writer.ts';
 import { realDirectory } from '../conformance/disk.ts';
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 
 t.test('writing a checkpoint out as a snapshot reuses its buffers', async (t) => {
-  const noise = randomBytes(MIB);
+  const noise = randomBytes(mib);
   const reader = {
     databases: [{ name: 'app', pageCount: 2048 }],
     readPages: async (_database: unknown, _first: number, target: Buffer) => noise.copy(target),
@@ -27,5 +27,5 @@ t.test('writing a checkpoint out as a snapshot reuses its buffers', async (t) =>
   t.equal(await writeSnapshotData(new NodeDisk(), path, data.transientChunks()), data.sizeBytes);
   const buffers = new Set(spies.flatMap((spy) => spy().map((call) => Object(call).returned)));
   const allocated = [...buffers].reduce((sum, { length }) => sum + length, 0);
-  t.ok(allocated > MIB && allocated < 2 * MIB, `${allocated} bytes for a snapshot of 8 MiB`);
+  t.ok(allocated > mib && allocated < 2 * mib, `${allocated} bytes for a snapshot of 8 MiB`);
 });

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { leavingSpace } from '../../src/storage/snapshot/snapshot-space.ts';
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 
 /**
  * Streams a snapshot of `chunkCount` 1 MiB chunks through the check for free disk space, until it
@@ -11,7 +11,7 @@ const MIB = 1024 ** 2;
 async function takenFrom(chunkCount: number, freeBytes?: (taken: number) => number) {
   let taken = 0;
   async function* chunks() {
-    for (let i = 0; i < chunkCount; i++) yield Buffer.alloc(MIB);
+    for (let i = 0; i < chunkCount; i++) yield Buffer.alloc(mib);
   }
   const disk = freeBytes === undefined ? {} : { freeBytes: async () => freeBytes(taken) };
   try {
@@ -23,18 +23,18 @@ async function takenFrom(chunkCount: number, freeBytes?: (taken: number) => numb
 }
 
 t.test('an endless snapshot leaves a tenth of the free space', async (t) => {
-  const { taken, error } = await takenFrom(10_000, (taken) => 1000 * MIB - taken);
+  const { taken, error } = await takenFrom(10_000, (taken) => 1000 * mib - taken);
   t.match(error, { name: 'DiskFullError' });
-  t.ok(taken >= 900 * MIB && taken <= 920 * MIB, `${taken / MIB} MiB`);
+  t.ok(taken >= 900 * mib && taken <= 920 * mib, `${taken / mib} MiB`);
 });
 
 t.test('a snapshot that fits is accepted, also when only its compressed size fits', async (t) => {
-  t.same(await takenFrom(800, (taken) => 1000 * MIB - taken), {
-    taken: 800 * MIB,
+  t.same(await takenFrom(800, (taken) => 1000 * mib - taken), {
+    taken: 800 * mib,
     error: undefined,
   });
-  t.same(await takenFrom(3000, (taken) => 1000 * MIB - taken / 10), {
-    taken: 3000 * MIB,
+  t.same(await takenFrom(3000, (taken) => 1000 * mib - taken / 10), {
+    taken: 3000 * mib,
     error: undefined,
   });
 });

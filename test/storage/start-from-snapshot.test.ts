@@ -2,8 +2,8 @@ import t from 'tap';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, content, entry, metaAt, storeOn, vote } from './store-support.ts';
 
-const MIB = 1024 ** 2;
-const options = { segmentBytes: 2 * MIB, trailingBytes: 128 * MIB };
+const mib = 1024 ** 2;
+const options = { segmentBytes: 2 * mib, trailingBytes: 128 * mib };
 
 t.test('a start from a snapshot reads a bounded part of the log before it', async (t) => {
   const disk = new MemoryDisk(['/data']);
@@ -11,7 +11,7 @@ t.test('a start from a snapshot reads a bounded part of the log before it', asyn
   await first.load();
   await first.persist(vote(1, 1n));
   // These entries fill four segments of 15 MiB each.
-  for (let index = 1; index <= 60; index++) await first.persist(append(entry(index, 1, MIB)));
+  for (let index = 1; index <= 60; index++) await first.persist(append(entry(index, 1, mib)));
   await first.writeSnapshot({ meta: metaAt(58, 1), data: content(Buffer.alloc(100)) });
   await first.close();
   const opened = t.capture(disk, 'openForReading', disk.openForReading);

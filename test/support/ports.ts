@@ -5,23 +5,23 @@ import { createServer, type Server } from 'node:net';
  * servers. Test files run concurrently, and `reserve` keeps two of them from getting the same port.
  */
 
-const FREE_PORTS = [21000, 21600];
-const PORTS_PER_RANGE = 100;
-const FIRST_LASTING_PORT = 21_700;
+const freePorts = [21000, 21600];
+const portsPerRange = 100;
+const firstLastingPort = 21_700;
 /**
  * The number of ports in the range of `lastingPort`, 21700 to 21879. The ports from 21880 up are
  * reserved for the clusters of test/mixed.
  */
-const LASTING_PORTS = 180;
+const lastingPorts = 180;
 let freeHandedOut = 0;
 let lastingHandedOut = 0;
 
 /** Returns an unused port below the kernel's ephemeral port range. */
 export async function freePort(): Promise<number> {
-  for (let i = 0; i < FREE_PORTS.length * PORTS_PER_RANGE; i++) {
-    const at = (process.pid + freeHandedOut++) % (FREE_PORTS.length * PORTS_PER_RANGE);
-    const first = FREE_PORTS[Math.floor(at / PORTS_PER_RANGE)] ?? 0;
-    const port = first + (at % PORTS_PER_RANGE);
+  for (let i = 0; i < freePorts.length * portsPerRange; i++) {
+    const at = (process.pid + freeHandedOut++) % (freePorts.length * portsPerRange);
+    const first = freePorts[Math.floor(at / portsPerRange)] ?? 0;
+    const port = first + (at % portsPerRange);
     if ((await reserve(port)) && (await isFree(port))) return port;
   }
   throw new Error('no free port');
@@ -32,8 +32,8 @@ export async function freePort(): Promise<number> {
  * does not use, so that no other test takes it while the server is down.
  */
 export async function lastingPort(): Promise<number> {
-  for (let i = 0; i < LASTING_PORTS; i++) {
-    const port = FIRST_LASTING_PORT + ((process.pid * 16 + lastingHandedOut++) % LASTING_PORTS);
+  for (let i = 0; i < lastingPorts; i++) {
+    const port = firstLastingPort + ((process.pid * 16 + lastingHandedOut++) % lastingPorts);
     if ((await reserve(port)) && (await isFree(port))) return port;
   }
   throw new Error('no free port');
@@ -52,8 +52,8 @@ export function isFree(port: number): Promise<boolean> {
  * The size of `sun_path`. Node.js 20 pads an abstract name to this length, and later releases do
  * not, so tests on different releases see each other's reservations only if the names are padded.
  */
-const SOCKET_NAME_BYTES = 108;
-const RESERVED_PORTS = 64;
+const socketNameBytes = 108;
+const reservedPorts = 64;
 const reservations: Server[] = [];
 
 /**
@@ -65,9 +65,9 @@ function reserve(port: number): Promise<boolean> {
   const reservation = createServer().unref();
   return new Promise((resolve) => {
     reservation.once('error', () => resolve(false));
-    reservation.listen(`\0dqlited-test-port-${port}`.padEnd(SOCKET_NAME_BYTES, '\0'), () => {
+    reservation.listen(`\0dqlited-test-port-${port}`.padEnd(socketNameBytes, '\0'), () => {
       reservations.push(reservation);
-      if (reservations.length > RESERVED_PORTS) reservations.shift()?.close();
+      if (reservations.length > reservedPorts) reservations.shift()?.close();
       resolve(true);
     });
   });

@@ -37,9 +37,9 @@ export interface ServerCommand {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-const START_TIMEOUT_MS = 60_000;
-const STOP_TIMEOUT_MS = 20_000;
-const MAXIMUM_LOG_BYTES = 64 << 20;
+const startTimeoutMs = 60_000;
+const stopTimeoutMs = 20_000;
+const maximumLogBytes = 64 << 20;
 
 /** Starts a server and resolves once it is ready. Rejects with its stderr if it exits first. */
 export async function startServer(description: ServerCommand): Promise<ServerProcess> {
@@ -106,7 +106,7 @@ class Child implements ServerProcess {
     });
     let lastText = '';
     child.stderr?.on('data', (bytes: Buffer) => {
-      if (this.#log.length < MAXIMUM_LOG_BYTES) this.#log += bytes.toString();
+      if (this.#log.length < maximumLogBytes) this.#log += bytes.toString();
       // Keep the end of the previous chunk, because a secret may be split across two chunks.
       lastText = lastText.slice(-100) + bytes.toString();
       refuseSecrets(lastText);
@@ -153,7 +153,7 @@ class Child implements ServerProcess {
         if (output.startsWith(ready)) resolve('ready');
       });
     });
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), START_TIMEOUT_MS);
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), startTimeoutMs);
     const first = await Promise.race([said, this.#exited]);
     clearTimeout(timer);
     if (first !== 'ready') throw new Error(`the server did not start: ${output}${this.#log}`);
@@ -166,7 +166,7 @@ class Child implements ServerProcess {
 
   async stop(): Promise<number | null> {
     this.#child.kill('SIGTERM');
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), stopTimeoutMs);
     const code = await this.#exited;
     clearTimeout(timer);
     return code;

@@ -4,7 +4,7 @@
  * forty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. test/plan.ts decides
  * which whole files each of these runs includes.
  */
-import { LEFT_TO_NIGHTLY } from '../plan.ts';
+import { leftToNightly } from '../plan.ts';
 
 /** Reads an environment variable. Tests must read the environment only through this function. */
 function setting(name: string): string | undefined {
@@ -19,7 +19,7 @@ const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 
 /** Options for a test that only `.ci/nightly` runs. */
-export const nightlyOnly = { skip: isNightly ? false : LEFT_TO_NIGHTLY };
+export const nightlyOnly = { skip: isNightly ? false : leftToNightly };
 
 const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?? [];
 

@@ -13,7 +13,7 @@ import { until } from './until.ts';
  * look slow and cause a leader change that the test does not expect.
  */
 export const noDiskHandover = ['--slow-disk-handover', '0'] as const;
-const DEADLINE_MS = 60_000;
+const deadlineMs = 60_000;
 
 /** One server of a cluster. `process` changes when the server restarts. */
 export interface Node {
@@ -123,7 +123,7 @@ export class TestCluster {
   }
 
   async leader(): Promise<Node> {
-    return this.at(await this.members.leader(AbortSignal.timeout(DEADLINE_MS)));
+    return this.at(await this.members.leader(AbortSignal.timeout(deadlineMs)));
   }
 
   /** Returns the server at `address`. */
@@ -140,7 +140,7 @@ export class TestCluster {
   /** Waits until each role has exactly the given number of members. */
   async untilRoles(wanted: Readonly<Record<string, number>>): Promise<void> {
     let roles: string[] = [];
-    const signal = AbortSignal.timeout(DEADLINE_MS);
+    const signal = AbortSignal.timeout(deadlineMs);
     await until(
       async () => {
         roles = (await this.members.members(signal)).members.map(({ role }) => role);

@@ -1,7 +1,7 @@
-const MIN_PAUSE_MS = 10;
-const MAX_PAUSE_MS = 100;
+const minPauseMs = 10;
+const maxPauseMs = 100;
 /** The pause between two polls, as a fraction of the time waited so far. */
-const BACKOFF = 0.05;
+const backoff = 0.05;
 
 /**
  * Waits until `condition` is true. Polling slows down during a long wait, because many conditions
@@ -17,7 +17,7 @@ export async function until(
   while (!(await condition())) {
     const waitedMs = performance.now() - startedAt;
     if (waitedMs > minutes * 60_000) throw new Error(`did not happen in ${minutes} min: ${what()}`);
-    const pauseMs = Math.min(Math.max(BACKOFF * waitedMs, MIN_PAUSE_MS), MAX_PAUSE_MS);
+    const pauseMs = Math.min(Math.max(backoff * waitedMs, minPauseMs), maxPauseMs);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }

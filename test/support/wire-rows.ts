@@ -17,8 +17,8 @@ export interface WireRows {
   readonly paddings: readonly (readonly [from: number, to: number])[];
 }
 
-const DONE = 0xffffffffffffffffn;
-const PART = 0xeeeeeeeeeeeeeeeen;
+const done = 0xffffffffffffffffn;
+const part = 0xeeeeeeeeeeeeeeeen;
 
 /**
  * Decodes the body of a ROWS response.
@@ -32,10 +32,10 @@ export function decodeRows(body: Buffer): WireRows {
   const rows: WireValue[][] = [];
   for (;;) {
     const word = cursor.peek();
-    if (word === DONE || word === PART) {
+    if (word === done || word === part) {
       cursor.word();
       if (cursor.left !== 0) throw new Error(`${cursor.left} bytes after the marker`);
-      return { names, rows, marker: word === DONE ? 'done' : 'part', paddings: cursor.paddings };
+      return { names, rows, marker: word === done ? 'done' : 'part', paddings: cursor.paddings };
     }
     rows.push(cursor.row(columns));
   }

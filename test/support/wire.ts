@@ -16,8 +16,8 @@ export type Received =
 /** The first 8 bytes that a client sends, which select protocol version 1. */
 export const handshake = uint64(1);
 
-const HEADER_SIZE = 8;
-const MAXIMUM_WAITING_BYTES = 4 * 2 ** 30;
+const headerSize = 8;
+const maximumWaitingBytes = 4 * 2 ** 30;
 
 export function uint64(value: number | bigint): Buffer {
   const bytes = Buffer.alloc(8);
@@ -51,7 +51,7 @@ export function blob(value: Uint8Array): Buffer {
  * @param words the length to put in the header, for tests that send a wrong one
  */
 export function frame(type: number, body: Buffer, schema = 0, words = body.length / 8): Buffer {
-  const header = Buffer.alloc(HEADER_SIZE);
+  const header = Buffer.alloc(headerSize);
   header.writeUInt32LE(words >>> 0, 0);
   header.writeUInt8(type, 4);
   header.writeUInt8(schema, 5);
@@ -138,7 +138,7 @@ export class WireConnection {
     socket.on('data', (bytes: Buffer) => {
       this.#chunks.push(bytes);
       this.#waitingBytes += bytes.length;
-      if (this.#waitingBytes > MAXIMUM_WAITING_BYTES) socket.destroy();
+      if (this.#waitingBytes > maximumWaitingBytes) socket.destroy();
       this.#wake();
     });
     socket.on('error', () => {});
@@ -212,10 +212,10 @@ export class WireConnection {
    * arrived.
    */
   #messageSize(): number | undefined {
-    if (this.#waitingBytes < HEADER_SIZE) return undefined;
+    if (this.#waitingBytes < headerSize) return undefined;
     const first = this.#chunks[0];
-    const head = first !== undefined && first.length >= HEADER_SIZE ? first : this.#joined();
-    return HEADER_SIZE + head.readUInt32LE(0) * 8;
+    const head = first !== undefined && first.length >= headerSize ? first : this.#joined();
+    return headerSize + head.readUInt32LE(0) * 8;
   }
 
   #joined(): Buffer {

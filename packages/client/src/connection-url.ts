@@ -2,7 +2,7 @@ import { ClientError } from './errors.ts';
 import type { ConnectOptions, TlsOptions } from './options.ts';
 import { readTlsFiles } from './tls.ts';
 
-const FORM = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
+const urlForm = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
 
 /** The parsers for the options that a URL's query string may set. */
 const readers: {
@@ -28,7 +28,7 @@ const readers: {
 export function toOptions(url: string, options: Partial<ConnectOptions>): ConnectOptions {
   // The built-in `URL` class cannot parse a list of hosts.
   const match = /^dqlite:\/\/(?:([^@/?]*)@)?([^/?]+)\/([^/?]+)(?:\?(.*))?$/.exec(url);
-  if (match === null) throw new ClientError('misuse', `a database URL has the form ${FORM}`);
+  if (match === null) throw new ClientError('misuse', `a database URL has the form ${urlForm}`);
   const [, login, hosts = '', database = '', query = ''] = match;
   const given: Record<string, unknown> = {};
   for (const [name, text] of new URLSearchParams(query)) {

@@ -20,12 +20,12 @@ export const handshakeWord: Buffer = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
  * The maximum response size. It leaves room for SQLite's largest value, which is 1,000,000,000
  * bytes.
  */
-const MAX_RESPONSE_BYTES = 1024 ** 3 + 4096;
+const defaultMaxResponseBytes = 1024 ** 3 + 4096;
 /**
  * The read-ahead limit. If more than this many bytes are buffered and no call is waiting, the
  * socket is paused until the next `receive`. Pausing it applies backpressure to the server.
  */
-const READ_AHEAD_BYTES = 256 * 1024;
+const readAheadBytes = 256 * 1024;
 
 /** A call that is waiting for a response. */
 interface Receiver {
@@ -65,7 +65,7 @@ export class Connection {
     address: string,
     signal?: AbortSignal,
     dial?: Dial,
-    maxResponseBytes = MAX_RESPONSE_BYTES,
+    maxResponseBytes = defaultMaxResponseBytes,
   ): Promise<Connection> {
     // The real callback for received data needs the `Connection`, which does not exist yet, so
     // start with a no-op. No data is lost, because the server sends nothing before the first
@@ -192,7 +192,7 @@ export class Connection {
   #received(bytes: Buffer): void {
     this.#framer.push(bytes);
     this.#deliver();
-    if (this.#receivers.length > 0 || this.#framer.bufferedBytes <= READ_AHEAD_BYTES) return;
+    if (this.#receivers.length > 0 || this.#framer.bufferedBytes <= readAheadBytes) return;
     this.#isPaused = true;
     this.#socket.pause();
   }

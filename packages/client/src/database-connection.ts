@@ -17,11 +17,11 @@ import type { BoundSql } from './parameters.ts';
 import { notExecuted } from './repeating.ts';
 
 /** The connection is closed if the server does not acknowledge an interrupt within this time. */
-const INTERRUPT_GRACE_MS = 5000;
+const interruptGraceMs = 5000;
 /** The code with which servers reject an unsupported request. */
-const SQLITE_ERROR = 1;
+const sqliteError = 1;
 /** The size of each connection's prepared statement cache. */
-const KEPT_STATEMENTS = 64;
+const keptStatements = 64;
 
 interface SentSql extends BoundSql {
   readonly isPrepared: boolean;
@@ -136,7 +136,7 @@ export class DatabaseConnection {
     try {
       return await this.#single({ kind: 'script', database: 0n, sql }, 'scriptRan', signal);
     } catch (error) {
-      if (error instanceof ClientError && error.wire === SQLITE_ERROR) return undefined;
+      if (error instanceof ClientError && error.wire === sqliteError) return undefined;
       throw error;
     }
   }
@@ -199,7 +199,7 @@ export class DatabaseConnection {
   async #compile(sql: string, limit: Limit): Promise<number> {
     try {
       const [oldest] = this.#statements;
-      if (oldest !== undefined && this.#statements.size >= KEPT_STATEMENTS) {
+      if (oldest !== undefined && this.#statements.size >= keptStatements) {
         this.#statements.delete(oldest[0]);
         await this.#single({ kind: 'finalize', database: 0, statement: oldest[1] }, 'empty');
       }
@@ -303,7 +303,7 @@ export class DatabaseConnection {
    * acknowledgement.
    */
   async #interrupt(): Promise<Response | undefined> {
-    const grace = Deadline.of({ timeoutMs: INTERRUPT_GRACE_MS });
+    const grace = Deadline.of({ timeoutMs: interruptGraceMs });
     let last: Response | undefined;
     try {
       this.#connection.send({ kind: 'interrupt', database: 0n });

@@ -41,12 +41,12 @@ import { dialWithTls } from './tls.ts';
 import type { Transaction } from './transaction.ts';
 import type { Parameters } from './values.ts';
 
-const DEFAULT_TIMEOUT_MS = 30_000;
-const DEFAULT_CONNECTIONS = 4;
+const defaultTimeoutMs = 30_000;
+const defaultConnections = 4;
 /** SQLite's result codes for a full disk and for an out-of-range parameter index. */
-const SQLITE_FULL = 13;
-const SQLITE_RANGE = 25;
-const OPEN_BY_HAND =
+const sqliteFull = 13;
+const sqliteRange = 25;
+const manualTransactionOpen =
   'a transaction started with BEGIN is still open: end it with COMMIT or ROLLBACK first';
 
 /**
@@ -99,7 +99,7 @@ export class Database extends Queries {
   constructor(options: ConnectOptions) {
     super({ integers: options.integers ?? 'mixed', declaredTypes: options.declaredTypes === true });
     const { declaredTypes } = this.reading;
-    const { connections = DEFAULT_CONNECTIONS, database, inProcess } = options;
+    const { connections = defaultConnections, database, inProcess } = options;
     const { authToken, tls } = options;
     const { password = '', user } =
       authToken === undefined ? options : { user: '', password: authToken };
@@ -118,7 +118,7 @@ export class Database extends Queries {
       const openReader = onAnyServer(servers, database, { declaredTypes, reads });
       this.#readers = new Readers(openReader, connections, servers);
     }
-    this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     // Start at a random server, so that clients spread their subscriptions across the cluster.
     const first = Math.floor(Math.random() * options.servers.length);
     this.#subscriptions = new Subscriptions({
@@ -172,7 +172,7 @@ export class Database extends Queries {
         return orInDoubt(connection, undefined, ran);
       });
     } catch (error) {
-      if (!(error instanceof SqlError) || error.wire !== SQLITE_RANGE) throw error;
+      if (!(error instanceof SqlError) || error.wire !== sqliteRange) throw error;
       // A C dqlite server tries to bind all of the batch's values to its first statement, and fails
       // with SQLITE_RANGE. Fall back to sending the statements individually.
       await this.transaction(async (tx) => {
@@ -357,7 +357,7 @@ export class Database extends Queries {
         deadline,
         async (loan) => {
           const { inTransaction: isOpen, isAborted } = this.#sharing;
-          if (isOpen && !isAborted) throw new ClientError('misuse', OPEN_BY_HAND);
+          if (isOpen && !isAborted) throw new ClientError('misuse', manualTransactionOpen);
           if (write !== undefined) await outcomes?.prepare(loan.connection, deadline);
           loan.setInTransaction(true);
           try {
@@ -400,7 +400,7 @@ export class Database extends Queries {
           outcomes.wasExecuted(write, connection, deadline),
         );
       } catch (error) {
-        const isFull = error instanceof SqlError && error.wire === SQLITE_FULL;
+        const isFull = error instanceof SqlError && error.wire === sqliteFull;
         if (!isFull && !(error instanceof BusyError)) throw error;
         await pauseAfter(attempt, error, deadline);
       }

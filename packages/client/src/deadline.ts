@@ -3,7 +3,7 @@ import { ClientError } from './errors.ts';
 import type { CallOptions } from './options.ts';
 
 /** The maximum delay that `setTimeout` supports. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 /**
  * The timeout and abort signal of one call. A single `AbortSignal` could express both, but creating
@@ -33,7 +33,7 @@ export class Deadline {
 
   /** The time remaining, as a timer delay. 0 once the deadline has passed. */
   get remainingMs(): number {
-    return Math.min(Math.max(0, Math.ceil(this.endsAt - performance.now())), LONGEST_TIMER_MS);
+    return Math.min(Math.max(0, Math.ceil(this.endsAt - performance.now())), maxTimerMs);
   }
 
   /** Whether the call has timed out or been aborted. */
@@ -95,7 +95,7 @@ export class Alarm {
   #start(): void {
     clearTimeout(this.#timer);
     this.#timerEndsAt = this.#at;
-    const restMs = Math.min(Math.max(0, this.#at - performance.now()), LONGEST_TIMER_MS);
+    const restMs = Math.min(Math.max(0, this.#at - performance.now()), maxTimerMs);
     this.#timer = setTimeout(() => this.#onTimer(), restMs);
   }
 

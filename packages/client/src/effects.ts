@@ -50,8 +50,8 @@ export interface Effects {
  * The limits of the cache of analyzed SQL strings: how many strings it holds, and the maximum
  * length of each. The cache pays off because programs tend to repeat the same few statements.
  */
-const KEPT_TEXTS = 256;
-const MAX_KEPT_LENGTH = 2000;
+const keptTexts = 256;
+const maxKeptLength = 2000;
 const kept = new Map<string, readonly Effects[]>();
 
 /** Returns the effects of each statement in `sql`. */
@@ -59,8 +59,8 @@ export function effectsOfText(sql: string): readonly Effects[] {
   let effects = kept.get(sql);
   if (effects !== undefined) return effects;
   effects = statementsOf(sql).map(effectsOf);
-  if (kept.size >= KEPT_TEXTS) kept.clear();
-  if (sql.length <= MAX_KEPT_LENGTH) kept.set(sql, effects);
+  if (kept.size >= keptTexts) kept.clear();
+  if (sql.length <= maxKeptLength) kept.set(sql, effects);
   return effects;
 }
 

@@ -72,7 +72,7 @@ export class SqlError extends ClientError {
    * for PRIMARY KEY.
    */
   get isConstraint(): boolean {
-    return this.wire !== undefined && (this.wire & 0xff) === SQLITE_CONSTRAINT;
+    return this.wire !== undefined && (this.wire & 0xff) === sqliteConstraint;
   }
 }
 
@@ -137,18 +137,18 @@ const classes: { readonly [Code in ClientErrorCode]: typeof ClientError } = {
  * A server that has lost leadership responds with this code, because it has closed the databases
  * that its clients had open.
  */
-const SQLITE_NOTFOUND = 12;
+const sqliteNotfound = 12;
 /**
  * The error codes for IOERR_NOT_LEADER (10250) and IOERR_LEADERSHIP_LOST (10506). C dqlite servers
  * before version 1.0 send 8202 and 8458 instead.
  */
-const notLeaderCodes = new Set([10250, 8202, SQLITE_NOTFOUND]);
+const notLeaderCodes = new Set([10250, 8202, sqliteNotfound]);
 const leadershipLostCodes = new Set([10506, 8458]);
-const SQLITE_BUSY = 5;
-const SQLITE_CONSTRAINT = 19;
+const sqliteBusy = 5;
+const sqliteConstraint = 19;
 
 function codeOfFailure(wire: number): ClientErrorCode {
   if (notLeaderCodes.has(wire)) return 'notLeader';
   if (leadershipLostCodes.has(wire)) return 'leadershipLost';
-  return (wire & 0xff) === SQLITE_BUSY ? 'busy' : 'refused';
+  return (wire & 0xff) === sqliteBusy ? 'busy' : 'refused';
 }

@@ -8,7 +8,7 @@ import { connected, linesOf, type Source } from './subscription.ts';
 import type { ColumnValue, Reading } from './values.ts';
 
 /** The read timeout. A healthy server sends a line at least every two seconds. */
-const SILENCE_MS = 10_000;
+const silenceMs = 10_000;
 
 /** A column value from the change feed, as parsed by `parseExactly`. */
 export type FeedValue = JsonValue | { readonly textBase64: string };
@@ -64,7 +64,7 @@ export async function* feedLines(
   };
   const warned = new Set<string>();
   let isFirst = true;
-  for await (const text of linesOf(source, { request, silenceMs: SILENCE_MS })) {
+  for await (const text of linesOf(source, { request, silenceMs })) {
     if (text === connected) {
       isFirst = true;
       continue;

@@ -11,7 +11,7 @@ import type { Parameter } from './values.ts';
  * `Database`'s pool, which has four by default, so one is left for calls made directly on the
  * `Database`.
  */
-const MAX_KEPT = 3;
+const maxKept = 3;
 
 /** The query object that Knex passes to its client. */
 interface Query {
@@ -56,7 +56,7 @@ export function knexClient<Base extends AnyClass>(Sqlite: Base, database: Databa
     }
 
     poolDefaults(): object {
-      return { ...super.poolDefaults(), min: 0, max: MAX_KEPT };
+      return { ...super.poolDefaults(), min: 0, max: maxKept };
     }
 
     acquireRawConnection(): Promise<Connection> {

@@ -7,38 +7,38 @@ import { type Dial, refusalOf } from './socket.ts';
 
 /**
  * The initial backoff between rounds of leader discovery. It doubles each round, up to
- * `LONGEST_PAUSE_MS`.
+ * `maxPauseMs`.
  */
-const FIRST_PAUSE_MS = 20;
+const firstPauseMs = 20;
 /**
  * The maximum backoff between rounds of leader discovery. It is short compared with a failover,
  * which takes at least 300 ms, so the client still finds the new leader promptly.
  */
-const LONGEST_PAUSE_MS = 250;
+const maxPauseMs = 250;
 /**
  * The timeout for one round of leader discovery. A server that does not respond in time is queried
  * again in the next round.
  */
-const ATTEMPT_TIMEOUT_MS = 5000;
+const attemptTimeoutMs = 5000;
 /**
  * Once one server has responded without naming a leader, leader discovery waits this long for the
  * other servers before it asks all of them again. Waiting indefinitely would be wrong: a voter
  * delays its response until it knows the new leader, and in the meantime the server that already
  * responded may itself have been elected.
  */
-const ASK_AGAIN_MS = 1000;
+const askAgainMs = 1000;
 /**
  * When a server names another server as the leader and that one does not respond, the first server
  * is asked again at this interval, in case it has learned of a new leader.
  */
-const RECHECK_MS = 100;
+const recheckMs = 100;
 /**
  * The maximum number of redirects to follow. They can chain, because a recently deposed leader may
  * have stale information.
  */
-const MAX_REDIRECTS = 3;
+const maxRedirects = 3;
 
-const NO_ADDRESS = 'the option `servers` needs at least one address';
+const noAddress = 'the option `servers` needs at least one address';
 
 /**
  * The known server addresses of a cluster: those given by the caller, plus the members reported by
@@ -83,7 +83,7 @@ export class ServerList {
  * How long a CLI command keeps retrying while every server refuses connections. This is long enough
  * for a restart, which takes under half a second, but still lets a wrong address fail fast.
  */
-export const REFUSED_FOR_MS = 1000;
+export const refusedForMs = 1000;
 
 /**
  * Thrown when every server refuses the connection, usually because the address is wrong or no
@@ -111,7 +111,7 @@ export async function connectToLeader(
   refusedForMs = Number.POSITIVE_INFINITY,
 ): Promise<Connection> {
   const startedAt = performance.now();
-  let pauseMs = FIRST_PAUSE_MS;
+  let pauseMs = firstPauseMs;
   for (;;) {
     const responses: LeaderReplies = new Map();
     const leader = await askAll(servers, responses, signal);
@@ -126,7 +126,7 @@ export async function connectToLeader(
       }
     }
     const errors = [...responses.values()].filter(isFinal);
-    if (errors.length === responses.size) throw errors[0] ?? new ClientError('misuse', NO_ADDRESS);
+    if (errors.length === responses.size) throw errors[0] ?? new ClientError('misuse', noAddress);
     if (performance.now() - startedAt > refusedForMs && isRefusedByAll(responses)) {
       throw noLeader(responses, undefined);
     }
@@ -135,7 +135,7 @@ export async function connectToLeader(
     } catch (error) {
       throw noLeader(responses, error);
     }
-    pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
+    pauseMs = Math.min(2 * pauseMs, maxPauseMs);
   }
 }
 
@@ -149,14 +149,14 @@ async function askAll(
   signal: AbortSignal | undefined,
 ): Promise<Connection | undefined> {
   const found = new AbortController();
-  const attempt = AbortSignal.timeout(ATTEMPT_TIMEOUT_MS);
+  const attempt = AbortSignal.timeout(attemptTimeoutMs);
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
   for (const address of addresses) responses.set(address, 'no response');
   const attempts = addresses.map((address) => askOne(servers, address, responses, ended));
   let again: NodeJS.Timeout | undefined;
   const failed = (): void => {
-    if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), ASK_AGAIN_MS);
+    if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), askAgainMs);
   };
   for (const one of attempts) one.catch(failed);
   let winner: Connection | undefined;
@@ -198,7 +198,7 @@ async function askOne(
     let named = await leaderNamedBy(connection, signal).catch(noteFailure);
     while (named !== address) {
       responses.set(address, named === '' ? 'knows no leader' : `names ${named}`);
-      if (named === '' || redirects === MAX_REDIRECTS) {
+      if (named === '' || redirects === maxRedirects) {
         throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
       const next = named;
@@ -250,7 +250,7 @@ async function otherLeaderThan(
   signal: AbortSignal,
 ): Promise<string> {
   for (;;) {
-    await pause(RECHECK_MS, signal);
+    await pause(recheckMs, signal);
     const present = await leaderNamedBy(referrer, signal);
     if (present !== named && present !== '') return present;
   }

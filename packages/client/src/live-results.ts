@@ -10,7 +10,7 @@ import { connected, linesOf, type Source } from './subscription.ts';
 import type { Reading } from './values.ts';
 
 /** The read timeout. A server sends heartbeats as long as it knows that its data is current. */
-const SILENCE_MS = 5000;
+const silenceMs = 5000;
 
 /** One result of a live query. */
 export interface LiveTable<Cell = Value> {
@@ -111,7 +111,7 @@ async function* newestResults<Result>(
   let failure: { readonly error: unknown } | undefined;
   let wake = (): void => {};
   const read = async (): Promise<void> => {
-    for await (const line of linesOf(source, { request, silenceMs: SILENCE_MS })) {
+    for await (const line of linesOf(source, { request, silenceMs })) {
       if (line !== connected) newest = resultAfter(line, newest);
       wake();
     }

@@ -9,7 +9,7 @@ import { notExecuted, pauseAfter } from './repeating.ts';
  * The timeout for opening a read-only connection to a randomly chosen server. It is short because,
  * if it expires, the read can go to the leader instead.
  */
-const OPEN_MS = 2000;
+const openMs = 2000;
 
 /**
  * Returns a function that opens connections to the leader.
@@ -62,8 +62,8 @@ export function onAnyServer(
     const { addresses } = servers;
     const address = addresses[Math.floor(Math.random() * addresses.length)];
     if (address === undefined) throw new ClientError('noLeader', 'no server is known');
-    const limit = eitherOf(signal, AbortSignal.timeout(OPEN_MS));
-    const connection = await servers.connect(address, limit ?? AbortSignal.timeout(OPEN_MS));
+    const limit = eitherOf(signal, AbortSignal.timeout(openMs));
+    const connection = await servers.connect(address, limit ?? AbortSignal.timeout(openMs));
     return DatabaseConnection.open(connection, database, limit, options);
   };
 }

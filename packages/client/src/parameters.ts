@@ -34,7 +34,7 @@ function valuesFor(sql: string, parameters: Parameters): Value[] {
 }
 
 /** The highest parameter index that SQLite accepts. */
-const MAX_PARAMETERS = 250_000;
+const maxParameters = 250_000;
 
 /**
  * Lists the parameters of a statement as SQLite numbers them: a repeated name reuses its index, and
@@ -50,7 +50,7 @@ export function parameterNamesIn(sql: string): (string | undefined)[] {
     const text = lexer.text();
     if (text.startsWith('?')) {
       const last =
-        text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), MAX_PARAMETERS);
+        text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), maxParameters);
       while (placeholders.length < last) placeholders.push(undefined);
     } else if (!names.has(text)) {
       names.add(text);

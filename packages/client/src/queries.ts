@@ -11,8 +11,8 @@ import type { RunResult, Statement } from './statement.ts';
 import type { Parameters, Reading, Result } from './values.ts';
 
 /** The start of the server's error message when a statement passed to `exec` returns rows. */
-const ROWS_YIELDED = 'rows yielded';
-const RETURNS_ROWS = 'the statement returns rows: call query() or run() instead of exec()';
+const rowsYielded = 'rows yielded';
+const returnsRows = 'the statement returns rows: call query() or run() instead of exec()';
 
 /**
  * One statement to run.
@@ -120,8 +120,8 @@ export abstract class Queries {
     try {
       return resultOf(await this.execute(call), this.reading);
     } catch (error) {
-      throw error instanceof SqlError && error.message.startsWith(ROWS_YIELDED)
-        ? new SqlError('refused', RETURNS_ROWS, { wire: error.wire, cause: error })
+      throw error instanceof SqlError && error.message.startsWith(rowsYielded)
+        ? new SqlError('refused', returnsRows, { wire: error.wire, cause: error })
         : error;
     }
   }

@@ -6,7 +6,7 @@ import type { ServerList } from './leader.ts';
 import { SilenceMonitor } from './silence-watch.ts';
 
 /** After a read-only connection fails, all reads go to the leader for this long. */
-const PAUSE_MS = 1000;
+const pauseMs = 1000;
 
 /**
  * A pool of read connections to any server. If one of them fails, reads fall back to the leader.
@@ -51,6 +51,6 @@ export class Readers {
   }
 
   #pause(): void {
-    this.#pausedUntil = performance.now() + PAUSE_MS;
+    this.#pausedUntil = performance.now() + pauseMs;
   }
 }

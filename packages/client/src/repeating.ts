@@ -4,7 +4,7 @@ import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 
 /** The delay between retries. */
-const RETRY_PAUSE_MS = 50;
+const retryPauseMs = 50;
 
 /** Returns true if the error means that the server is no longer the leader. */
 export function isLeaderGone(error: unknown): boolean {
@@ -34,7 +34,7 @@ export function isConflict(error: unknown): error is ClientError {
  */
 export async function pauseAfter(attempt: number, failure: unknown, limit: Limit): Promise<void> {
   if (attempt === 1) return;
-  await pause(RETRY_PAUSE_MS, limit).catch(() => {
+  await pause(retryPauseMs, limit).catch(() => {
     throw failure;
   });
 }

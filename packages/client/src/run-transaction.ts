@@ -20,7 +20,7 @@ const beginOf = {
  * After this many conflicts with other transactions, a transaction is retried while holding the
  * database's write lock, so that it cannot conflict again.
  */
-const CONFLICTS_BEFORE_LOCK = 2;
+const conflictsBeforeLock = 2;
 
 export interface TransactionSettings {
   readonly mode: keyof typeof beginOf;
@@ -54,7 +54,7 @@ export async function inTransaction<T>(
   settings: TransactionSettings,
 ): Promise<Outcome<T>> {
   for (let conflicts = 0; ; conflicts++) {
-    const isLast = conflicts === CONFLICTS_BEFORE_LOCK;
+    const isLast = conflicts === conflictsBeforeLock;
     const ended = await attempt(loan, run, isLast ? { ...settings, mode: 'exclusive' } : settings);
     if (!('conflict' in ended)) return ended;
     if (isLast || !settings.repeatsAfter(ended.conflict)) return { thrown: ended.thrown };

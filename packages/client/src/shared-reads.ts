@@ -9,16 +9,16 @@ import type { FirstRows } from './first-rows.ts';
  * A query becomes eligible for pipelining once an earlier run of the same SQL has completed in less
  * than this time.
  */
-const QUICK_MS = 10;
+const quickMs = 10;
 /**
  * If no response arrives for this long, the pipelined connection is closed, so that one slow query
  * does not hold up those behind it.
  */
-const SLOW_MS = 100;
+const slowMs = 100;
 /** The timeout for one attempt to open the connection. Queries use the pool until it is open. */
-const OPEN_MS = 5000;
+const openMs = 5000;
 /** The maximum number of SQL strings to remember as fast enough for pipelining. */
-const KEPT_TEXTS = 64;
+const keptTexts = 64;
 
 /**
  * Pipelines the queries of concurrent calls on one connection. Many queries then share a packet,
@@ -49,16 +49,16 @@ export class SharedReads {
    * Records the latency of a read-only query that ran through the pool and returned a single batch.
    */
   learn(sql: string, tookMs: number): void {
-    if (tookMs >= QUICK_MS || this.#quick.has(sql)) return;
+    if (tookMs >= quickMs || this.#quick.has(sql)) return;
     const [oldest = ''] = this.#quick;
-    if (this.#quick.size >= KEPT_TEXTS) this.#quick.delete(oldest);
+    if (this.#quick.size >= keptTexts) this.#quick.delete(oldest);
     this.#quick.add(sql);
   }
 
   /** Returns true if the query is eligible for pipelining. */
   accepts(sql: string, deadline: Deadline | undefined): boolean {
     if (!this.#quick.has(sql)) return false;
-    return deadline === undefined || (!deadline.caller && deadline.remainingMs > 2 * SLOW_MS);
+    return deadline === undefined || (!deadline.caller && deadline.remainingMs > 2 * slowMs);
   }
 
   /** Runs a query. Returns undefined if the caller must fall back to the pool. */
@@ -68,7 +68,7 @@ export class SharedReads {
       void this.#open();
       return undefined;
     }
-    if (this.#inFlight++ === 0) this.#alarm.set(performance.now() + SLOW_MS);
+    if (this.#inFlight++ === 0) this.#alarm.set(performance.now() + slowMs);
     try {
       const found = await connection.readPrepared(sql, values);
       if (found.others === undefined) return found;
@@ -76,7 +76,7 @@ export class SharedReads {
       if (!(error instanceof SqlError)) connection.close();
     } finally {
       this.#inFlight--;
-      this.#alarm.set(this.isBusy ? performance.now() + SLOW_MS : Number.POSITIVE_INFINITY);
+      this.#alarm.set(this.isBusy ? performance.now() + slowMs : Number.POSITIVE_INFINITY);
     }
     this.#quick.delete(sql);
     return undefined;
@@ -92,7 +92,7 @@ export class SharedReads {
     if (this.#isOpening || this.#isClosed) return;
     this.#isOpening = true;
     try {
-      this.#connection = (await this.#openConnection(AbortSignal.timeout(OPEN_MS))).share();
+      this.#connection = (await this.#openConnection(AbortSignal.timeout(openMs))).share();
       if (this.#isClosed) this.#connection.close();
     } catch {
       // Ignore the failure to open the pipelined connection. Queries fall back to the pool, which

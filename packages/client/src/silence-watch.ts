@@ -6,20 +6,20 @@ import { connectToLeader, type ServerList } from './leader.ts';
  * interval, so the silence is noticed within twice this time. That is sooner than the other servers
  * can elect a new leader.
  */
-const SILENCE_MS = 500;
+const silenceMs = 500;
 /**
  * The maximum interval between checks for an unresponsive leader. If a check finds that the leader
  * has not changed, the waiting calls are merely slow, so the interval grows, up to this limit.
  */
-const LONGEST_PAUSE_MS = 30_000;
+const maxPauseMs = 30_000;
 /** The timeout for asking the cluster who the leader is. */
-const QUESTION_MS = 5000;
+const queryTimeoutMs = 5000;
 
 /**
  * The probe timeout. A server that takes longer to respond on a new connection is hung, not just
  * running a long query.
  */
-const PROBE_MS = 2000;
+const probeMs = 2000;
 
 /**
  * Detects servers that fail silently. When a machine loses power or its network, its connections
@@ -30,7 +30,7 @@ export class SilenceMonitor {
   readonly #pool: ConnectionPool;
   readonly #ask: () => Promise<unknown>;
   #timer: NodeJS.Timeout | undefined;
-  #pauseMs = SILENCE_MS;
+  #pauseMs = silenceMs;
   #isStopped = false;
 
   /** Watches connections to the leader, and closes them if another server has become leader. */
@@ -41,7 +41,7 @@ export class SilenceMonitor {
   /** Watches connections to any server, and closes those to a server that fails a probe. */
   static ofReaders(pool: ConnectionPool, servers: ServerList): SilenceMonitor {
     const leave = (address: string) => leaveIfHung(pool, servers, address);
-    return new SilenceMonitor(pool, () => Promise.all(pool.silentServers(SILENCE_MS).map(leave)));
+    return new SilenceMonitor(pool, () => Promise.all(pool.silentServers(silenceMs).map(leave)));
   }
 
   private constructor(pool: ConnectionPool, ask: () => Promise<unknown>) {
@@ -65,8 +65,8 @@ export class SilenceMonitor {
   }
 
   async #check(): Promise<void> {
-    const isSilent = this.#pool.silentMs >= SILENCE_MS;
-    this.#pauseMs = isSilent ? Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS) : SILENCE_MS;
+    const isSilent = this.#pool.silentMs >= silenceMs;
+    this.#pauseMs = isSilent ? Math.min(2 * this.#pauseMs, maxPauseMs) : silenceMs;
     if (isSilent) await this.#ask();
     this.#timer = undefined;
     if (this.#pool.isBusy) this.#begin();
@@ -75,7 +75,7 @@ export class SilenceMonitor {
 
 async function leaveOldLeader(pool: ConnectionPool, servers: ServerList): Promise<void> {
   try {
-    const leader = await connectToLeader(servers, AbortSignal.timeout(QUESTION_MS));
+    const leader = await connectToLeader(servers, AbortSignal.timeout(queryTimeoutMs));
     leader.close();
     pool.closeOthers(leader.address);
   } catch {
@@ -92,7 +92,7 @@ async function leaveIfHung(
   servers: ServerList,
   address: string,
 ): Promise<void> {
-  const signal = AbortSignal.timeout(PROBE_MS);
+  const signal = AbortSignal.timeout(probeMs);
   try {
     const probe = await servers.connect(address, signal);
     await probe
@@ -101,6 +101,6 @@ async function leaveIfHung(
   } catch {
     // Treat the server as hung only if the probe timed out. If it refused the connection, or
     // responded to another call in the meantime, it is not hung.
-    if (signal.aborted && pool.silentServers(PROBE_MS).includes(address)) pool.closeAllTo(address);
+    if (signal.aborted && pool.silentServers(probeMs).includes(address)) pool.closeAllTo(address);
   }
 }

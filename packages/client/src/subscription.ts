@@ -37,10 +37,10 @@ export interface Subject {
 /** A marker that is yielded before the first line of each connection. */
 export const connected = Symbol('connected');
 
-const CONNECT_MS = 2000;
+const connectMs = 2000;
 /** The delay before another round, after all servers have failed. */
-const PAUSE_MS = 100;
-const LINE_FEED = 0x0a;
+const pauseMs = 100;
+const lineFeed = 0x0a;
 
 /**
  * The error codes of transient failures. After one of these, the subscription is retried on a new
@@ -93,7 +93,7 @@ export async function* linesOf(
       if (performance.now() - failsSince > timeoutMs) throw noServer(failures);
     }
     if (failures.size === 0) throw new ClientError('misuse', 'no server address was given');
-    await pause(PAUSE_MS, signal);
+    await pause(pauseMs, signal);
   }
 }
 
@@ -130,7 +130,7 @@ async function* linesFrom(
 async function connectTo(address: string, dial: Dial, signal: AbortSignal): Promise<Socket> {
   const attempt = new AbortController();
   const abort = (): void => attempt.abort();
-  const timer = setTimeout(abort, CONNECT_MS);
+  const timer = setTimeout(abort, connectMs);
   signal.addEventListener('abort', abort);
   try {
     // Ignore `error` events. A socket error also makes the loop that reads the socket fail, and is
@@ -182,7 +182,7 @@ async function* linesIn(
     for await (const bytes of socket as AsyncIterable<Buffer>) {
       clearTimeout(timer);
       let start = 0;
-      for (let end = bytes.indexOf(LINE_FEED); end >= 0; end = bytes.indexOf(LINE_FEED, start)) {
+      for (let end = bytes.indexOf(lineFeed); end >= 0; end = bytes.indexOf(lineFeed, start)) {
         yield Buffer.concat([...begun, bytes.subarray(start, end)]).toString();
         begun = [];
         start = end + 1;

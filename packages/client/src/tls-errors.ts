@@ -1,5 +1,5 @@
 /** The alert that a dqlited server sends if it has no certificate. */
-const HANDSHAKE_FAILURE = 'ALERT_HANDSHAKE_FAILURE';
+const handshakeFailure = 'ALERT_HANDSHAKE_FAILURE';
 
 /** Readable explanations of OpenSSL and Node.js error codes. */
 const meanings: { readonly [code: string]: string } = {
@@ -14,7 +14,7 @@ const meanings: { readonly [code: string]: string } = {
 /** Returns true if the handshake failed because the server does not speak TLS. */
 export function refusesTls(error: NodeJS.ErrnoException): boolean {
   const code = codeOf(error);
-  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === HANDSHAKE_FAILURE) return true;
+  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === handshakeFailure) return true;
   // If the peer disconnects during the handshake, Node.js reports ECONNRESET with a message that
   // contains "before secure".
   return code === 'ECONNRESET' && /before secure/.test(error.message);

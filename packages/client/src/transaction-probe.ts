@@ -7,7 +7,7 @@ import { ClientError, SqlError } from './errors.ts';
  * The timeout for the statements that probe or roll back a transaction. If it expires, the
  * connection is closed, which makes the server roll the transaction back.
  */
-const ANSWER_TIMEOUT_MS = 5000;
+const responseTimeoutMs = 5000;
 
 /**
  * The state of a transaction after one of its statements has failed:
@@ -26,7 +26,7 @@ export type Fate = 'open' | 'ended' | 'aborted';
 export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
   let fate: Fate = 'ended';
   try {
-    const deadline = Deadline.of({ timeoutMs: ANSWER_TIMEOUT_MS });
+    const deadline = Deadline.of({ timeoutMs: responseTimeoutMs });
     await connection.exec('SELECT 1 WHERE 0; BEGIN', [], deadline);
   } catch (error) {
     if (isRefusal(error, 'within a transaction')) return 'open';
@@ -50,7 +50,7 @@ export function isAbort(error: unknown): boolean {
 export async function rollBack(connection: DatabaseConnection): Promise<void> {
   if (!connection.usable) return;
   try {
-    await connection.exec('ROLLBACK', [], Deadline.of({ timeoutMs: ANSWER_TIMEOUT_MS }));
+    await connection.exec('ROLLBACK', [], Deadline.of({ timeoutMs: responseTimeoutMs }));
   } catch (error) {
     if (!isRefusal(error, 'no transaction is active')) connection.close();
   }

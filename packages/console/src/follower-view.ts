@@ -4,12 +4,12 @@ import { type ClusterOverview, getJson, type Status } from './api.ts';
  * How often to fetch the cluster overview (`/api/overview`). Each request makes the server query
  * all other members.
  */
-const EVERY_MS = 3000;
+const everyMs = 3000;
 /**
  * How long to wait for a new overview before showing the previous one. A hung member can delay the
  * overview for seconds.
  */
-const WAIT_MS = 300;
+const waitMs = 300;
 
 let last: { readonly at: number; readonly overview: ClusterOverview } | undefined;
 let asking: Promise<void> | undefined;
@@ -27,7 +27,7 @@ export function knownConditions(): NonNullable<ClusterOverview['conditions']> {
  * flight.
  */
 function refresh({ leader }: Status): Promise<void> {
-  const isRecent = last !== undefined && performance.now() - last.at <= EVERY_MS;
+  const isRecent = last !== undefined && performance.now() - last.at <= everyMs;
   if (isRecent && last?.overview.leader?.id === leader?.id) return Promise.resolve();
   asking ??= getJson<ClusterOverview>('/api/overview')
     .then((overview) => {
@@ -47,7 +47,7 @@ function refresh({ leader }: Status): Promise<void> {
 export async function withClusterView(status: Status): Promise<Status> {
   const refreshed = refresh(status);
   if (last === undefined) await refreshed;
-  else await Promise.race([refreshed, new Promise((resolve) => setTimeout(resolve, WAIT_MS))]);
+  else await Promise.race([refreshed, new Promise((resolve) => setTimeout(resolve, waitMs))]);
   if (last === undefined) return status;
   const { members, survives } = last.overview;
   const servers = status.servers.map((server) => {

@@ -11,12 +11,12 @@ interface Line {
 /**
  * The server sends a heartbeat this often, but only while it knows that the last result is current.
  */
-export const HEARTBEAT_MS = 500;
+export const heartbeatMs = 500;
 /**
  * How long to wait for data before abandoning the connection. A server that loses power never
  * closes it.
  */
-const SILENCE_MS = 20_000;
+const silenceMs = 20_000;
 
 /**
  * Yields the rows of a SELECT, and yields them again whenever they change. Ends only by throwing.
@@ -32,7 +32,7 @@ export async function* liveRows(
   const ended = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
-    const path = `/db/${encodeURIComponent(database)}/live?${patchFormatQuery}&heartbeat=${HEARTBEAT_MS}ms`;
+    const path = `/db/${encodeURIComponent(database)}/live?${patchFormatQuery}&heartbeat=${heartbeatMs}ms`;
     const response = await fetch(path, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
@@ -43,7 +43,7 @@ export async function* liveRows(
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let rows: NonNullable<Line['rows']> = [];
     for (let rest = ''; ; ) {
-      timer = setTimeout(() => ended.abort(), SILENCE_MS);
+      timer = setTimeout(() => ended.abort(), silenceMs);
       const { value } = await reader.read().catch(() => ({ value: undefined }));
       clearTimeout(timer);
       if (value === undefined) throw noResponse();

@@ -21,15 +21,15 @@ export interface Live {
   readonly problem: string | undefined;
 }
 
-const INTERVAL_MS = 1000;
+const intervalMs = 1000;
 /**
  * A hung server keeps its connections open, so report it after this long instead of waiting for the
  * request to time out.
  */
-const OVERDUE_MS = 3000;
-const LONG_PAUSE_MS = 15_000;
+const overdueMs = 3000;
+const longPauseMs = 15_000;
 /** How much load history the charts show: 30 minutes, which is as much as the server retains. */
-const SHOWN_MS = 1_800_000;
+const shownMs = 1_800_000;
 
 /**
  * Polls the server every second while the page is visible. Until the first response, returns
@@ -44,13 +44,13 @@ export function useLive(): Live | string | undefined {
       if (!document.hidden) {
         const overdue = setTimeout(() => {
           if (known !== undefined) setLive({ ...known, problem: noResponse().message });
-        }, OVERDUE_MS);
+        }, overdueMs);
         const response = await next(known);
         clearTimeout(overdue);
         if (typeof response !== 'string') known = response;
         setLive(response);
       }
-      timer = setTimeout(pollOnce, INTERVAL_MS);
+      timer = setTimeout(pollOnce, intervalMs);
     };
     void pollOnce();
     return () => clearTimeout(timer);
@@ -68,10 +68,10 @@ async function next(before: Live | undefined): Promise<Live | string> {
     // history from the server instead on the first poll, after a long gap in polling, or after a
     // server restart, which resets its counters.
     const pauseMs = before === undefined ? -1 : load.at - before.load.at;
-    const isNext = before !== undefined && pauseMs > 0 && pauseMs < LONG_PAUSE_MS;
+    const isNext = before !== undefined && pauseMs > 0 && pauseMs < longPauseMs;
     const earlier = isNext ? before.moments : await getJson<HistorySample[]>('/api/history');
     const now = Date.now();
-    const moments = earlier.filter(({ at }) => at > now - SHOWN_MS);
+    const moments = earlier.filter(({ at }) => at > now - shownMs);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
     return { status, conditions: knownConditions(), load, moments, problem: undefined };
   } catch (error) {

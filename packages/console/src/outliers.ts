@@ -6,9 +6,9 @@ export interface Scale {
 }
 
 /** At most this share of the moments are outliers. Anything more frequent is the chart's subject. */
-const OUTLIER_SHARE = 0.03;
+const outlierShare = 0.03;
 /** An outlier exceeds all ordinary values by at least this factor. */
-const OUTLIER_FACTOR = 3;
+const outlierFactor = 3;
 
 /** Chooses the scale for lines whose values at the same position belong to the same moment. */
 export function scaleOf(
@@ -18,8 +18,8 @@ export function scaleOf(
   const highest = (lines[0] ?? []).map((_, at) => Math.max(...lines.map((line) => line[at] ?? 0)));
   const sorted = highest.filter((value) => value > 0).sort((a, b) => b - a);
   const [value = 0] = sorted;
-  const ordinary = sorted[Math.ceil(sorted.length * OUTLIER_SHARE)] ?? value;
-  const limit = clipsOutliers ? OUTLIER_FACTOR * ordinary : value;
+  const ordinary = sorted[Math.ceil(sorted.length * outlierShare)] ?? value;
+  const limit = clipsOutliers ? outlierFactor * ordinary : value;
   const top = Math.max(1.1 * (sorted.find((one) => one <= limit) ?? 0), 1);
   return value > top ? { top, peak: { value, at: highest.indexOf(value) } } : { top };
 }

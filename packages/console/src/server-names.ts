@@ -7,10 +7,10 @@ export interface Server {
  * The maximum length of an id that is shown as a server's name. Ids chosen by operators are short,
  * whereas generated ones have about 20 digits and mean nothing to a reader.
  */
-const MAX_DIGITS = 4;
+const maxDigits = 4;
 
 export function hasShortId({ id }: Server): boolean {
-  return String(id).length <= MAX_DIGITS;
+  return String(id).length <= maxDigits;
 }
 
 /** Names a server for use in a sentence: `server 3` or `server 10.0.0.3:9001`. */

@@ -46,7 +46,7 @@ export interface Recovery {
  * The largest configuration that fits in one log block along with its headers. C dqlite reads the
  * block in one piece.
  */
-const MAX_CONFIGURATION_BYTES = 4056;
+const maxConfigurationBytes = 4056;
 
 /**
  * Forces a new membership on a stopped server, without the consent of the old members. Use it when
@@ -87,7 +87,7 @@ function checkMembers(members: readonly Server[]): void {
     if (seen.size < members.length)
       throw new UsageError(`two --member options have the same ${key}`);
   }
-  if (encodeConfiguration({ servers: members }).length > MAX_CONFIGURATION_BYTES) {
+  if (encodeConfiguration({ servers: members }).length > maxConfigurationBytes) {
     throw new UsageError(
       'too many members for one log entry: name fewer, and add the others later',
     );

@@ -18,7 +18,7 @@ import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** The maximum number of databases that an error message lists. */
-const MAX_LISTED_NAMES = 20;
+const maxListedNames = 20;
 
 /** Selects the archive and the point in time to restore. */
 export interface RestoreRequest extends Omit<RestoreTarget, 'nowMs'> {
@@ -69,7 +69,7 @@ async function finishedFile(files: DatabaseFiles, database: string): Promise<str
     return found.path;
   }
   const others = files.skipped.filter((other) => !isInternalName(other));
-  const listed = others.splice(0, MAX_LISTED_NAMES).map(textOfName).join(', ') || 'none';
+  const listed = others.splice(0, maxListedNames).map(textOfName).join(', ') || 'none';
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   throw new UsageError(
     `there was no database "${database}" at that time; the databases were: ${listed}${more}`,

@@ -13,7 +13,7 @@ import { type ArchiveThreadData, type MainThreadQueries, services } from './arch
  * The worker's entry point: the TypeScript file when running from source, and the compiled file
  * otherwise.
  */
-const ENTRY = new URL(
+const workerEntry = new URL(
   import.meta.url.endsWith('.ts') ? './archive-worker.ts' : './archive-worker.js',
   import.meta.url,
 );
@@ -57,7 +57,7 @@ export class ArchiveThread {
     this.#clock = clock;
     this.#startedAt = clock.now();
     this.#logger = logger;
-    this.#worker = new Worker(ENTRY, {
+    this.#worker = new Worker(workerEntry, {
       name: 'archive',
       workerData: data,
       transferList: [data.log],

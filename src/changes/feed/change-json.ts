@@ -1,6 +1,6 @@
 import { escapedBreaks, jsonText } from '../../base/json.ts';
 import { jsonOf, jsonString } from '../../formats/cells.ts';
-import { enclosed, joined, PIECE_LENGTH, type Text } from '../../formats/long-text.ts';
+import { enclosed, joined, pieceLength, type Text } from '../../formats/long-text.ts';
 import {
   type Change,
   type OmittedRows,
@@ -111,5 +111,5 @@ function plainJson(value: SqlValue): Text {
  * backslashes. Most strings qualify, and every server serializes every value.
  */
 function shortJson(text: string): string | undefined {
-  return text.length <= PIECE_LENGTH && /^[ !#-[\]-~]*$/.test(text) ? `"${text}"` : undefined;
+  return text.length <= pieceLength && /^[ !#-[\]-~]*$/.test(text) ? `"${text}"` : undefined;
 }

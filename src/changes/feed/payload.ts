@@ -1,4 +1,4 @@
-import { STEP_WORK } from '../../runtime/slices/time-slice.ts';
+import { stepWork } from '../../runtime/slices/time-slice.ts';
 import type { Scope } from '../diff/change.ts';
 import type { Wait } from '../diff/pages.ts';
 import { eventJson, type FeedEvent } from './change-json.ts';
@@ -32,7 +32,7 @@ const heldLength = 32 * 1024;
  * `ChangeFinder` yields periodically while it searches pages for changes. Each such yield counts as
  * this much work against the current time slice.
  */
-const searchWork = 16 * STEP_WORK;
+const searchWork = 16 * stepWork;
 
 const comma = Buffer.from(',');
 const alterOpening = '{"op":"alter"';
@@ -85,7 +85,7 @@ export function* payloadsOf(
     const json = eventJson(event, format);
     for (const piece of typeof json === 'string' ? [json] : json) {
       payload.write(piece);
-      yield STEP_WORK + piece.length;
+      yield stepWork + piece.length;
     }
   }
   return payload.finish();

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { STEP_WORK, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
+import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Image } from '../../vfs/versions/image.ts';
 import { ChangeFinder } from '../diff/change-finder.ts';
 import type { Wait } from '../diff/pages.ts';
@@ -236,7 +236,7 @@ export class Recorder {
     const step = failure === undefined ? job?.next() : job?.throw(failure.error);
     if (step === undefined || step.done === true) {
       this.#jobs.shift();
-      return STEP_WORK;
+      return stepWork;
     }
     if (typeof step.value === 'number') return step.value;
     this.#awaited = step.value

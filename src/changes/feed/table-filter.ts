@@ -1,5 +1,5 @@
 import { foldedName } from '../../base/sql-tokens.ts';
-import { STEP_WORK, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
+import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Scope } from '../diff/change.ts';
 import { tableNamesOf } from '../diff/change-finder.ts';
@@ -56,7 +56,7 @@ export async function unmatchedNames(
     const steps = tableNamesOf(image);
     let step = steps.next();
     for (; step.done !== true; step = steps.next())
-      await (step.value ?? yieldIfSliceExpired(STEP_WORK));
+      await (step.value ?? yieldIfSliceExpired(stepWork));
     const exists = tableFilter(step.value);
     const names = lists.filter((list) => !exists(list)).flatMap((list) => list.split(','));
     return [...new Set(names.filter((name) => !exists(name)))];

@@ -1,12 +1,12 @@
 import type { Shared } from '../../gateway/sessions/shared.ts';
 
 /** How often a server with live queries confirms that it is up to date. */
-const CONFIRM_MS = 1000;
+const confirmMs = 1000;
 /**
  * If no confirmation arrives within this time, the server may be partitioned, and its results may
  * be stale.
  */
-export const STALE_AFTER_MS = 3000;
+export const staleAfterMs = 3000;
 
 type ContactDependencies = Pick<Shared, 'followerReads' | 'leaderProof' | 'machine'>;
 
@@ -27,7 +27,7 @@ export class ClusterContact {
   /**
    * Runs `confirm` periodically until `stop` is called.
    * @param onDoubt called after each failed attempt while the last confirmation is older than
-   * `STALE_AFTER_MS`
+   * `staleAfterMs`
    */
   start(onDoubt: () => void): void {
     const startedAt = performance.now();
@@ -38,9 +38,9 @@ export class ClusterContact {
       const isConfirmed = await this.confirm();
       isAsking = false;
       const since = Math.max(startedAt, this.confirmedAt);
-      if (!isConfirmed && performance.now() - since > STALE_AFTER_MS) onDoubt();
+      if (!isConfirmed && performance.now() - since > staleAfterMs) onDoubt();
     };
-    this.#timer = setInterval(checkContact, CONFIRM_MS).unref();
+    this.#timer = setInterval(checkContact, confirmMs).unref();
     void checkContact();
   }
 

@@ -11,21 +11,21 @@ export interface Evictable {
 /**
  * The fraction of the limit that large results may not use, so that small queries can always run.
  */
-const RESERVED_SHARE = 1 / 8;
+const reservedShare = 1 / 8;
 /** Allocations up to this size may use the reserved memory. */
-const SMALL_SHARE_BYTES = 128 * 1024;
+const smallShareBytes = 128 * 1024;
 /**
  * When results must be evicted, this additional fraction of the memory limit is freed beyond what
  * is needed, so that evictions are rare.
  */
-const SLACK_SHARE = 1 / 32;
+const slackShare = 1 / 32;
 
 /**
  * Returns the size of the largest allocation that fits within the limit when no other memory is in
  * use.
  */
 export function maxShareBytes(limitBytes: number): number {
-  return Math.floor(limitBytes * (1 - RESERVED_SHARE));
+  return Math.floor(limitBytes * (1 - reservedShare));
 }
 
 /**
@@ -64,10 +64,10 @@ export class LiveMemory {
     const counts = this.#counts;
     const moreBytes = toBytes - fromBytes;
     const limitBytes =
-      toBytes > SMALL_SHARE_BYTES ? maxShareBytes(this.#limitBytes) : this.#limitBytes;
+      toBytes > smallShareBytes ? maxShareBytes(this.#limitBytes) : this.#limitBytes;
     if (moreBytes > 0 && counts.memoryBytes + moreBytes > limitBytes) {
       if (toBytes > limitBytes) return false;
-      this.#evictDownTo(limitBytes * (1 - SLACK_SHARE) - moreBytes);
+      this.#evictDownTo(limitBytes * (1 - slackShare) - moreBytes);
       if (counts.memoryBytes + moreBytes > limitBytes) return false;
     }
     counts.memoryBytes += moreBytes;

@@ -4,7 +4,7 @@ import { isRefusal } from '../../frontends/forwarding/outcomes.ts';
 import type { RowsReader } from '../../frontends/forwarding/wire-session.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { clockPage } from '../../vfs/versions/touched-pages.ts';
-import { type ClusterContact, STALE_AFTER_MS } from './cluster-contact.ts';
+import { type ClusterContact, staleAfterMs } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, maxShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
 import type { Mark, PageWatcher, ReadPages } from './page-watch.ts';
@@ -47,25 +47,25 @@ export interface LiveQueryDependencies {
  * The memory reserved for a running query, as a multiple of its result size. A result briefly
  * occupies twice its size while its chunks are concatenated.
  */
-const COPIES_WHILE_RUNNING = 2;
+const copiesWhileRunning = 2;
 
 /** The largest result that a query can produce under this value of --max-live-memory. */
 export function maxResultBytes(maxMemoryBytes: number): number {
-  return Math.floor(maxShareBytes(maxMemoryBytes) / COPIES_WHILE_RUNNING);
+  return Math.floor(maxShareBytes(maxMemoryBytes) / copiesWhileRunning);
 }
 
 /**
  * The polling interval for a query that this server has to forward to the leader, and whose pages
  * it therefore cannot watch for changes.
  */
-const POLL_MS = 250;
+const pollMs = 250;
 
 /** How often a query that reads the current time is rerun, even if nothing is written. */
-const CLOCK_POLL_MS = 1000;
+const clockPollMs = 1000;
 
 /** A run counts as heavy once it exceeds this result size or this duration. */
-const HEAVY_BYTES = 64 * 1024;
-const HEAVY_MS = 1000;
+const heavyBytes = 64 * 1024;
+const heavyMs = 1000;
 
 /** Table-valued functions whose results depend on the database's size. */
 const sizeFunctions = /pragma_(page|freelist)_count|dbstat|dbpage/i;
@@ -134,12 +134,12 @@ export class LiveQuery {
 
   /**
    * Whether the result can be trusted to be up to date. That is the case if, within the last
-   * `STALE_AFTER_MS`, either the query has run or this server has confirmed that it is still
+   * `staleAfterMs`, either the query has run or this server has confirmed that it is still
    * receiving all commits.
    */
   get isCurrent(): boolean {
-    const at = Math.max(this.#deps.contact.confirmedAt, this.#latest?.at ?? -STALE_AFTER_MS);
-    return performance.now() - at < STALE_AFTER_MS;
+    const at = Math.max(this.#deps.contact.confirmedAt, this.#latest?.at ?? -staleAfterMs);
+    return performance.now() - at < staleAfterMs;
   }
 
   /**
@@ -199,7 +199,7 @@ export class LiveQuery {
     subscriber.firstRun = runs + 1;
     if (runs === 0) return;
     while (!(await this.#deps.contact.confirm())) {
-      await pause(POLL_MS, undefined, { ref: false });
+      await pause(pollMs, undefined, { ref: false });
       if (this.#runs > runs || !this.#subscribers.has(subscriber)) return;
     }
     await this.#running;
@@ -237,7 +237,7 @@ export class LiveQuery {
       this.#isHeavy = true;
       if (!slot.becomeHeavy()) stop.abort();
     };
-    const timer = setTimeout(onHeavy, HEAVY_MS).unref();
+    const timer = setTimeout(onHeavy, heavyMs).unref();
     this.#isHeavy = false;
     this.#stopRun = stop;
     try {
@@ -266,9 +266,9 @@ export class LiveQuery {
     try {
       const line = new ResultLine(this.#select.format, pacer, (bytes) => {
         checkSize(bytes);
-        if (bytes > HEAVY_BYTES) onHeavy();
+        if (bytes > heavyBytes) onHeavy();
         stop.throwIfAborted();
-        if (!share.resize(COPIES_WHILE_RUNNING * bytes)) throw new LiveMemoryFull();
+        if (!share.resize(copiesWhileRunning * bytes)) throw new LiveMemoryFull();
       });
       const pages = await runner.runLocally(this.#select, line, stop);
       if (pages === undefined && !(await this.#runOnLeader(line, stop))) return { restMs: 0 };
@@ -279,7 +279,7 @@ export class LiveQuery {
       this.#cache.put({ ...result, share }, patch);
       this.#latest = { digest: result.digest, run, at: performance.now() };
       for (const { wake } of this.#subscribers) wake?.();
-      if (pages === undefined) return { restMs: POLL_MS };
+      if (pages === undefined) return { restMs: pollMs };
       // Throttle slow queries by waiting at least as long as the run took.
       return { changed: this.#untilChanged(mark, pages), restMs: performance.now() - startedAt };
     } finally {
@@ -317,7 +317,7 @@ export class LiveQuery {
         this.#watch.delete(dependency);
         resolve();
       };
-      const timer = pages.has(clockPage) ? setTimeout(onChange, CLOCK_POLL_MS).unref() : undefined;
+      const timer = pages.has(clockPage) ? setTimeout(onChange, clockPollMs).unref() : undefined;
       const dependency = { mark, pages, readsSize: sizeFunctions.test(this.#select.sql), onChange };
       this.#invalidate = onChange;
       this.#watch.add(dependency);

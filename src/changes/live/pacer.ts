@@ -2,16 +2,16 @@ import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promi
 import type { Work } from '../../runtime/slices/time-slice.ts';
 
 /** Live queries run for about this long before they pause. */
-const SLICE_MS = 5;
+const sliceMs = 5;
 /** On a saturated server, a pause is this many times as long as the slice before it. */
-const LONGEST_PAUSE_RATIO = 4;
-const MAX_PAUSE_MS = 50;
+const maxPauseRatio = 4;
+const maxPauseMs = 50;
 /**
  * If other work keeps the event loop busy for less than this, it is treated as a burst, which live
  * queries wait out. If it lasts longer, the server is considered saturated, and live queries resume
  * with a reduced share of the time.
  */
-const BURST_MS = 1000;
+const burstMs = 1000;
 
 /** The parts of the event loop that the pacer uses. */
 export interface EventLoop {
@@ -29,7 +29,7 @@ const nodeLoop: EventLoop = { times: () => performance.eventLoopUtilization(), p
  *
  * Pausing for a single event loop iteration would not be enough. Node.js accepts one connection per
  * iteration, so a backlog of connections needs many short iterations. A pause therefore lasts until
- * the loop is idle. If the loop stays busy for longer than `BURST_MS`, live queries are given a
+ * the loop is idle. If the loop stays busy for longer than `burstMs`, live queries are given a
  * fifth of the time, so that they don't starve.
  */
 export class Pacer {
@@ -40,7 +40,7 @@ export class Pacer {
    * The remaining time by which pauses may be extended to let a burst of other work finish. It is
    * refilled whenever the loop is idle.
    */
-  #burstAllowanceMs = BURST_MS;
+  #burstAllowanceMs = burstMs;
   /** The steps that are waiting, oldest first. */
   readonly #waiting = new Set<() => void>();
 
@@ -84,11 +84,11 @@ export class Pacer {
   /** Returns how long to pause before the next step. Starts a new slice if no pause is due. */
   #owedMs(): number {
     const now = this.#loop.times();
-    const hasPaused = now.idle - this.#lastStepAt > MAX_PAUSE_MS;
+    const hasPaused = now.idle - this.#lastStepAt > maxPauseMs;
     this.#lastStepAt = now.idle;
     if (hasPaused) this.#sliceStart = now;
     const activeMs = now.active - this.#sliceStart.active;
-    if (activeMs < SLICE_MS) return 0;
+    if (activeMs < sliceMs) return 0;
     const owedMs = activeMs / 2 - (now.idle - this.#sliceStart.idle);
     if (owedMs <= 0) this.#sliceStart = now;
     return owedMs;
@@ -98,15 +98,15 @@ export class Pacer {
     const loop = this.#loop;
     const start = loop.times();
     const sliceMs = start.active - this.#sliceStart.active;
-    const usualMs = Math.min(sliceMs * LONGEST_PAUSE_RATIO, MAX_PAUSE_MS);
-    await loop.pause(Math.min(Math.ceil(minMs), MAX_PAUSE_MS));
+    const usualMs = Math.min(sliceMs * maxPauseRatio, maxPauseMs);
+    await loop.pause(Math.min(Math.ceil(minMs), maxPauseMs));
     let now = loop.times();
     const busyMs = (): number => now.active - start.active;
     while (now.idle === start.idle && busyMs() < usualMs + this.#burstAllowanceMs) {
       await loop.pause(2);
       now = loop.times();
     }
-    this.#burstAllowanceMs = now.idle === start.idle ? 0 : BURST_MS;
+    this.#burstAllowanceMs = now.idle === start.idle ? 0 : burstMs;
     this.#sliceStart = now;
   }
 }

@@ -35,9 +35,9 @@ export interface Dependency {
  * The minimum interval between checks. Commits within it are checked together, so the cost does not
  * grow with the commit rate.
  */
-const CHECK_INTERVAL_MS = 5;
+const checkIntervalMs = 5;
 /** Yield to other work after checking this many changed pages. */
-const STEP_PAGES = 256;
+const stepPages = 256;
 
 /** Notifies the live queries of one database when a page that they read changes. */
 export class PageWatcher {
@@ -148,7 +148,7 @@ export class PageWatcher {
         return this.#runCheck();
       });
     };
-    const waitMs = this.#checkedAt + CHECK_INTERVAL_MS - this.#clock.now();
+    const waitMs = this.#checkedAt + checkIntervalMs - this.#clock.now();
     if (waitMs > 0) this.#clock.after(waitMs, checkPages);
     else this.#clock.nextTurn(checkPages);
   }
@@ -187,10 +187,10 @@ export class PageWatcher {
           page === 1 ? dependency.readsSize : dependency.pages.has(page);
         if (pages.some(isRead)) this.#notify(dependency);
       }
-      if (pages.length < STEP_PAGES) return;
+      if (pages.length < stepPages) return;
       rest = rest.filter((dependency) => this.#watched.has(dependency));
       if (rest.length === 0) return;
-      await yieldIfSliceExpired(STEP_PAGES * (rest.length + 1));
+      await yieldIfSliceExpired(stepPages * (rest.length + 1));
     }
   }
 
@@ -202,7 +202,7 @@ export class PageWatcher {
 function* inSteps(pages: Iterable<number>): Generator<readonly number[]> {
   let step: number[] = [];
   for (const page of pages) {
-    if (step.push(page) < STEP_PAGES) continue;
+    if (step.push(page) < stepPages) continue;
     yield step;
     step = [];
   }

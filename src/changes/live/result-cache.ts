@@ -19,7 +19,7 @@ export interface Recipient {
 }
 
 /** The memory overhead of a cached patch, in addition to its contents. */
-const PATCH_OVERHEAD_BYTES = 512;
+const patchOverheadBytes = 512;
 
 /**
  * Caches a query's latest result, and the patches that bring its subscribers up to date. Under
@@ -71,11 +71,11 @@ export class ResultCache implements Evictable {
     let line: Buffer | undefined;
     before.share.retain();
     try {
-      const hasRoom = share.resize(patchWorkBytes(before, result) + PATCH_OVERHEAD_BYTES);
+      const hasRoom = share.resize(patchWorkBytes(before, result) + patchOverheadBytes);
       if (hasRoom) line = await this.#pacer.finish(patchBetween(before, result));
     } finally {
       before.share.release();
-      share.resize(line === undefined ? 0 : line.length + PATCH_OVERHEAD_BYTES);
+      share.resize(line === undefined ? 0 : line.length + patchOverheadBytes);
     }
     return line && { line, digest: result.digest, share };
   }

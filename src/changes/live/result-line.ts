@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { jsonOf, jsonString } from '../../formats/cells.ts';
 import { distinctNames } from '../../formats/distinct-names.ts';
-import { enclosed, joined, PIECE_LENGTH, type Text } from '../../formats/long-text.ts';
+import { enclosed, joined, pieceLength, type Text } from '../../formats/long-text.ts';
 import type { Rows, RowsReader } from '../../frontends/forwarding/wire-session.ts';
 import type { Value } from '../../protocol/values.ts';
 import { joined as joinedBytes } from '../../runtime/slices/long-bytes.ts';
@@ -105,7 +105,7 @@ export class ResultLine implements RowsReader {
   #write(text: Text): Promise<void> | undefined {
     if (typeof text !== 'string') return this.#writePieces(text);
     this.#tail += text;
-    if (this.#tail.length <= PIECE_LENGTH) return undefined;
+    if (this.#tail.length <= pieceLength) return undefined;
     this.#flush();
     return this.#pacer.beforeStep();
   }

@@ -8,26 +8,26 @@
  * heuristics.
  */
 import { randomInt } from 'node:crypto';
-import { STEP_WORK, type Work } from '../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../runtime/slices/time-slice.ts';
 import type { Result } from './result-line.ts';
 
 type Rendered = Pick<Result, 'line' | 'rowCount' | 'rowsStart'>;
 
 /** A run of rows smaller than this is cheaper to send than a reference to it. */
-const LEAST_COPY_BYTES = 32;
+const minCopyBytes = 32;
 /**
  * When the old result has several rows that match a new row, these offsets are tried first. They
  * are relative to the position in the old result at which the previous match would continue.
  */
-const NEARBY = [0, 1, -1, 2, -2, 3, -3, 4, -4] as const;
+const nearbyOffsets = [0, 1, -1, 2, -2, 3, -3, 4, -4] as const;
 /** Yield to other work after this many rows or bytes. */
-const STEP_ROWS = 2048;
-const STEP_BYTES = 64 * 1024;
+const stepRows = 2048;
+const stepBytes = 64 * 1024;
 
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
-const CLOSING_BRACKET = 0x5d;
-const FNV_PRIME = 0x01000193;
+const quote = 0x22;
+const backslash = 0x5c;
+const closingBracket = 0x5d;
+const fnvPrime = 0x01000193;
 /** A random seed prevents an attacker from crafting rows whose hashes collide. */
 const hashSeed = randomInt(2 ** 31);
 
@@ -58,7 +58,7 @@ export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | 
     const { from, count } =
       first < 0 ? { from: 0, count: 0 } : longestMatch(old, rows, row, row + shift, first);
     const isWorthIt =
-      count > 0 && (patch.continues(row, from) || rows.byteLength(row, count) >= LEAST_COPY_BYTES);
+      count > 0 && (patch.continues(row, from) || rows.byteLength(row, count) >= minCopyBytes);
     if (isWorthIt) {
       // Compare the bytes to rule out a hash collision. Collisions are rare enough that we simply
       // fall back to the full result.
@@ -67,7 +67,7 @@ export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | 
       shift = from - row;
     }
     row += isWorthIt ? count : 1;
-    if (isWorthIt || row % STEP_ROWS === 0) yield STEP_WORK + count;
+    if (isWorthIt || row % stepRows === 0) yield stepWork + count;
   }
   return patch.end();
 }
@@ -82,14 +82,14 @@ function longestMatch(
 ): { from: number; count: number } {
   const best = { from: 0, count: 0 };
   const consider = (from: number): void => {
-    const max = from < 0 ? 0 : Math.min(STEP_ROWS, old.count - from, rows.count - row);
+    const max = from < 0 ? 0 : Math.min(stepRows, old.count - from, rows.count - row);
     let count = 0;
     while (count < max && old.hashes[from + count] === rows.hashes[row + count]) count++;
     if (count <= best.count) return;
     best.from = from;
     best.count = count;
   };
-  for (const distance of NEARBY) consider(expected + distance);
+  for (const distance of nearbyOffsets) consider(expected + distance);
   // Also try aligning the ends of the two results, since the rows after the last change form a
   // common suffix.
   consider(row + old.count - rows.count);
@@ -118,8 +118,8 @@ class RowIndex {
     const index = new RowIndex(result);
     const end = result.line.length - ']}'.length;
     for (let at = result.rowsStart; at < end; ) {
-      at = index.#scan(at, Math.min(end, at + STEP_BYTES));
-      yield STEP_BYTES;
+      at = index.#scan(at, Math.min(end, at + stepBytes));
+      yield stepBytes;
     }
     return index;
   }
@@ -153,10 +153,10 @@ class RowIndex {
     let at = start;
     while (at < end) {
       const byte = line[at++] as number;
-      hash = Math.imul(hash ^ byte, FNV_PRIME);
-      if (byte === QUOTE) isInString = !isInString;
-      else if (byte === BACKSLASH) hash = Math.imul(hash ^ (line[at++] as number), FNV_PRIME);
-      else if (byte === CLOSING_BRACKET && !isInString) {
+      hash = Math.imul(hash ^ byte, fnvPrime);
+      if (byte === quote) isInString = !isInString;
+      else if (byte === backslash) hash = Math.imul(hash ^ (line[at++] as number), fnvPrime);
+      else if (byte === closingBracket && !isInString) {
         // Fold in the high bits, because the hash table uses only the low bits, which FNV mixes
         // poorly.
         this.hashes[this.#row++] = hash ^ (hash >>> 15);
@@ -189,7 +189,7 @@ function* firstRowsByHash(hashes: Int32Array): Work<(hash: number) => number> {
   for (let row = 0; row < hashes.length; row++) {
     const slot = slotOf(hashes[row] as number);
     if (table[slot] === -1) table[slot] = row;
-    if (row % STEP_ROWS === 0) yield STEP_ROWS;
+    if (row % stepRows === 0) yield stepRows;
   }
   return (hash) => table[slotOf(hash)] as number;
 }

@@ -1,7 +1,7 @@
 import type { Pacer } from './pacer.ts';
 
 /** The fraction of slots that heavy runs may occupy. */
-const HEAVY_SHARE = 1 / 4;
+const heavyShare = 1 / 4;
 
 /** A request to run a live query once. */
 export interface RunRequest {
@@ -58,7 +58,7 @@ export class RunQueue {
   /** @param maxRuns the value of --max-live-runs */
   constructor(maxRuns: number, pacer: Pick<Pacer, 'beforeStep'>, counts: RunCounts) {
     this.#maxRuns = maxRuns;
-    this.#maxHeavyRuns = Math.ceil(maxRuns * HEAVY_SHARE);
+    this.#maxHeavyRuns = Math.ceil(maxRuns * heavyShare);
     this.#pacer = pacer;
     this.#counts = counts;
   }

@@ -15,9 +15,9 @@ interface SnapshotOptions extends ServersOptions {
 }
 
 /** Long enough for another server to take over the archive. */
-const TIMEOUT_MS = 60_000;
-const POLL_MS = 250;
-const POLL_TIMEOUT_MS = 5000;
+const timeoutMs = 60_000;
+const pollMs = 250;
+const pollTimeoutMs = 5000;
 
 /** Adds `dqlited backup snapshot`. */
 export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
@@ -42,7 +42,7 @@ the upload, so this machine needs no access to the archive. --timeout limits how
 Example:
   dqlited backup snapshot --servers 10.0.0.1:9001`,
     );
-  withServers(command, TIMEOUT_MS).action(async (options: SnapshotOptions) => {
+  withServers(command, timeoutMs).action(async (options: SnapshotOptions) => {
     const { isMisplaced, problem } = await takeSnapshot(options, terminal);
     if (isMisplaced && !options.acknowledge) {
       throw new Failure(
@@ -66,7 +66,7 @@ async function takeSnapshot(
   let healthyAt = performance.now();
   let lastReported: string | undefined;
   try {
-    for (; ; await sleep(POLL_MS)) {
+    for (; ; await sleep(pollMs)) {
       const progress = await poll();
       const { doneBytes, problem, state, totalBytes } = progress;
       if (state === 'done') return progress;
@@ -102,7 +102,7 @@ async function pollerFor({
   );
   return async () => {
     const leader = await cluster.leader(AbortSignal.timeout(timeout));
-    return pollSnapshot(leader, request, AbortSignal.timeout(POLL_TIMEOUT_MS), dial).catch(
+    return pollSnapshot(leader, request, AbortSignal.timeout(pollTimeoutMs), dial).catch(
       (error: Error) => {
         if (!isUncertain(error)) throw error;
         return { state: 'waiting', problem: error.message };

@@ -9,7 +9,7 @@ import type { CertificateDescription } from '../../security/certificates/descrip
 import {
   clientNamed,
   isHostName,
-  SERVER_NAME,
+  serverName,
   serverOn,
 } from '../../security/certificates/holder.ts';
 import type { RotationStep } from '../../security/certificates/rotation.ts';
@@ -31,7 +31,7 @@ const operatorName = 'ops';
 
 /** The directory that `dqlited cert init` creates, unless --dir overrides it. */
 export const defaultDirectory = 'dqlited-certs';
-const DAY_MS = 86_400_000;
+const dayMs = 86_400_000;
 
 /** Describes the syntax of a server argument, for help and error messages. */
 export const hostForm =
@@ -65,7 +65,7 @@ function addInit(cert: Command, terminal: Terminal): void {
       '\nExample:\n  dqlited cert init 10.0.0.1 10.0.0.2 db3.example.com,10.0.0.3',
     )
     .action(async (servers: readonly (readonly string[])[], { dir }: DirectoryOptions) => {
-      const { AUTHORITY_KEY, createDirectory, issue } = await import(
+      const { authorityKey, createDirectory, issue } = await import(
         '../../security/certificates/folder.ts'
       );
       const authority = await createDirectory(dir);
@@ -82,7 +82,7 @@ function addInit(cert: Command, terminal: Terminal): void {
       for (const line of nextSteps(made, own)) say(terminal, line);
       say(
         terminal,
-        `Keep ${join(dir, AUTHORITY_KEY)} secret: anyone who has it can issue certificates.`,
+        `Keep ${join(dir, authorityKey)} secret: anyone who has it can issue certificates.`,
       );
     });
 }
@@ -217,7 +217,7 @@ function textOf({
   name,
   validUntil,
 }: Shown): string {
-  const days = Math.floor((validUntil.getTime() - Date.now()) / DAY_MS);
+  const days = Math.floor((validUntil.getTime() - Date.now()) / dayMs);
   const left = days < 0 ? 'expired' : `${days} days left`;
   return fieldList([
     ['file', file],
@@ -243,7 +243,7 @@ function dateOf(date: Date): string {
 
 /** Validates a user name, which becomes a directory name and a key in the access file. */
 function parseName(text: string): string {
-  if (text === SERVER_NAME) {
+  if (text === serverName) {
     throw new UsageError(
       `servers have the name "${text}": make a certificate for one with --server HOST`,
     );

@@ -12,10 +12,10 @@ interface CheckDiskOptions {
   readonly seconds: number;
 }
 
-const SECONDS = 6;
-const MAX_SECONDS = 600;
+const defaultSeconds = 6;
+const maxSeconds = 600;
 /** The width of the longest histogram bar, in characters. */
-const BAR_WIDTH = 40;
+const barWidth = 40;
 
 /**
  * Adds `dqlited check` and its subcommand `check disk DIR`, which measures how fast the log can be
@@ -33,8 +33,8 @@ export function addCheckCommands(program: Command, terminal: Terminal): void {
     .option(
       '--seconds <N>',
       'the total duration of the measurement',
-      parserOf(time('SECONDS', 1, MAX_SECONDS)),
-      SECONDS,
+      parserOf(time('SECONDS', 1, maxSeconds)),
+      defaultSeconds,
     )
     .addHelpText(
       'after',
@@ -107,7 +107,7 @@ function histogramText({ backends }: DiskReport): string {
     .map((upToUs) => [
       `<= ${upToUs} us`,
       ...measured.map(({ counts }) => String(counts.get(upToUs) ?? 0)),
-      '#'.repeat(Math.ceil(((best.counts.get(upToUs) ?? 0) * BAR_WIDTH) / max)),
+      '#'.repeat(Math.ceil(((best.counts.get(upToUs) ?? 0) * barWidth) / max)),
     ]);
   const names = measured.map(({ backend }) => backend);
   return textTable(['4 KiB', ...names, `of ${best.backend}`], rows);

@@ -31,14 +31,14 @@ interface ChangeOptions extends ServersOptions {
   readonly force?: boolean;
 }
 
-const READ_TIMEOUT_MS = 10_000;
+const readTimeoutMs = 10_000;
 /**
  * The default timeout for a membership change. It must exceed the 50 s that dqlite allows a server
  * for catching up with the leader's log before it becomes a voter.
  */
-const CHANGE_TIMEOUT_MS = 60_000;
+const changeTimeoutMs = 60_000;
 /** A server that doesn't respond within this time is reported as unreachable. */
-const PROBE_TIMEOUT_MS = 2000;
+const probeTimeoutMs = 2000;
 
 const force = ['--force', 'proceed even if the cluster would no longer accept writes'] as const;
 
@@ -56,7 +56,7 @@ export function addClusterCommands(program: Command, terminal: Terminal): void {
 }
 
 function addReading(cluster: Command, terminal: Terminal): void {
-  withJson(withServers(cluster.command('list'), READ_TIMEOUT_MS))
+  withJson(withServers(cluster.command('list'), readTimeoutMs))
     .description('list the members with their roles, reachability and replication lag')
     .option('--data-dir <DIR>', 'the data directory of a member on this machine', parsePath)
     .action(async (options: ReadOptions & LocalServerOptions) => {
@@ -80,7 +80,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
         : memberTable(leader, members, details);
       await print(terminal, text);
     });
-  withJson(withServers(cluster.command('leader'), READ_TIMEOUT_MS))
+  withJson(withServers(cluster.command('leader'), readTimeoutMs))
     .description('print the address of the leader')
     .action(async (options: ReadOptions) => {
       const leader = await new Cluster(options.servers, options.dial).leader(
@@ -91,7 +91,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
         options.json ? `${toJson({ address: leader })}\n` : `${escaped(leader)}\n`,
       );
     });
-  withJson(withServers(cluster.command('describe'), READ_TIMEOUT_MS))
+  withJson(withServers(cluster.command('describe'), readTimeoutMs))
     .description('show the failure domain and the weight of a server')
     .argument('[server]', 'the id or address of the server (default: the leader)')
     .action(async (server: string | undefined, options: ReadOptions) => {
@@ -109,7 +109,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
 }
 
 function addChanges(cluster: Command, terminal: Terminal): void {
-  withServers(cluster.command('weight'), READ_TIMEOUT_MS)
+  withServers(cluster.command('weight'), readTimeoutMs)
     .description(
       'set the weight of a server until it restarts; servers with a lower weight become voters first',
     )
@@ -119,7 +119,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       const signal = signalOf({ timeoutMs: options.timeout });
       await setWeight(await addressOf(server, options, signal), weight, signal, options.dial);
     });
-  withServers(cluster.command('add'), CHANGE_TIMEOUT_MS)
+  withServers(cluster.command('add'), changeTimeoutMs)
     .description('add a server that was started with --no-bootstrap')
     .argument('<id>', 'the --id of the new server', parserOf(unsigned64(1n)))
     .argument('<address>', 'the address of the new server', parserOf(memberAddress))
@@ -131,7 +131,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       if (wanted !== undefined && wanted !== 'spare') await members.assign(id, wanted, signal);
       say(terminal, `server ${id} at ${at} is now a ${wanted ?? 'spare'}`);
     });
-  withServers(cluster.command('remove'), CHANGE_TIMEOUT_MS)
+  withServers(cluster.command('remove'), changeTimeoutMs)
     .description('remove a server; its data directory must never be used again')
     .argument('<server>', 'the id or address of the server')
     .option(...force)
@@ -144,7 +144,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       await new Cluster(options.servers, options.dial).remove(member.id, signal, options.force);
       say(terminal, `server ${member.id} at ${member.address} was removed: you can stop it now`);
     });
-  withServers(cluster.command('assign'), CHANGE_TIMEOUT_MS)
+  withServers(cluster.command('assign'), changeTimeoutMs)
     .description('change the role of a server; a new voter catches up with the leader first')
     .argument('<server>', 'the id or address of the server')
     .argument('<role>', role.allowed, parserOf(role))
@@ -165,7 +165,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       );
       say(terminal, `server ${member.id} at ${member.address} is now a ${wanted}`);
     });
-  withServers(cluster.command('transfer'), CHANGE_TIMEOUT_MS)
+  withServers(cluster.command('transfer'), changeTimeoutMs)
     .description('transfer leadership to another voter')
     .argument(
       '[server]',
@@ -207,7 +207,7 @@ async function probe(at: string, dial: Dial): Promise<Omit<MemberDetails, 'log'>
   try {
     const { failureDomain, weight } = await describeServer(
       at,
-      AbortSignal.timeout(PROBE_TIMEOUT_MS),
+      AbortSignal.timeout(probeTimeoutMs),
       dial,
     );
     return { reachable: true, failureDomain, weight };

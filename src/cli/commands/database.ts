@@ -14,9 +14,9 @@ import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
 
-const READ_TIMEOUT_MS = 10_000;
-const SET_TIMEOUT_MS = 30_000;
-const CHANGE_TIMEOUT_MS = 3_600_000;
+const readTimeoutMs = 10_000;
+const setTimeoutMs = 30_000;
+const changeTimeoutMs = 3_600_000;
 
 /** Adds `dqlited database ...`, the commands that operate on whole databases. */
 export function addDatabaseCommands(program: Command, terminal: Terminal): void {
@@ -25,7 +25,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .description('list, copy, rename and drop databases, and change their settings');
   addList(group, terminal);
   addSettings(group, terminal);
-  withServers(group.command('drop'), CHANGE_TIMEOUT_MS)
+  withServers(group.command('drop'), changeTimeoutMs)
     .description('delete a database and all its contents')
     .argument('<name>', 'the database')
     .addOption(yesOption('deleting the database'))
@@ -42,7 +42,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       await databases(options).drop(name);
       say(terminal, `dropped ${name}`);
     });
-  withServers(group.command('copy'), CHANGE_TIMEOUT_MS)
+  withServers(group.command('copy'), changeTimeoutMs)
     .description('copy a database to a new name')
     .argument('<name>', 'the database')
     .argument('<new>', 'the name of the copy')
@@ -50,7 +50,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       await withBar(terminal, to, (show) => databases(options).copy(from, to, show));
       say(terminal, `copied ${from} to ${to}`);
     });
-  withServers(group.command('rename'), CHANGE_TIMEOUT_MS)
+  withServers(group.command('rename'), changeTimeoutMs)
     .description('rename a database; writes to it are blocked in the meantime')
     .argument('<name>', 'the database')
     .argument('<new>', 'the new name')
@@ -58,7 +58,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       await withBar(terminal, to, (show) => databases(options).rename(from, to, show));
       say(terminal, `${from} is now ${to}`);
     });
-  withServers(group.command('release'), CHANGE_TIMEOUT_MS)
+  withServers(group.command('release'), changeTimeoutMs)
     .description('make the holder of a lease (dqlited run --exclusive) hand over to a standby')
     .argument('<name>', 'the database')
     .action(async (name: string, options: ServersOptions) => {
@@ -70,7 +70,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
         `${name} is ${next === undefined ? 'released, and no standby was waiting' : `now leased to ${next}`}`,
       );
     });
-  withServers(group.command('vacuum'), CHANGE_TIMEOUT_MS)
+  withServers(group.command('vacuum'), changeTimeoutMs)
     .description('reclaim the space left by deleted rows')
     .argument('<name>', 'the database')
     .action(async (name: string, options: ServersOptions) => {
@@ -80,7 +80,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
 }
 
 function addList(group: Command, terminal: Terminal): void {
-  withJson(withServers(group.command('list'), READ_TIMEOUT_MS))
+  withJson(withServers(group.command('list'), readTimeoutMs))
     .description('list the databases with their size, table count and last write')
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
       const listed = await databases(options).list();
@@ -89,7 +89,7 @@ function addList(group: Command, terminal: Terminal): void {
 }
 
 function addSettings(group: Command, terminal: Terminal): void {
-  withJson(withServers(group.command('get'), READ_TIMEOUT_MS))
+  withJson(withServers(group.command('get'), readTimeoutMs))
     .description('show the settings of a database')
     .argument('<name>', 'the database')
     .argument('[setting]', 'print only the value of this setting')
@@ -106,7 +106,7 @@ function addSettings(group: Command, terminal: Terminal): void {
   const help = Object.entries(databaseSettingTable).map(
     ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(33)}${doc}`,
   );
-  withServers(group.command('set'), SET_TIMEOUT_MS)
+  withServers(group.command('set'), setTimeoutMs)
     .description('change a setting of a database across the cluster')
     .argument('<name>', 'the database')
     .argument('<setting>', 'see below')

@@ -7,11 +7,11 @@ import { Failure } from '../../base/errors.ts';
 import { time } from '../../settings/setting-kinds.ts';
 import { DemoCluster } from '../demo/cluster.ts';
 import { Display } from '../demo/display.ts';
-import { DATABASE, DemoLoad, type Outcome } from '../demo/load.ts';
+import { DemoLoad, demoDatabase, type Outcome } from '../demo/load.ts';
 import type { DemoServer } from '../demo/server.ts';
 import { number, type View } from '../demo/view.ts';
-import { LOOK_INTERVAL_MS, Watch } from '../demo/watch.ts';
-import { CTRL_C, readKeys } from '../keys.ts';
+import { pollIntervalMs, Watch } from '../demo/watch.ts';
+import { ctrlC, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf } from '../shared-options.ts';
 
@@ -115,7 +115,7 @@ async function show(
   const display = new Display(terminal);
   let view: View | undefined;
   const press = (key: string): void => {
-    if (key === CTRL_C || key === 'q') end.abort();
+    if (key === ctrlC || key === 'q') end.abort();
     else if (key === 'k') void leaderOf(view, cluster)?.kill();
     else cluster.toggle(Number(key));
   };
@@ -124,10 +124,7 @@ async function show(
     while (!end.signal.aborted) {
       view = await watch.poll();
       display.show(view);
-      await Promise.race([
-        pause(LOOK_INTERVAL_MS, undefined, { signal: end.signal }),
-        load.running,
-      ]);
+      await Promise.race([pause(pollIntervalMs, undefined, { signal: end.signal }), load.running]);
     }
   } catch (error) {
     if (!end.signal.aborted) throw error;
@@ -149,7 +146,7 @@ function introduction(addresses: readonly string[], terminal: Terminal): string 
 Kill the leader${hint} or any other server, and watch the writes continue.
 Ctrl-C ends the demo. To query the database from another terminal:
 
-  ${programName(terminal)} sql --servers ${addresses.join(',')} ${DATABASE}
+  ${programName(terminal)} sql --servers ${addresses.join(',')} ${demoDatabase}
 
 `;
 }

@@ -24,13 +24,13 @@ interface DumpOptions extends ServersOptions, ConfirmOptions {
   readonly all?: true;
 }
 
-const TIMEOUT_MS = 600_000;
+const timeoutMs = 600_000;
 /**
  * The maximum length of a dump's file name without its extension. File systems allow 255 bytes, of
  * which 11 are reserved for `.db-journal`, the suffix of the journal file that SQLite may create
  * next to the dump.
  */
-const MAX_FILE_NAME_BYTES = 244;
+const maxFileNameBytes = 244;
 
 /**
  * Adds `dqlited dump DB [FILE]`, which writes the committed state of a database to an SQLite file.
@@ -55,7 +55,7 @@ Examples:
   dqlited dump app - | gzip > app.db.gz
   dqlited dump --all --from 10.0.0.2:9001 backup`,
     );
-  withServers(command, TIMEOUT_MS).action(
+  withServers(command, timeoutMs).action(
     async (database: string | undefined, file: string | undefined, options: DumpOptions) => {
       const source = new DumpSource(terminal, options);
       try {
@@ -77,7 +77,7 @@ async function dumpOne(
 ): Promise<void> {
   if (database === undefined) throw new UsageError('name a database, or use --all');
   const name = nameOfText(database);
-  const isFileName = !/[/\\]|^\.\.?$/.test(database) && name.length <= MAX_FILE_NAME_BYTES;
+  const isFileName = !/[/\\]|^\.\.?$/.test(database) && name.length <= maxFileNameBytes;
   const target = file ?? (isFileName ? database : fileNameOf(name));
   if (target !== '-') {
     await source.confirmReplacing([target]);
@@ -135,9 +135,9 @@ function fileNameOf(name: string, withHash = false): string {
   const special = isText ? /^\.|[/\\%]/g : /^\.|[/\\%\x80-\xff]/g;
   const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
   const escaped = name.replace(special, hex);
-  if (!withHash && escaped.length <= MAX_FILE_NAME_BYTES) return `${textOfName(escaped)}.db`;
+  if (!withHash && escaped.length <= maxFileNameBytes) return `${textOfName(escaped)}.db`;
   const hash = createHash('sha256').update(name, 'latin1').digest('hex').slice(0, 16);
-  const start = textOfName(escaped.slice(0, MAX_FILE_NAME_BYTES - hash.length - 2));
+  const start = textOfName(escaped.slice(0, maxFileNameBytes - hash.length - 2));
   // Separate the hash with "%-", which never occurs in a percent-encoded name, so that a shortened
   // name cannot collide with a complete one. If the truncation split the last character, it decodes
   // as U+FFFD and is dropped.

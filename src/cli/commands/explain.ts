@@ -18,8 +18,8 @@ interface ExplainOptions extends ServersOptions {
   readonly json?: boolean;
 }
 
-const TIMEOUT_MS = 60_000;
-const HEAP_BYTES = 512 * 1024 ** 2;
+const timeoutMs = 60_000;
+const heapBytes = 512 * 1024 ** 2;
 
 /** Adds `dqlited explain DB SQL`, which prints a statement's plan and suggests indexes for it. */
 export function addExplainCommand(program: Command, terminal: Terminal): void {
@@ -38,13 +38,13 @@ Examples:
   dqlited explain app "SELECT * FROM notes WHERE text = ?"
   dqlited explain app "DELETE FROM notes WHERE id = ?" --json`,
     );
-  withJson(withServers(command, TIMEOUT_MS)).action(
+  withJson(withServers(command, timeoutMs)).action(
     async (database: string, words: readonly string[], options: ExplainOptions) => {
       const given = statementOf(database, words);
       const sql = given === '-' ? await text(terminal.in) : given;
       const signal = AbortSignal.timeout(options.timeout);
       const schema = await schemaOf(database, options, signal);
-      const job = { schema, sql, heapBytes: HEAP_BYTES, limits: { statementBytes: HEAP_BYTES } };
+      const job = { schema, sql, heapBytes, limits: { statementBytes: heapBytes } };
       const explanation = await explainOnThread(job, signal).catch((error: unknown) => {
         if (error !== signal.reason) throw error;
         throw new Failure('the statement was not explained in time: allow more with --timeout');

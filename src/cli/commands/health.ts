@@ -16,7 +16,7 @@ interface HealthOptions extends RunningServerOptions {
   readonly live?: boolean;
 }
 
-const TIMEOUT_MS = 5000;
+const timeoutMs = 5000;
 
 /**
  * Adds `dqlited health`, whose exit code tells containers and scripts whether the server is ready.
@@ -36,7 +36,7 @@ Examples:
   dqlited health
   dqlited health --live --timeout 1000`,
     );
-  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: HealthOptions) => {
+  withJson(withRunningServer(command, timeoutMs)).action(async (options: HealthOptions) => {
     const servers = selectedServers(options, terminal.environment);
     const { failures, replies } = await allReplies(servers, (server) => server.ask('health'));
     const checks = mergedItems([

@@ -18,14 +18,14 @@ interface InviteOptions extends RunningServerOptions {
   readonly dir?: string;
 }
 
-const TIMEOUT_MS = 10_000;
+const timeoutMs = 10_000;
 
 /**
  * Adds `dqlited cluster invite`, which issues the tokens that new servers use to get a certificate
  * and join.
  */
 export function addInviteCommand(cluster: Command, terminal: Terminal): void {
-  withRunningServer(cluster.command('invite'), TIMEOUT_MS)
+  withRunningServer(cluster.command('invite'), timeoutMs)
     .description('print a token that lets a new server obtain a certificate and join')
     .argument(
       '[host...]',

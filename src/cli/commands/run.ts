@@ -9,10 +9,10 @@ import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, parserOf, type ServersOptions, withServers } from '../shared-options.ts';
 
-const TIMEOUT_MS = 30_000;
-const HOUR_MS = 3_600_000;
-const LEASE_MS = 10_000;
-const MIB = 1024 * 1024;
+const timeoutMs = 30_000;
+const hourMs = 3_600_000;
+const leaseMs = 10_000;
+const mib = 1024 * 1024;
 
 interface Mapping {
   readonly path: string;
@@ -51,7 +51,7 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
     )
     .option(
       '--lease <DURATION>',
-      `with --exclusive, how long a standby waits for a holder that has failed (default: ${LEASE_MS / 1000}s)`,
+      `with --exclusive, how long a standby waits for a holder that has failed (default: ${leaseMs / 1000}s)`,
       parserOf(duration(minLeaseMs, maxLeaseMs)),
     )
     .option(
@@ -73,10 +73,10 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
         '--max-transaction-time <DURATION>',
         "how long a running program's transaction is kept from expiring as idle",
       )
-        .default(24 * HOUR_MS, '24h')
-        .argParser(parserOf(duration(1000, 365 * 24 * HOUR_MS))),
+        .default(24 * hourMs, '24h')
+        .argParser(parserOf(duration(1000, 365 * 24 * hourMs))),
     );
-  withServers(command, TIMEOUT_MS)
+  withServers(command, timeoutMs)
     .addHelpText(
       'after',
       `
@@ -114,7 +114,7 @@ async function run(
     bufferBytes: options.writeBuffer,
     servers: new ServerList(options.servers, options.dial),
     timeoutMs: options.timeout,
-    leaseMs: options.lease ?? LEASE_MS,
+    leaseMs: options.lease ?? leaseMs,
     maxTransactionMs: options.maxTransactionTime,
     warn: (message) => say(terminal, `dqlited: ${message}`),
   });
@@ -143,6 +143,6 @@ function addMapping(text: string, before: readonly Mapping[] = []): readonly Map
 
 function sizeOption(flags: string, description: string, defaultMib: number): Option {
   return new Option(flags, description)
-    .default(defaultMib * MIB, `${defaultMib}MiB`)
-    .argParser(parserOf(size(MIB, 65_536 * MIB)));
+    .default(defaultMib * mib, `${defaultMib}MiB`)
+    .argParser(parserOf(size(mib, 65_536 * mib)));
 }

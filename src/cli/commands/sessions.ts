@@ -20,7 +20,7 @@ interface SessionsOptions extends RunningServerOptions {
   readonly all?: boolean;
 }
 
-const TIMEOUT_MS = 5000;
+const timeoutMs = 5000;
 
 /**
  * The message that `dqlited kill` prints for each outcome. The command fails if nothing was killed.
@@ -50,7 +50,7 @@ Examples:
   dqlited sessions
   dqlited sessions --all --json`,
     );
-  withJson(withRunningServer(sessions, TIMEOUT_MS)).action(async (options: SessionsOptions) => {
+  withJson(withRunningServer(sessions, timeoutMs)).action(async (options: SessionsOptions) => {
     const servers = selectedServers(options, terminal.environment);
     const { failures, replies } = await allReplies(servers, (server) => server.ask('sessions'));
     if (failures.length > 0)
@@ -75,19 +75,17 @@ Examples:
   dqlited kill 12
   dqlited kill 12 --servers 10.0.0.2:9001`,
     );
-  withRunningServer(kill, TIMEOUT_MS).action(
-    async (text: string, options: RunningServerOptions) => {
-      if (!/^\d{1,15}$/.test(text)) {
-        throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
-      }
-      const id = Number(text);
-      const server = await serverOfClient(selectedServers(options, terminal.environment), id);
-      const { ended } = await server.ask('kill', id);
-      const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
-      if (!isEnded) throw new Failure(outcomes[ended]);
-      say(terminal, outcomes[ended]);
-    },
-  );
+  withRunningServer(kill, timeoutMs).action(async (text: string, options: RunningServerOptions) => {
+    if (!/^\d{1,15}$/.test(text)) {
+      throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
+    }
+    const id = Number(text);
+    const server = await serverOfClient(selectedServers(options, terminal.environment), id);
+    const { ended } = await server.ask('kill', id);
+    const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
+    if (!isEnded) throw new Failure(outcomes[ended]);
+    say(terminal, outcomes[ended]);
+  });
 }
 
 /**

@@ -20,7 +20,7 @@ interface SettingsOptions extends RunningServerOptions {
   readonly json?: boolean;
 }
 
-const TIMEOUT_MS = 5000;
+const timeoutMs = 5000;
 
 /**
  * Adds `dqlited settings`, which shows the running server's settings and can change some of them.
@@ -42,7 +42,7 @@ Examples:
   dqlited settings log-level debug
   dqlited settings slow-statement 100`,
     );
-  withJson(withRunningServer(command, TIMEOUT_MS)).action(
+  withJson(withRunningServer(command, timeoutMs)).action(
     async (key: string | undefined, value: string | undefined, options: SettingsOptions) => {
       const servers = selectedServers(options, terminal.environment);
       const { failures, replies } = await allReplies(servers, (server) => server.ask('settings'));

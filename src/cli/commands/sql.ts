@@ -20,12 +20,12 @@ interface SqlOptions extends ServersOptions {
   readonly format: RowFormat;
 }
 
-const TIMEOUT_MS = 60_000;
+const timeoutMs = 60_000;
 /**
  * How long to wait for a leader before telling the user. An ordinary failover finishes within this
  * time.
  */
-const NOTICE_AFTER_MS = 3000;
+const noticeAfterMs = 3000;
 
 /**
  * Adds `dqlited sql DB [STATEMENT]`, which runs statements from the arguments or from stdin, or
@@ -57,7 +57,7 @@ Examples:
   dqlited sql -s 10.0.0.1:9001,10.0.0.2:9001 app < schema.sql
   dqlited sql app`,
     );
-  withServers(command, TIMEOUT_MS).action(
+  withServers(command, timeoutMs).action(
     async (database: string, words: readonly string[], options: SqlOptions) => {
       checkWords(database, words);
       const runner = new SqlRunner(options.servers, database, options.dial);
@@ -85,23 +85,23 @@ async function runScripts(session: ShellSession, words: readonly string[]): Prom
   else if (!areScripts(words)) await runShellCommand(words, session);
   else {
     for (const script of words) {
-      if (script.includes('\ufffd')) say(terminal, LOST_BYTES);
+      if (script.includes('\ufffd')) say(terminal, lostBytes);
       if (!session.hasQuit) await shellScript(session).read([script]);
     }
   }
   if (!runner.inTransaction) return;
   const isLoss = runner.hasUncommittedWrites;
   await runner.rollBack();
-  if (isLoss) throw new Failure(MISSING_COMMIT);
-  say(terminal, MISSING_COMMIT);
+  if (isLoss) throw new Failure(missingCommit);
+  say(terminal, missingCommit);
 }
 
-const MISSING_COMMIT = 'the open transaction is rolled back: COMMIT is missing';
+const missingCommit = 'the open transaction is rolled back: COMMIT is missing';
 /**
  * The warning for an argument that may have lost bytes. Node.js replaces invalid UTF-8 in arguments
  * with U+FFFD before the program sees them.
  */
-const LOST_BYTES =
+const lostBytes =
   'warning: the argument has U+FFFD, which stands for bytes that are not UTF-8; a script on stdin keeps its bytes';
 
 /**
@@ -148,7 +148,7 @@ async function connect(
 ): Promise<void> {
   const notice = setTimeout(() => {
     say(terminal, `no leader found yet: retrying for up to ${Math.round(timeout / 1000)} s`);
-  }, NOTICE_AFTER_MS);
+  }, noticeAfterMs);
   try {
     await runner.connect(signalOf({ timeoutMs: timeout }));
   } catch (error) {

@@ -26,7 +26,7 @@ interface StatementsOptions extends RunningServerOptions, Omit<StatementQuery, '
   readonly reset?: boolean;
 }
 
-const TIMEOUT_MS = 10_000;
+const timeoutMs = 10_000;
 
 /** Adds `dqlited statements`. */
 export function addStatementsCommand(program: Command, terminal: Terminal): void {
@@ -58,7 +58,7 @@ Examples:
   dqlited statements app --sort p99 --limit 5
   dqlited statements app --reset`,
     );
-  withJson(withRunningServer(command, TIMEOUT_MS, { variable: true })).action(
+  withJson(withRunningServer(command, timeoutMs, { variable: true })).action(
     (database: string | undefined, options: StatementsOptions) => {
       if (database === '') throw new UsageError('the name of the database is empty');
       return (options.reset ? reset : show)(terminal, database, options);

@@ -15,14 +15,14 @@ interface StatusOptions extends RunningServerOptions {
   readonly json?: boolean;
 }
 
-const TIMEOUT_MS = 5000;
+const timeoutMs = 5000;
 /** Statements are truncated to this many characters. `--json` shows more. */
-const SQL_SHOWN = 60;
+const sqlShown = 60;
 /**
  * When a server's data diverges from the cluster's, it is moved to a separate directory. `dqlited
  * status` suggests this address for a temporary server with which to inspect that data.
  */
-const READING_ADDRESS = '127.0.0.1:9099';
+const readingAddress = '127.0.0.1:9099';
 
 /** Adds `dqlited status`, which shows the state of the cluster as one server sees it. */
 export function addStatusCommand(program: Command, terminal: Terminal): void {
@@ -40,7 +40,7 @@ Examples:
   dqlited status --servers 10.0.0.1:9001 --tls-dir dqlited-certs/ops
   dqlited status --data-dir /var/lib/dqlited --json`,
     );
-  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: StatusOptions) => {
+  withJson(withRunningServer(command, timeoutMs)).action(async (options: StatusOptions) => {
     const { cluster, status } = await serverOverview(options, terminal.environment);
     const text = options.json
       ? `${toJson({ ...status, conditions: cluster.conditions, cluster })}\n`
@@ -94,9 +94,9 @@ Once this server has caught up with the leader, you can delete ${directory}
   return `
 SET ASIDE at ${at}, because ${escaped(why)}
 These files may be the only copy of acknowledged writes. To read them as SQLite files, with a free port:
-  dqlited recover ${directory} --member ${server}=${READING_ADDRESS}
+  dqlited recover ${directory} --member ${server}=${readingAddress}
   dqlited start --data-dir ${directory} &
-  dqlited dump --all --servers ${READING_ADDRESS} recovered
+  dqlited dump --all --servers ${readingAddress} recovered
 Then stop that server, and move that directory out of the data directory. No server deletes it.
 `;
 }
@@ -203,7 +203,7 @@ function statementsText({ statements = [] }: AnyStatus): string {
     client,
     database,
     waitsFor ?? '-',
-    (sql ?? '-').replaceAll(/\s+/g, ' ').slice(0, SQL_SHOWN),
+    (sql ?? '-').replaceAll(/\s+/g, ' ').slice(0, sqlShown),
   ]);
   return `\n${textTable(['FOR', 'CLIENT', 'DATABASE', 'WAITS FOR', 'STATEMENT'], rows)}`;
 }

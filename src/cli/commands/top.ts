@@ -3,7 +3,7 @@ import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Load } from '../../observe/load.ts';
 import type { Status } from '../../observe/status.ts';
-import { CTRL_C, readKeys } from '../keys.ts';
+import { ctrlC, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { topLines } from '../output/top-screen.ts';
 import {
@@ -15,8 +15,8 @@ import {
   withRunningServer,
 } from '../running-server.ts';
 
-const TIMEOUT_MS = 5000;
-const INTERVAL_MS = 1000;
+const timeoutMs = 5000;
+const intervalMs = 1000;
 
 /** The escape sequences that enter and leave the terminal's alternate screen. */
 const enterScreen = '\u001b[?1049h\u001b[?25l';
@@ -36,7 +36,7 @@ If --servers lists several servers, it follows the leader.
 Example:
   dqlited top`,
     );
-  withRunningServer(command, TIMEOUT_MS).action((options: RunningServerOptions) =>
+  withRunningServer(command, timeoutMs).action((options: RunningServerOptions) =>
     terminal.out.isTTY === true ? watch(terminal, options) : printOnce(terminal, options),
   );
 }
@@ -44,7 +44,7 @@ Example:
 async function watch(terminal: Terminal, options: RunningServerOptions): Promise<void> {
   const stopped = new AbortController();
   const release = readKeys(terminal, (key) => {
-    if (key === 'q' || key === CTRL_C) stopped.abort();
+    if (key === 'q' || key === ctrlC) stopped.abort();
   });
   const stop = (): void => stopped.abort();
   process.once('SIGTERM', stop);
@@ -55,7 +55,7 @@ async function watch(terminal: Terminal, options: RunningServerOptions): Promise
   terminal.out.write(enterScreen);
   try {
     while (!stopped.signal.aborted) {
-      await pause(INTERVAL_MS, stopped.signal);
+      await pause(intervalMs, stopped.signal);
       const lines = await poller.take().catch(failureLines);
       const { columns = 100, rows = 40 } = terminal.out as { columns?: number; rows?: number };
       const shown = lines.slice(0, rows - 1).map((line) => line.slice(0, columns));
@@ -71,7 +71,7 @@ async function watch(terminal: Terminal, options: RunningServerOptions): Promise
 async function printOnce(terminal: Terminal, options: RunningServerOptions): Promise<void> {
   const poller = new Poller(terminal, options);
   await poller.take();
-  await pause(INTERVAL_MS, undefined);
+  await pause(intervalMs, undefined);
   await print(terminal, `${(await poller.take()).join('\n')}\n`);
 }
 

@@ -15,7 +15,7 @@ interface UpgradeCheckOptions extends RunningServerOptions {
 }
 
 /** The server queries all other members, which can take a few seconds if some don't respond. */
-const TIMEOUT_MS = 10_000;
+const timeoutMs = 10_000;
 
 /**
  * Adds `dqlited cluster upgrade-check`, whose exit code indicates whether the next server can be
@@ -42,7 +42,7 @@ Examples:
   until dqlited cluster upgrade-check; do sleep 1; done
   dqlited cluster upgrade-check --to 0.3.0`,
     );
-  withJson(withRunningServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
+  withJson(withRunningServer(command, timeoutMs)).action(async (options: UpgradeCheckOptions) => {
     const { cluster: overview } = await serverOverview(options, terminal.environment);
     const { leader } = overview;
     const { next, reason, safe } = nextRestart(overview, options.to);

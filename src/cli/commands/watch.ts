@@ -1,10 +1,6 @@
 import { type Command, Option } from 'commander';
 import { feedLines } from '../../../packages/client/src/feed.ts';
-import {
-  connectToLeader,
-  REFUSED_FOR_MS,
-  ServerList,
-} from '../../../packages/client/src/leader.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../../packages/client/src/leader.ts';
 import { resultLines, resultTables } from '../../../packages/client/src/live-results.ts';
 import type { ChangesOptions } from '../../../packages/client/src/options.ts';
 import type { Source } from '../../../packages/client/src/subscription.ts';
@@ -21,7 +17,7 @@ interface WatchOptions
   readonly json?: boolean;
 }
 
-const TIMEOUT_MS = 60_000;
+const timeoutMs = 60_000;
 
 /**
  * Adds `dqlited watch DB [SELECT]`, which prints a database's change feed, or a query's result
@@ -58,7 +54,7 @@ Examples:
   dqlited watch app
   dqlited watch app --tables notes --initial rows --json`,
     );
-  withJson(withServers(command, TIMEOUT_MS)).action(
+  withJson(withServers(command, timeoutMs)).action(
     async (database: string, words: readonly string[], options: WatchOptions) => {
       const sql = queryOf(database, words, options);
       const isJson = options.json === true || terminal.out.isTTY !== true;
@@ -105,7 +101,7 @@ function queryOf(database: string, words: readonly string[], options: WatchOptio
 async function sourceOf(database: string, options: WatchOptions, signal: AbortSignal) {
   const { dial, servers, timeout } = options;
   const list = new ServerList(servers, dial);
-  (await connectToLeader(list, AbortSignal.timeout(timeout), REFUSED_FOR_MS)).close();
+  (await connectToLeader(list, AbortSignal.timeout(timeout), refusedForMs)).close();
   const addresses = () => [...new Set([...servers, ...list.addresses])];
   return { addresses, database, dial, signal, timeoutMs: timeout } satisfies Source;
 }

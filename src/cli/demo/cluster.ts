@@ -12,17 +12,17 @@ import { DemoServer } from './server.ts';
 
 type Environment = Terminal['environment'];
 
-const SERVERS = 3;
-const FIRST_PORT = 9101;
-const LAST_PORT = 9991;
-const PORT_STEP = 10;
+const serverCount = 3;
+const firstPort = 9101;
+const lastPort = 9991;
+const portStep = 10;
 /**
  * The demo's servers share one machine, so they can assume a low network latency of 50 ms. The
  * election timeout is 15 times the latency, or 0.75 s.
  */
-const FLAGS = ['--network-latency', '50', '--role-interval', '200', '--log-level', 'error'];
-const START_TIMEOUT_MS = 60_000;
-const POLL_MS = 50;
+const serverFlags = ['--network-latency', '50', '--role-interval', '200', '--log-level', 'error'];
+const startTimeoutMs = 60_000;
+const pollMs = 50;
 
 /** A three-server cluster on 127.0.0.1, with its data in a temporary directory. */
 export class DemoCluster {
@@ -33,7 +33,7 @@ export class DemoCluster {
     const addresses = ports.map((port) => `127.0.0.1:${port}`);
     this.#directory = directory;
     this.servers = addresses.map((address, i) => {
-      const flags = i === 0 ? FLAGS : [...FLAGS, '--join', String(addresses[0])];
+      const flags = i === 0 ? serverFlags : [...serverFlags, '--join', String(addresses[0])];
       return new DemoServer({ id: i + 1, address, directory }, flags, environment);
     });
   }
@@ -52,7 +52,7 @@ export class DemoCluster {
     const cluster = new DemoCluster(directory, ports, environment);
     try {
       for (const server of cluster.servers) server.start();
-      await cluster.#untilVoters(anySignal([signal, AbortSignal.timeout(START_TIMEOUT_MS)]));
+      await cluster.#untilVoters(anySignal([signal, AbortSignal.timeout(startTimeoutMs)]));
       return cluster;
     } catch (error) {
       await cluster.close();
@@ -77,7 +77,7 @@ export class DemoCluster {
    */
   startMajority(): boolean {
     const dead = this.servers.filter(({ processId }) => processId === undefined);
-    if (dead.length < SERVERS / 2) return false;
+    if (dead.length < serverCount / 2) return false;
     for (const server of dead) server.start();
     return true;
   }
@@ -98,11 +98,11 @@ export class DemoCluster {
       }
       try {
         const { members } = await cluster.members(signal);
-        if (members.filter(({ role }) => role === 'voter').length === SERVERS) return;
+        if (members.filter(({ role }) => role === 'voter').length === serverCount) return;
       } catch (error) {
         if (!(error instanceof ClientError) || signal.aborted) throw error;
       }
-      await pause(POLL_MS);
+      await pause(pollMs);
     }
   }
 }
@@ -112,10 +112,10 @@ export class DemoCluster {
  * keeps other demos out of the range while its servers are starting or dead.
  */
 export async function claimPorts(): Promise<number[]> {
-  for (let first = FIRST_PORT; first < LAST_PORT; first += PORT_STEP) {
-    const claim = await listenOn(first + SERVERS);
+  for (let first = firstPort; first < lastPort; first += portStep) {
+    const claim = await listenOn(first + serverCount);
     if (claim === undefined) continue;
-    const ports = Array.from({ length: SERVERS }, (_, i) => first + i);
+    const ports = Array.from({ length: serverCount }, (_, i) => first + i);
     const free = await Promise.all(ports.map(isFree));
     if (free.every(Boolean)) {
       claim.unref();
@@ -123,7 +123,7 @@ export async function claimPorts(): Promise<number[]> {
     }
     claim.close();
   }
-  throw new Failure(`the demo could not find three free ports from ${FIRST_PORT} to ${LAST_PORT}`);
+  throw new Failure(`the demo could not find three free ports from ${firstPort} to ${lastPort}`);
 }
 
 async function isFree(port: number): Promise<boolean> {

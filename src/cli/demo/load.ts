@@ -4,25 +4,25 @@ import { ClientError, type ClientErrorCode } from '../../../packages/client/src/
 import { Failure } from '../../base/errors.ts';
 
 /** The database that the demo's workload writes to. */
-export const DATABASE = 'demo';
+export const demoDatabase = 'demo';
 
-const WRITERS = 4;
+const writerCount = 4;
 /**
  * Each client pauses between requests, which keeps the load light and leaves the CPU mostly idle.
  */
-const PAUSE_MS = 5;
+const pauseMs = 5;
 /**
  * The timeout for creating the table and counting the rows. An election can take a long time on a
  * busy machine.
  */
-const TIMEOUT_MS = 60_000;
+const timeoutMs = 60_000;
 
-const CREATE =
+const createSql =
   "CREATE TABLE IF NOT EXISTS writes (id INTEGER PRIMARY KEY, at TEXT DEFAULT (datetime('now', 'subsec')))";
 /** Idempotent, so that a client can safely retry a write whose outcome is unknown. */
-const WRITE = 'INSERT OR IGNORE INTO writes (id) VALUES (?)';
-const NEWEST = 'SELECT max(id) AS id FROM writes';
-const COUNT = 'SELECT count(*) AS count FROM writes WHERE id <= ? AND id NOT IN';
+const writeSql = 'INSERT OR IGNORE INTO writes (id) VALUES (?)';
+const newestIdSql = 'SELECT max(id) AS id FROM writes';
+const countSql = 'SELECT count(*) AS count FROM writes WHERE id <= ? AND id NOT IN';
 
 /** The errors that stop the workload. Any other error is retried. */
 const final: ReadonlySet<ClientErrorCode> = new Set(['refused', 'misuse', 'protocol', 'aborted']);
@@ -56,7 +56,7 @@ export class DemoLoad {
 
   private constructor(database: Database) {
     this.#database = database;
-    const writers = Array.from({ length: WRITERS }, () => this.#repeat(() => this.#write()));
+    const writers = Array.from({ length: writerCount }, () => this.#repeat(() => this.#write()));
     this.running = Promise.all([...writers, this.#repeat(() => this.#read())]);
     // Avoid an unhandled rejection. The demo awaits the promise later, while it displays the
     // cluster.
@@ -65,9 +65,13 @@ export class DemoLoad {
 
   /** Creates the table and starts the clients. */
   static async start(servers: readonly string[], signal: AbortSignal): Promise<DemoLoad> {
-    const database = new Database({ servers, database: DATABASE, connections: WRITERS + 1 });
+    const database = new Database({
+      servers,
+      database: demoDatabase,
+      connections: writerCount + 1,
+    });
     try {
-      await database.exec(CREATE, [], { signal, timeoutMs: TIMEOUT_MS });
+      await database.exec(createSql, [], { signal, timeoutMs });
       return new DemoLoad(database);
     } catch (error) {
       database.close();
@@ -100,8 +104,8 @@ export class DemoLoad {
     const placeholders = unacknowledged.map(() => '?').join(', ');
     try {
       const row = await this.#database
-        .query(`${COUNT} (${placeholders})`, [this.#lastId, ...unacknowledged], {
-          timeoutMs: TIMEOUT_MS,
+        .query(`${countSql} (${placeholders})`, [this.#lastId, ...unacknowledged], {
+          timeoutMs,
         })
         .first();
       const lost = this.#acknowledged - Number(row?.count);
@@ -121,7 +125,7 @@ export class DemoLoad {
     const { signal } = this.#ending;
     while (!signal.aborted) {
       await work();
-      await pause(PAUSE_MS);
+      await pause(pauseMs);
     }
   }
 
@@ -138,13 +142,15 @@ export class DemoLoad {
   }
 
   async #exec(id: number): Promise<void> {
-    await this.#database.exec(WRITE, [id], { signal: this.#ending.signal });
+    await this.#database.exec(writeSql, [id], { signal: this.#ending.signal });
   }
 
   async #read(): Promise<void> {
     const newest = this.#newestAcknowledged;
     await this.#untilResponded(async () => {
-      const row = await this.#database.query(NEWEST, [], { signal: this.#ending.signal }).first();
+      const row = await this.#database
+        .query(newestIdSql, [], { signal: this.#ending.signal })
+        .first();
       if (Number(row?.id) < newest) this.#staleReads += 1;
     });
   }
@@ -161,7 +167,7 @@ export class DemoLoad {
         if (!(error instanceof ClientError)) throw error;
         if (final.has(error.code))
           throw new Failure(`the load of the demo ended: ${error.message}`);
-        await pause(PAUSE_MS);
+        await pause(pauseMs);
       }
     }
     return false;

@@ -8,9 +8,9 @@ import type { ServerState } from './view.ts';
 
 type Environment = Terminal['environment'];
 
-const ENTRY = join(import.meta.dirname, 'server-worker.js');
+const workerEntry = join(import.meta.dirname, 'server-worker.js');
 /** A healthy server responds well within this time. */
-const STATUS_TIMEOUT_MS = 400;
+const statusTimeoutMs = 400;
 
 /** Where a demo server runs. */
 export interface ServerLocation {
@@ -49,7 +49,7 @@ export class DemoServer {
     const { id, address } = this;
     const name = ['--id', String(id), '--address', address, '--data-dir', this.#directory()];
     const log = openSync(this.#log(), 'a');
-    const args = [ENTRY, this.#dir, 'start', ...name, ...this.#flags];
+    const args = [workerEntry, this.#dir, 'start', ...name, ...this.#flags];
     const child = spawn(process.execPath, args, {
       stdio: ['pipe', log, log],
       env: withoutSettings(this.#environment),
@@ -96,7 +96,7 @@ export class DemoServer {
   /** Asks the server for its state. Returns undefined if it doesn't respond in time. */
   async #queryState(): Promise<string | undefined> {
     try {
-      return (await askControl(this.#directory(), 'status', STATUS_TIMEOUT_MS)).state;
+      return (await askControl(this.#directory(), 'status', statusTimeoutMs)).state;
     } catch (error) {
       if (error instanceof Failure) return undefined;
       throw error;

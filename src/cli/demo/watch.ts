@@ -3,14 +3,14 @@ import type { DemoLoad } from './load.ts';
 import type { View } from './view.ts';
 
 /**
- * The view keeps the last `KEPT_RATES` samples of the write rate, and `LOOKS_A_SECOND` samples are
+ * The view keeps the last `keptRates` samples of the write rate, and `pollsPerSecond` samples are
  * taken per second.
  */
-const KEPT_RATES = 40;
-const LOOKS_A_SECOND = 4;
+const keptRates = 40;
+const pollsPerSecond = 4;
 
 /** The polling interval. */
-export const LOOK_INTERVAL_MS = 1000 / LOOKS_A_SECOND;
+export const pollIntervalMs = 1000 / pollsPerSecond;
 
 /** Polls the servers and the workload, and keeps the recent write rates. */
 export class Watch {
@@ -36,10 +36,10 @@ export class Watch {
     const now = performance.now();
     const { acknowledged, longestPauseMs } = this.#load;
     const rate = ((acknowledged - this.#acknowledged) / (now - this.#lookedAt)) * 1000;
-    this.#rates = [...this.#rates, rate].slice(-KEPT_RATES);
+    this.#rates = [...this.#rates, rate].slice(-keptRates);
     this.#lookedAt = now;
     this.#acknowledged = acknowledged;
-    const lastSecond = this.#rates.slice(-LOOKS_A_SECOND);
+    const lastSecond = this.#rates.slice(-pollsPerSecond);
     return {
       elapsedMs: now - this.#startedAt,
       servers,

@@ -5,7 +5,7 @@ import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 
 /** The next step for a cluster that needs no attention. */
-export const ALL_IS_WELL = 'nothing: all is well';
+export const allIsWell = 'nothing: all is well';
 
 /** Renders the cluster overview: the leader, lagging members, broken links and the next steps. */
 export function clusterText({
@@ -29,7 +29,7 @@ export function clusterText({
   ]);
   const heads = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'LAG', 'BEHIND FOR', 'CANNOT REACH'];
   const table = members.length === 0 ? '' : textTable(heads, rows);
-  const next = advice.length === 0 ? [ALL_IS_WELL] : advice;
+  const next = advice.length === 0 ? [allIsWell] : advice;
   const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
   return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}`;
 }

@@ -1,8 +1,8 @@
 import type { Terminal } from './terminal.ts';
 
 /** The minimum interval between redraws. */
-const PERIOD_MS = 100;
-const WIDTH = 30;
+const periodMs = 100;
+const barWidth = 30;
 
 /** Shows the progress of a long command. It prints nothing unless stderr is a terminal. */
 export class ProgressBar {
@@ -19,7 +19,7 @@ export class ProgressBar {
   /** Redraws the bar. Pass undefined as `totalBytes` if the total is unknown. */
   show(doneBytes: number, totalBytes: number | undefined): void {
     const now = performance.now();
-    if (this.#terminal.err.isTTY !== true || now - this.#drawnAt < PERIOD_MS) return;
+    if (this.#terminal.err.isTTY !== true || now - this.#drawnAt < periodMs) return;
     this.#drawnAt = now;
     const speed = megabytes((1000 * doneBytes) / Math.max(1, now - this.#startedAt));
     const parts = [this.#title, ...partsOf(doneBytes, totalBytes), `${speed} MB/s`];
@@ -35,8 +35,8 @@ export class ProgressBar {
 function partsOf(doneBytes: number, totalBytes: number | undefined): string[] {
   if (totalBytes === undefined) return [`${megabytes(doneBytes)} MB`];
   const share = totalBytes === 0 ? 1 : doneBytes / totalBytes;
-  const full = Math.round(share * WIDTH);
-  const bar = '█'.repeat(full) + '░'.repeat(WIDTH - full);
+  const full = Math.round(share * barWidth);
+  const bar = '█'.repeat(full) + '░'.repeat(barWidth - full);
   return [bar, `${Math.floor(100 * share)} % of ${megabytes(totalBytes)} MB`];
 }
 

@@ -6,9 +6,9 @@ import { TablePrinter } from '../../formats/table-printer.ts';
 import { dim, rowsTo, type Terminal } from './terminal.ts';
 
 /** Longer values in the feed are truncated. */
-const VALUE_LENGTH = 60;
+const valueLength = 60;
 /** The screen lines not available for rows: the table header, the footer and the cursor line. */
-const OTHER_LINES = 5;
+const otherLines = 5;
 
 /**
  * Formats a feed entry for humans, with one line per change. An update shows only the columns that
@@ -45,11 +45,11 @@ function valueText(value: FeedValue): string {
   if (typeof value === 'object') {
     if ('integer' in value) return value.integer;
     const bytes = Buffer.from('base64' in value ? value.base64 : value.textBase64, 'base64');
-    const hex = bytes.toString('hex', 0, VALUE_LENGTH / 2);
+    const hex = bytes.toString('hex', 0, valueLength / 2);
     const literal = `x'${hex}${2 * bytes.length > hex.length ? '…' : ''}'`;
     return 'base64' in value ? literal : `CAST(${literal} AS TEXT)`;
   }
-  return JSON.stringify(value.length > VALUE_LENGTH ? `${value.slice(0, VALUE_LENGTH)}…` : value);
+  return JSON.stringify(value.length > valueLength ? `${value.slice(0, valueLength)}…` : value);
 }
 
 function clockOf(date: Date): string {
@@ -73,7 +73,7 @@ export class ResultScreen {
 
   async show({ columns, rows }: LiveTable): Promise<void> {
     const { rows: height } = this.#terminal.out as { rows?: number };
-    const shown = rows.slice(0, Math.max(1, (height || 40) - OTHER_LINES));
+    const shown = rows.slice(0, Math.max(1, (height || 40) - otherLines));
     let text = '';
     const write = async (piece: string): Promise<void> => {
       text += piece;

@@ -8,7 +8,7 @@ import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';
 
 /** The timeout for reading one table, unless --timeout is longer. */
-const TABLE_TIMEOUT_MS = 3_600_000;
+const tableTimeoutMs = 3_600_000;
 
 /**
  * Implements `.dump`, which prints a consistent snapshot of the database or of some of its tables.
@@ -25,7 +25,7 @@ export async function printDump(session: ShellSession, args: readonly string[]):
       runner.query(
         sql,
         onRow,
-        isLong ? session.limit(Math.max(options.timeout, TABLE_TIMEOUT_MS)) : session.limit(),
+        isLong ? session.limit(Math.max(options.timeout, tableTimeoutMs)) : session.limit(),
       ),
     write: (piece) => output.write(piece),
     async checkEmpty() {

@@ -16,9 +16,9 @@ const otherFiles: readonly (readonly [signature: string, problem: string])[] = [
  * The number of bytes to read before detecting the encoding. It must be small, because a program on
  * the other end of a pipe may send one short statement and then wait for the response.
  */
-const MIN_START_BYTES = 4;
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
+const minStartBytes = 4;
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
 
 /**
  * Normalizes a script for SQLite. UTF-16 is converted to UTF-8, a byte order mark is stripped, and
@@ -34,7 +34,7 @@ export async function* scriptBytes(chunks: Chunks): AsyncGenerator<Buffer> {
     if (convert !== undefined) yield convert(bytes, false);
     else {
       start = Buffer.concat([start, bytes]);
-      if (start.length < MIN_START_BYTES) continue;
+      if (start.length < minStartBytes) continue;
       convert = converterFor(start);
       yield convert(start, false);
     }
@@ -58,7 +58,7 @@ function converterFor(start: Buffer): Converter {
       hasBareReturns = endsLinesWithReturn(bytes);
     }
     if (!hasBareReturns) return bytes;
-    return Buffer.from(bytes.map((byte) => (byte === CARRIAGE_RETURN ? LINE_FEED : byte)));
+    return Buffer.from(bytes.map((byte) => (byte === carriageReturn ? lineFeed : byte)));
   };
 }
 
@@ -84,13 +84,12 @@ function decoderFor(start: Buffer): Converter {
  */
 function endsLinesWithReturn(start: Buffer): boolean {
   const withoutLast = start.subarray(0, -1);
-  if (withoutLast.includes(LINE_FEED) || !withoutLast.includes(CARRIAGE_RETURN)) return false;
-  if (start.at(-1) === LINE_FEED && start.indexOf(CARRIAGE_RETURN) === start.length - 2)
-    return false;
+  if (withoutLast.includes(lineFeed) || !withoutLast.includes(carriageReturn)) return false;
+  if (start.at(-1) === lineFeed && start.indexOf(carriageReturn) === start.length - 2) return false;
   const lexer = new SqlLexer(withoutLast);
   while (lexer.nextOfAnyKind()) {
     const isSpace = lexer.kind === 'blank' || lexer.kind === 'comment';
-    if (isSpace && start.subarray(lexer.start, lexer.end).includes(CARRIAGE_RETURN)) return true;
+    if (isSpace && start.subarray(lexer.start, lexer.end).includes(carriageReturn)) return true;
   }
   return false;
 }

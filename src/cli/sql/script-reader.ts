@@ -25,14 +25,14 @@ export type ScriptItem = Statement | CommandLine;
  * The maximum statement size. A longer statement probably lacks a closing quote, and would pull the
  * rest of the script into memory.
  */
-const MAX_STATEMENT_BYTES = 256 * 1024 ** 2;
+const maxStatementBytes = 256 * 1024 ** 2;
 
-const LINE_FEED = 0x0a;
-const DOT = 0x2e;
+const lineFeedByte = 0x0a;
+const dot = 0x2e;
 /** As in `sqlite3`, a line that starts with this character is a comment. */
-const NUMBER_SIGN = 0x23;
-const SPACE = 0x20;
-const TAB = 0x09;
+const numberSign = 0x23;
+const space = 0x20;
+const tab = 0x09;
 
 /**
  * Splits a streamed script into statements and dot commands. Only the current incomplete statement
@@ -66,16 +66,16 @@ export class ScriptReader {
     let taken = 0;
     for (let at = 0; at < chunk.length; ) {
       if (this.#isAtLineStart) {
-        while (chunk[at] === SPACE || chunk[at] === TAB) at++;
+        while (chunk[at] === space || chunk[at] === tab) at++;
         if (at === chunk.length) break;
         this.#isAtLineStart = false;
-        if (chunk[at] === DOT || chunk[at] === NUMBER_SIGN) {
+        if (chunk[at] === dot || chunk[at] === numberSign) {
           this.#pushSql(chunk.subarray(taken, at), items);
           taken = at;
           if (!this.isOpen) this.#command = [];
         }
       }
-      const lineFeed = chunk.indexOf(LINE_FEED, at);
+      const lineFeed = chunk.indexOf(lineFeedByte, at);
       const end = lineFeed < 0 ? chunk.length : lineFeed;
       if (this.#command !== undefined) {
         this.#command.push(chunk.subarray(at, end));
@@ -115,9 +115,9 @@ export class ScriptReader {
     for (const span of this.#splitter.push(bytes)) items.push(this.#statementAt(span));
     const { line, start } = this.#splitter.open;
     this.#forgetBefore(start);
-    if (this.#length - start <= MAX_STATEMENT_BYTES) return;
+    if (this.#length - start <= maxStatementBytes) return;
     throw new UsageError(
-      `the statement on line ${line} is longer than ${MAX_STATEMENT_BYTES} bytes: does it lack a closing quote?`,
+      `the statement on line ${line} is longer than ${maxStatementBytes} bytes: does it lack a closing quote?`,
     );
   }
 

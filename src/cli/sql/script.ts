@@ -7,8 +7,8 @@ import { type ScriptItem, ScriptReader, type Statement } from './script-reader.t
 import type { ShellSession } from './shell-session.ts';
 
 /** The maximum size of a batch. A larger statement is sent on its own. */
-const MAX_REQUEST_BYTES = 256 * 1024;
-const SQLITE_CONSTRAINT_FOREIGNKEY = 787;
+const maxRequestBytes = 256 * 1024;
+const sqliteConstraintForeignkey = 787;
 
 /**
  * Runs a script from an argument, stdin, a `.read` file or a line of the shell. It stops at the
@@ -67,7 +67,7 @@ export class Script {
     let bytes = 0;
     for (const item of items) {
       const mayWait = 'sql' in item && this.#canBeBatched(item);
-      if (!mayWait || bytes + item.sql.length > MAX_REQUEST_BYTES) {
+      if (!mayWait || bytes + item.sql.length > maxRequestBytes) {
         await this.#runTogether(held);
         held = [];
         bytes = 0;
@@ -152,7 +152,7 @@ export class Script {
   }
 }
 
-const ORDER_OF_DUMPS =
+const orderOfDumps =
   'a dump that fills a table before the one that it refers to needs "PRAGMA foreign_keys=OFF;" as its first line';
 
 /**
@@ -164,6 +164,6 @@ function hintOfForeignKeys({ message, wire }: ClientError, isScript: boolean): s
   if (message.includes('foreign_keys')) return '';
   // SQLite prefixes a missing table's name with the schema ("main.") if a foreign key or a trigger
   // refers to the table, so this error may be due to a foreign key.
-  if (message.startsWith('no such table: main.')) return `; foreign keys are on: ${ORDER_OF_DUMPS}`;
-  return isScript && wire === SQLITE_CONSTRAINT_FOREIGNKEY ? `; ${ORDER_OF_DUMPS}` : '';
+  if (message.startsWith('no such table: main.')) return `; foreign keys are on: ${orderOfDumps}`;
+  return isScript && wire === sqliteConstraintForeignkey ? `; ${orderOfDumps}` : '';
 }

@@ -13,7 +13,7 @@ import { isLineMode, type LineMode, linePrinter } from './line-modes.ts';
 export type Mode = RowFormat | LineMode;
 
 /** Output to a file is flushed once this much has been buffered. */
-const WRITE_BYTES = 64 * 1024;
+const writeBytes = 64 * 1024;
 
 /** The output settings of `dqlited sql`, as controlled by `.mode`, `.headers` and `.output`. */
 export class ShellOutput {
@@ -57,7 +57,7 @@ export class ShellOutput {
     const bytes = typeof data === 'string' ? Buffer.from(data) : data;
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
-    if (this.#waitingBytes >= WRITE_BYTES) await this.flush();
+    if (this.#waitingBytes >= writeBytes) await this.flush();
   }
 
   /** @throws Failure if the file cannot be written */

@@ -9,7 +9,7 @@ import { ScriptReader } from './script-reader.ts';
 import { shellScript } from './shell-commands.ts';
 import type { ShellSession } from './shell-session.ts';
 
-const HISTORY_LINES = 1000;
+const historyLines = 1000;
 
 /**
  * Runs the interactive shell until `.quit` or the end of the input. The session's runner must
@@ -40,7 +40,7 @@ class Shell {
       output: terminal.out,
       terminal: terminal.in.isTTY === true,
       history: readHistory(terminal),
-      historySize: HISTORY_LINES,
+      historySize: historyLines,
       removeHistoryDuplicates: true,
     });
     this.#lines.once('close', () => {

@@ -73,7 +73,7 @@ export interface RaftNodeStatus {
 }
 
 /** The idle time after which the kernel starts sending TCP keepalive probes. */
-const KEEP_ALIVE_AFTER_MS = 3000;
+const keepAliveAfterMs = 3000;
 
 const never = Number.NEGATIVE_INFINITY as Instant;
 
@@ -154,7 +154,7 @@ export class RaftNode {
 
   /** Takes over a connection on which a peer has sent CONNECT. */
   adopt(stream: Readable, sender: Introduction, leftover: Buffer): void {
-    if (stream instanceof Socket) stream.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
+    if (stream instanceof Socket) stream.setKeepAlive(true, keepAliveAfterMs);
     this.#peers.adopt(stream, sender, leftover);
   }
 

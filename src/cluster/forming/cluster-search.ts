@@ -16,7 +16,7 @@ import { Formation } from './formation.ts';
 import type { FoundingRules } from './next-step.ts';
 
 /** The timeout for a query to another server. */
-const ASK_TIMEOUT_MS = 2000;
+const askTimeoutMs = 2000;
 
 export interface ClusterSearchDependencies {
   readonly config: Config;
@@ -112,7 +112,7 @@ async function ask(
   address: string,
   proposal: Founding | undefined,
 ): Promise<Report | undefined> {
-  const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
+  const signal = AbortSignal.timeout(askTimeoutMs);
   try {
     return await reportOf(address, proposal, signal, dial);
   } catch (error) {

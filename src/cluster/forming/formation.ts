@@ -27,10 +27,10 @@ export type ClusterEntry = Extract<Step, { readonly kind: 'found' | 'join' }>;
 
 /**
  * The delay after the first round of queries. It doubles after each round, up to
- * `LONGEST_PAUSE_MS`, so that servers that start together form their cluster quickly.
+ * `maxPauseMs`, so that servers that start together form their cluster quickly.
  */
-const FIRST_PAUSE_MS = 15;
-const LONGEST_PAUSE_MS = 250;
+const firstPauseMs = 15;
+const maxPauseMs = 250;
 
 /**
  * Gets an empty server into a cluster, either by joining the existing one or by bootstrapping a new
@@ -79,7 +79,7 @@ export class Formation {
    * joins.
    */
   async run(signal: AbortSignal): Promise<ClusterEntry> {
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
       signal.throwIfAborted();
       const way = await this.#round();
       if (way !== undefined) return way;

@@ -17,7 +17,7 @@ import { LeaderInquiry } from './leader-inquiry.ts';
 import { NewestEntryQueries } from './newest-entry.ts';
 
 /** The timeout for asking a server to identify itself. */
-const REPORT_TIMEOUT_MS = 2000;
+const reportTimeoutMs = 2000;
 
 export interface ClusterViewDependencies
   extends Pick<ClusterView, 'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'report'> {
@@ -48,7 +48,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
-      const inTime = () => anySignal([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
+      const inTime = () => anySignal([signal, AbortSignal.timeout(reportTimeoutMs)]);
       const timeout = inTime();
       const found = await reportOf(address, undefined, timeout, dial).catch(() => undefined);
       if (found !== undefined || !timeout.aborted) return found;

@@ -16,9 +16,9 @@ export interface DataAgeDependencies {
   readonly newestEntry: () => Promise<EntryName>;
 }
 
-const INTERVAL_MS = 1000;
+const intervalMs = 1000;
 /** A request that the leader has not responded to is retried after this long. */
-const RETRY_AFTER_MS = 10_000;
+const retryAfterMs = 10_000;
 
 /**
  * Tracks how stale this server's data is, even while no client is reading. Reads with
@@ -50,7 +50,7 @@ export class DataAge {
   }
 
   start(): void {
-    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.start());
+    this.#timer = this.#deps.clock.after(intervalMs, () => this.start());
     this.refresh();
   }
 
@@ -81,7 +81,7 @@ export class DataAge {
   }
 
   #ask(leader: ServerId, at: Instant): void {
-    if (this.#request?.leader === leader && at < this.#request.at + RETRY_AFTER_MS) return;
+    if (this.#request?.leader === leader && at < this.#request.at + retryAfterMs) return;
     const request = { at, leader };
     this.#request = request;
     const ended = (entry?: EntryName): void => {

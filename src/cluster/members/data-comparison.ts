@@ -12,7 +12,7 @@ import { FingerprintCheck } from './fingerprint-check.ts';
 import { type FingerprintSource, Fingerprints } from './fingerprints.ts';
 
 /** The timeout for fetching a member's fingerprint. */
-const REPORT_TIMEOUT_MS = 2000;
+const reportTimeoutMs = 2000;
 
 export interface DataComparisonDependencies {
   readonly config: Pick<Config, 'cluster' | 'fingerprintInterval'>;
@@ -50,8 +50,7 @@ export class DataComparison {
     this.#check = new FingerprintCheck({
       self,
       members: () => raft.consensus.latest.configuration.servers,
-      report: (address) =>
-        reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
+      report: (address) => reportOf(address, undefined, AbortSignal.timeout(reportTimeoutMs), dial),
       onWrong: (others) => void this.#repair(others),
       clock: nodeClock,
       logger,

@@ -10,24 +10,24 @@ import type { RaftNodeStatus } from '../consensus/raft-node.ts';
  * A leader's disk counts as slow if appending to its own log takes this many times as long as the
  * fastest other voter takes to acknowledge entries.
  */
-const SLOW_FACTOR = 4;
+const slowFactor = 4;
 /**
  * Appends faster than this never count as slow, because timers and thread scheduling affect them as
  * much as the disk does.
  */
-const SLOW_AT_LEAST_MS = 5;
+const minSlowMs = 5;
 /**
  * The number of consecutive measurements that must find the leader's disk slow before it hands over
  * leadership.
  */
-const MEASUREMENTS = 5;
+const measurementCount = 5;
 /** The cooldown after a leadership handover, whether or not it succeeded. */
-const PAUSE_MS = 60_000;
+const pauseMs = 60_000;
 /**
  * The maximum number of committed entries by which a voter may lag and still take over as leader.
  * Some lag is allowed because entries may be in flight.
  */
-const CAUGHT_UP_WITHIN = 1024;
+const caughtUpWithin = 1024;
 
 export interface DiskHealthDependencies {
   /**
@@ -66,18 +66,18 @@ export function quickerVoter(
   now: Instant,
   electionTimeoutMs: number,
 ): QuickerVoter | undefined {
-  if (appendMs === undefined || appendMs < SLOW_AT_LEAST_MS) return undefined;
+  if (appendMs === undefined || appendMs < minSlowMs) return undefined;
   const voters = raft.peers.flatMap((peer): QuickerVoter[] => {
     const { id, address, responseMs } = peer;
     const isFit = canLead(peer, raft, now - electionTimeoutMs) && responseMs !== undefined;
-    return isFit && responseMs * SLOW_FACTOR <= appendMs ? [{ id, address, responseMs }] : [];
+    return isFit && responseMs * slowFactor <= appendMs ? [{ id, address, responseMs }] : [];
   });
   return voters.sort((a, b) => a.responseMs - b.responseMs)[0];
 }
 
 function canLead(peer: PeerStatus, { commitIndex }: RaftStatus, heardSince: number): boolean {
   const { heardAt, isWitness, lacksSpace, match, role, state } = peer;
-  const isClose = match + CAUGHT_UP_WITHIN >= commitIndex && !lacksSpace;
+  const isClose = match + caughtUpWithin >= commitIndex && !lacksSpace;
   return role === 'voter' && !isWitness && state === 'pipeline' && heardAt > heardSince && isClose;
 }
 
@@ -128,7 +128,7 @@ export class DiskHealth {
       this.#lastAppendMs = appendMs;
       const successor = quickerVoter(raft, appendMs, clock.now(), electionTimeoutMs);
       this.#slowCount = successor === undefined ? 0 : this.#slowCount + 1;
-      if (successor === undefined || this.#slowCount < MEASUREMENTS) return;
+      if (successor === undefined || this.#slowCount < measurementCount) return;
       this.#slowCount = 0;
       await this.#handOver(successor, appendMs);
     } catch (error) {
@@ -138,7 +138,7 @@ export class DiskHealth {
 
   async #handOver({ id, address, responseMs }: QuickerVoter, appendMs?: number): Promise<void> {
     const { clock, consensus, logger } = this.#deps;
-    this.#pausedUntil = clock.now() + PAUSE_MS;
+    this.#pausedUntil = clock.now() + pauseMs;
     const fields = {
       appendMs: rounded(appendMs),
       successor: id,
@@ -159,7 +159,7 @@ export class DiskHealth {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(this.#deps.slowForMs / MEASUREMENTS, resolve);
+      const timer = this.#deps.clock.after(this.#deps.slowForMs / measurementCount, resolve);
       this.#wake = () => {
         timer.cancel();
         resolve();

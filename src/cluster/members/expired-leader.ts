@@ -15,9 +15,9 @@ export interface ExpiredLeaderDependencies {
   readonly logger: Logger;
 }
 
-const CHECK_INTERVAL_MS = 2000;
+const checkIntervalMs = 2000;
 /** The delay after an attempt. It is long because writes are held up while a transfer runs. */
-const RETRY_AFTER_MS = 10_000;
+const retryAfterMs = 10_000;
 
 /**
  * Transfers leadership away from a leader whose certificate has expired. The followers usually
@@ -36,7 +36,7 @@ export class ExpiredLeader {
   }
 
   start(): void {
-    this.#checkAfter(CHECK_INTERVAL_MS);
+    this.#checkAfter(checkIntervalMs);
   }
 
   stop(): void {
@@ -47,8 +47,8 @@ export class ExpiredLeader {
   #checkAfter(delayMs: number): void {
     if (this.#stopped) return;
     this.#timer = this.#deps.clock.after(delayMs, () => {
-      if (this.#isNeeded()) void this.#handOver().then(() => this.#checkAfter(RETRY_AFTER_MS));
-      else this.#checkAfter(CHECK_INTERVAL_MS);
+      if (this.#isNeeded()) void this.#handOver().then(() => this.#checkAfter(retryAfterMs));
+      else this.#checkAfter(checkIntervalMs);
     });
   }
 

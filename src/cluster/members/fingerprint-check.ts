@@ -25,7 +25,7 @@ export interface FingerprintCheckDependencies {
  * The delays before the first, second and third attempt to fetch the other servers' fingerprints
  * (checksums of their databases), which can take a while to compute for large databases.
  */
-const ASK_AFTER_MS = [2000, 10_000, 60_000];
+const askAfterMs = [2000, 10_000, 60_000];
 
 /**
  * Compares this server's databases with those of the other members. Raft keeps them identical, so
@@ -45,7 +45,7 @@ export class FingerprintCheck {
    */
   compare(own: Fingerprint, attempt = 0): void {
     this.#timer?.cancel();
-    const afterMs = ASK_AFTER_MS[attempt];
+    const afterMs = askAfterMs[attempt];
     if (afterMs === undefined) return;
     this.#timer = this.#deps.clock.after(afterMs, () => void this.#ask(own, attempt));
   }
@@ -68,7 +68,7 @@ export class FingerprintCheck {
     const isComplete = (await Promise.all(responses)).every((responded) => responded);
     const groups = [...sums.values()];
     const largestGroup = groups.find((group) => group.length >= majority(holders.length));
-    const isLast = attempt === ASK_AFTER_MS.length - 1;
+    const isLast = attempt === askAfterMs.length - 1;
     if (!isComplete && !isLast && (sums.size === 1 || largestGroup === undefined)) {
       this.compare(own, attempt + 1);
       return;

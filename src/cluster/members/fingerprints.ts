@@ -22,9 +22,9 @@ export interface FingerprintDependencies {
   readonly onTaken: (fingerprint: Fingerprint) => void;
 }
 
-const PAGE_BYTES = 4096;
+const pageBytes = 4096;
 /** The number of pages checksummed per event loop turn, which takes less than a millisecond. */
-const PAGES_A_TURN = 128;
+const pagesATurn = 128;
 
 /**
  * Computes fingerprints (checksums) of the databases. Fingerprints are comparable only if they are
@@ -37,7 +37,7 @@ export class Fingerprints {
   /** The latest fingerprint. */
   last: Fingerprint | undefined;
   readonly #deps: FingerprintDependencies;
-  readonly #buffer = Buffer.alloc(PAGES_A_TURN * PAGE_BYTES);
+  readonly #buffer = Buffer.alloc(pagesATurn * pageBytes);
   #interval: number;
   #isTaking = false;
 
@@ -70,10 +70,10 @@ export class Fingerprints {
     let sum = 0;
     for (const { image, name } of images) {
       sum = crc32(`${name} ${image.pageCount}`, sum);
-      for (let first = 1; first <= image.pageCount; first += PAGES_A_TURN) {
-        const count = Math.min(PAGES_A_TURN, image.pageCount - first + 1);
-        for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * PAGE_BYTES);
-        sum = crc32(this.#buffer.subarray(0, count * PAGE_BYTES), sum);
+      for (let first = 1; first <= image.pageCount; first += pagesATurn) {
+        const count = Math.min(pagesATurn, image.pageCount - first + 1);
+        for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
+        sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
         await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
       }
       image.release();

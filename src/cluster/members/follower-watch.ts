@@ -8,7 +8,7 @@ import type { PeerStatus, RaftStatus } from '../../raft/status.ts';
  * The leader reports a member as lagging if the member's log makes no progress for this many
  * election timeouts.
  */
-const BEHIND_AFTER_TIMEOUTS = 3;
+const behindAfterTimeouts = 3;
 
 /**
  * Returns how closely each member's log tracks this server's. Empty unless this server is the
@@ -42,7 +42,7 @@ function since(at: Instant, now: Instant): number {
 
 function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): string {
   const { followedAt, heardAt, lacksSpace, state } = peer;
-  if (now - followedAt < BEHIND_AFTER_TIMEOUTS * electionTimeoutMs) return '';
+  if (now - followedAt < behindAfterTimeouts * electionTimeoutMs) return '';
   if (now - heardAt >= electionTimeoutMs) return 'it is not responding to the leader';
   if (lacksSpace) return 'its disk is full';
   if (state === 'snapshot') return 'it is receiving a snapshot';

@@ -12,7 +12,7 @@ import { handOverVote } from './role-handover.ts';
  * The fraction of --stop-timeout that a stopping server may spend handing its leadership and voter
  * role to other servers.
  */
-const HANDOVER_SHARE = 0.5;
+const handoverShare = 0.5;
 
 export interface HandoverDependencies {
   readonly config: Config;
@@ -34,7 +34,7 @@ export async function handOver(deps: HandoverDependencies): Promise<boolean> {
   const { configuration, state } = consensus.latest;
   const { servers } = configuration;
   if (!servers.some(({ id, role }) => id !== self && role === 'voter')) return false;
-  const signal = AbortSignal.timeout(HANDOVER_SHARE * config.stopTimeout);
+  const signal = AbortSignal.timeout(handoverShare * config.stopTimeout);
   if (state === 'leader') await handOverLeadership(deps, signal);
   if (config.roleManagement) {
     await handOverVote({ self, servers, dial, signal, logger });

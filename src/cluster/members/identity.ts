@@ -22,8 +22,8 @@ import { setWrongDataAside } from './renew.ts';
  * The id of the server that bootstraps a cluster, unless --id is given. C dqlite servers use the
  * same id.
  */
-const FIRST_ID = 1n as ServerId;
-const NANOSECONDS = 1_000_000n;
+const firstId = 1n as ServerId;
+const nanosecondsPerMs = 1_000_000n;
 
 /**
  * Returns this server's id and address. On first startup, they are taken from the configuration and
@@ -98,7 +98,7 @@ async function identityOf(
   // and must not reuse its id.
   const id = cluster === undefined ? (config.id as ServerId | undefined) : undefined;
   if (foundsAlone) {
-    const first = { id: id ?? FIRST_ID, address: config.address };
+    const first = { id: id ?? firstId, address: config.address };
     await directory.writeFounding({ cluster: newClusterName(), founders: [] });
     await clearUnadmitted(disk, directory.path);
     // Write the log before the identity. After a crash, a directory with an identity but no log
@@ -111,7 +111,7 @@ async function identityOf(
   // existing cluster, before the identity. Otherwise, a restart after a crash could bootstrap a new
   // cluster.
   await directory.markJoining(true);
-  const nanoseconds = BigInt(Date.now()) * NANOSECONDS;
+  const nanoseconds = BigInt(Date.now()) * nanosecondsPerMs;
   const added = {
     id: id ?? generatedServerId(config.address, nanoseconds),
     address: config.address,

@@ -8,11 +8,11 @@ import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import type { RaftStateTracker } from './place-in-cluster.ts';
 
-const ATTEMPT_TIMEOUT_MS = 15_000;
+const attemptTimeoutMs = 15_000;
 /**
  * The delay before a retry. Attempts often fail because another server is joining at the same time.
  */
-const PAUSE_MS = 250;
+const pauseMs = 250;
 
 export interface JoinDependencies {
   readonly identity: Identity;
@@ -56,7 +56,7 @@ async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promis
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
@@ -68,7 +68,7 @@ async function askLeader(
   let lastWarning = '';
   while (!signal.aborted) {
     try {
-      const attempt = anySignal([signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]);
+      const attempt = anySignal([signal, AbortSignal.timeout(attemptTimeoutMs)]);
       const { members } = await cluster.members(attempt);
       if (members.some(({ id, address }) => id === self.id && address === self.address)) return;
       await cluster.join(self.id, self.address, attempt);
@@ -82,6 +82,6 @@ async function askLeader(
       }
       lastWarning = error.message;
     }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }

@@ -16,7 +16,7 @@ import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
 
 /** The timeout for fetching a member's version. */
-const REPORT_TIMEOUT_MS = 2000;
+const reportTimeoutMs = 2000;
 
 export interface LeaderDutiesDependencies {
   readonly config: Config;
@@ -99,8 +99,7 @@ export class LeaderDuties {
       self,
       clock: nodeClock,
       configuration: () => raft.consensus.latest.configuration,
-      report: (address) =>
-        reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
+      report: (address) => reportOf(address, undefined, AbortSignal.timeout(reportTimeoutMs), dial),
       leaseSupport: store.leaseSupport,
       onFormatsKnown: (all, withoutPageAccess) => {
         store.memberWithoutPageAccess = withoutPageAccess;

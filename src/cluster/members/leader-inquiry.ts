@@ -18,11 +18,11 @@ export interface LeaderInquiryDependencies {
 }
 
 /** The time limit for finding a leader. A planned leadership change takes tens of milliseconds. */
-const LONGEST_SEARCH_MS = 1000;
+const searchTimeoutMs = 1000;
 /** The delay between rounds of queries. */
-const PAUSE_MS = 20;
+const pauseMs = 20;
 /** How long the result of a search is cached for other clients. */
-const KEPT_MS = 250;
+const keptMs = 250;
 
 /**
  * Finds the leader by querying the voters. Spares and removed servers need this because the leader
@@ -47,7 +47,7 @@ export class LeaderInquiry {
     if (this.#search !== undefined && clock.now() < this.#keptUntil) return this.#search;
     this.#keptUntil = Number.POSITIVE_INFINITY;
     this.#search = this.#ask().finally(() => {
-      this.#keptUntil = clock.now() + KEPT_MS;
+      this.#keptUntil = clock.now() + keptMs;
     });
     return this.#search;
   }
@@ -57,7 +57,7 @@ export class LeaderInquiry {
     const { servers } = consensus.latest.configuration;
     const voters = servers.filter(({ id, role }) => role === 'voter' && id !== self);
     const found = new AbortController();
-    const ended = anySignal([signal, found.signal, AbortSignal.timeout(LONGEST_SEARCH_MS)]);
+    const ended = anySignal([signal, found.signal, AbortSignal.timeout(searchTimeoutMs)]);
     while (voters.length > 0 && !ended.aborted) {
       const responses = voters.map(({ address }) => anotherLeader(address, self, ended, dial));
       const leader = await Promise.any(responses).catch(() => undefined);
@@ -65,7 +65,7 @@ export class LeaderInquiry {
         found.abort();
         return leader;
       }
-      await pause(PAUSE_MS, ended).catch(() => {});
+      await pause(pauseMs, ended).catch(() => {});
     }
     return undefined;
   }

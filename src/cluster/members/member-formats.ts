@@ -5,7 +5,7 @@ import { entryFormats, type Report } from '../../protocol/report.ts';
 import type { Configuration } from '../../raft/types.ts';
 
 /** The retry interval for members that did not respond or run an older version. */
-const INTERVAL_MS = 10_000;
+const intervalMs = 10_000;
 
 export interface MemberFormatsDependencies {
   readonly self: ServerId;
@@ -53,7 +53,7 @@ export class MemberFormats {
   /** Polls the members until `stop` is called. */
   start(): void {
     this.raftStateChanged();
-    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.start());
+    this.#timer = this.#deps.clock.after(intervalMs, () => this.start());
   }
 
   stop(): void {

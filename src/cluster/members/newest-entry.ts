@@ -17,14 +17,14 @@ export interface NewestEntryDependencies {
 }
 
 /** The timeout for connecting to the leader. */
-const CONNECT_MS = 1000;
+const connectMs = 1000;
 /**
  * How long to wait before asking a leader for its latest entry again, after it has rejected that
  * request as unsupported, as a C dqlite server does.
  */
-const REFUSED_MS = 10_000;
+const refusedMs = 10_000;
 /** The maximum response size. It can be small, because a response contains only two numbers. */
-const MAX_ANSWER_BYTES = 4096;
+const maxResponseBytes = 4096;
 
 /** Asks the leader for its latest entry, over a persistent connection. */
 export class NewestEntryQueries {
@@ -59,7 +59,7 @@ export class NewestEntryQueries {
       this.#link = undefined;
       if (!(error instanceof ClientError)) throw error;
       if (error.code === 'refused' || error.code === 'protocol') {
-        this.#refusal = { leader: leader.id, until: performance.now() + REFUSED_MS };
+        this.#refusal = { leader: leader.id, until: performance.now() + refusedMs };
       }
       throw DqliteError.of('notLeader');
     }
@@ -83,8 +83,8 @@ export class NewestEntryQueries {
     const present = this.#link;
     if (present?.leader === id && !present.busy && !present.connection.closed) return present;
     present?.connection.close();
-    const ended = anySignal([signal, AbortSignal.timeout(CONNECT_MS)]);
-    const connection = await Connection.open(address, ended, dial, MAX_ANSWER_BYTES);
+    const ended = anySignal([signal, AbortSignal.timeout(connectMs)]);
+    const connection = await Connection.open(address, ended, dial, maxResponseBytes);
     this.#link = { leader: id, connection, busy: false };
     return this.#link;
   }

@@ -15,7 +15,7 @@ export interface RoleHandoverDependencies {
   readonly logger: Logger;
 }
 
-const DESCRIBE_TIMEOUT_MS = 1000;
+const describeTimeoutMs = 1000;
 
 /**
  * Swaps roles with a standby before this voter shuts down. The standby already has the data and can
@@ -52,7 +52,7 @@ async function bestOf(
   standbys: readonly Server[],
   { dial, signal }: RoleHandoverDependencies,
 ): Promise<Server | undefined> {
-  const attempt = anySignal([signal, AbortSignal.timeout(DESCRIBE_TIMEOUT_MS)]);
+  const attempt = anySignal([signal, AbortSignal.timeout(describeTimeoutMs)]);
   const responds = await Promise.all(
     standbys.map(async (server) => {
       const weight = await describeServer(server.address, attempt, dial).then(

@@ -14,7 +14,7 @@ import {
 } from './role-decision.ts';
 
 /** The log message for a promotion or demotion. */
-export const ROLE_CHANGED = 'role changed';
+export const roleChanged = 'role changed';
 
 /** What a member reports about itself. */
 export interface MemberDescription {
@@ -51,14 +51,14 @@ export interface RoleManagerDependencies {
  * The leader considers a member lost, and therefore due for replacement, once the member has failed
  * this many consecutive polls and has also stopped responding to replication messages.
  */
-const LOST_AFTER_POLLS = 3;
+const lostAfterPolls = 3;
 /** The timeout for polling a member. */
-const POLL_TIMEOUT_MS = 2000;
+const pollTimeoutMs = 2000;
 /**
  * How long a member is ineligible for a new role after a change has failed, for example because it
  * could not catch up.
  */
-const RETRY_AFTER_MS = 10_000;
+const retryAfterMs = 10_000;
 
 /** The polling state of one member. */
 interface Poll {
@@ -66,7 +66,7 @@ interface Poll {
   /** The number of consecutive failed polls. */
   failures: number;
   failingSince: Instant;
-  /** The member is ineligible for a new role until this time. See `RETRY_AFTER_MS`. */
+  /** The member is ineligible for a new role until this time. See `retryAfterMs`. */
   barredUntil: Instant;
 }
 
@@ -151,7 +151,7 @@ export class RoleManager {
     this.#withheld = '';
     try {
       await consensus.change({ kind: 'assign', id, role });
-      logger.info(fields, ROLE_CHANGED);
+      logger.info(fields, roleChanged);
       return true;
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
@@ -159,7 +159,7 @@ export class RoleManager {
       // Do not penalize the member for `changeInProgress`, which only means that another change,
       // perhaps an operator's, has not finished yet.
       const isBusy = error.code === 'changeInProgress';
-      if (poll !== undefined && !isBusy) poll.barredUntil = later(clock.now(), RETRY_AFTER_MS);
+      if (poll !== undefined && !isBusy) poll.barredUntil = later(clock.now(), retryAfterMs);
       logger.warn({ ...fields, err: error }, 'cannot change a role');
       return false;
     }
@@ -198,8 +198,8 @@ export class RoleManager {
       acknowledges,
       lost:
         !acknowledges &&
-        failures >= LOST_AFTER_POLLS &&
-        silentMs >= (LOST_AFTER_POLLS - 1) * intervalMs,
+        failures >= lostAfterPolls &&
+        silentMs >= (lostAfterPolls - 1) * intervalMs,
       silentMs,
       isWitness: (server.id === self ? consensus.latest : follower)?.isWitness === true,
       failureDomain,
@@ -214,9 +214,7 @@ export class RoleManager {
     const startedAt = clock.now();
     try {
       poll.description =
-        id === self
-          ? describeSelf()
-          : await describe(address, AbortSignal.timeout(POLL_TIMEOUT_MS));
+        id === self ? describeSelf() : await describe(address, AbortSignal.timeout(pollTimeoutMs));
       poll.failures = 0;
     } catch {
       if (poll.failures === 0) poll.failingSince = startedAt;

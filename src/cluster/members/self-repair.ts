@@ -12,8 +12,8 @@ import type { Disk } from '../../storage/disk/disk.ts';
 import { onlyCopyAdvice, rejoin } from '../../storage/recovery/findings.ts';
 import { markDamaged } from './renew.ts';
 
-const ASK_TIMEOUT_MS = 3000;
-const RETRY_MS = 250;
+const askTimeoutMs = 3000;
+const retryMs = 250;
 
 export interface SelfRepairDependencies {
   readonly config: Pick<Config, 'cluster' | 'join'>;
@@ -69,7 +69,7 @@ async function isListedByLeader(
   const cluster = new Cluster(servers, dial);
   for (let attempt = 1; ; attempt++) {
     try {
-      const { members } = await cluster.members(AbortSignal.timeout(ASK_TIMEOUT_MS));
+      const { members } = await cluster.members(AbortSignal.timeout(askTimeoutMs));
       return members.some(({ id }) => id === identity.id);
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
@@ -82,6 +82,6 @@ async function isListedByLeader(
         onWaiting?.(because);
       }
     }
-    await pause(RETRY_MS);
+    await pause(retryMs);
   }
 }

@@ -15,7 +15,7 @@ export interface UnfitLeaderDependencies {
  * The delay before a failed leadership transfer is retried. Client writes are rejected during this
  * delay, whereas during a transfer they are held until it finishes.
  */
-const RETRY_AFTER_MS = 10_000;
+const retryAfterMs = 10_000;
 
 /**
  * Transfers leadership to another voter if this server is the leader but cannot serve clients,
@@ -64,7 +64,7 @@ export class UnfitLeader {
       if (!(error instanceof DqliteError)) throw error;
       if (this.#stopped) return;
       logger.warn({ err: error }, 'leadership could not be handed over');
-      this.#retry = clock.after(RETRY_AFTER_MS, () => {
+      this.#retry = clock.after(retryAfterMs, () => {
         this.#retry = undefined;
         this.raftStateChanged();
       });

@@ -51,9 +51,9 @@ interface Installing {
 }
 
 /** `onLargeMessage` is called once more than this much of a message has been buffered. */
-const LONG_BYTES = 1024 * 1024;
+const longBytes = 1024 * 1024;
 /** The minimum interval between notifications to Raft that a snapshot is still arriving. */
-const ARRIVING_INTERVAL_MS = 50;
+const arrivingIntervalMs = 50;
 
 /**
  * An inbound connection from a peer, whose messages are passed to Raft in order. It is
@@ -154,7 +154,7 @@ export class PeerConnection {
     this.#arriving(this.#installing);
     this.#processBuffered();
     if (this.#framer.bufferedBytes > 0) this.#deps.events.messageArriving(this.sender.id);
-    if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.onLargeMessage();
+    if (this.#framer.bufferedBytes > longBytes) this.#deps.onLargeMessage();
   }
 
   /**
@@ -306,7 +306,7 @@ export class PeerConnection {
   #arriving(installing: Installing | undefined): void {
     if (installing === undefined) return;
     const now = this.#deps.clock.now();
-    if (now - this.#arrivingAt < ARRIVING_INTERVAL_MS) return;
+    if (now - this.#arrivingAt < arrivingIntervalMs) return;
     this.#arrivingAt = now;
     this.#deps.events.snapshotArriving(this.sender, installing.header.term);
   }

@@ -7,13 +7,13 @@ import { Writer } from '../../protocol/words.ts';
 import type { Sender } from '../../raft/events.ts';
 
 /** The protocol version, which is sent as the first 8 bytes of every connection. */
-const PROTOCOL_VERSION = 1n;
+const protocolVersion = 1n;
 
 /**
  * The idle time after which the kernel sends a TCP keepalive probe every second. It closes the
  * connection after ten unanswered probes.
  */
-const KEEP_ALIVE_AFTER_MS = 3000;
+const keepAliveAfterMs = 3000;
 
 /**
  * Starts connecting to the server at `address`. The stream emits `connect` (or `secureConnect` with
@@ -33,7 +33,7 @@ export function peerDial(connect: ClientDial): Dial {
     return connect(endpoint, {
       noDelay: true,
       keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_AFTER_MS,
+      keepAliveInitialDelay: keepAliveAfterMs,
     });
   };
 }
@@ -47,7 +47,7 @@ export function peerDial(connect: ClientDial): Dial {
 export function introduction(self: Sender, to: ServerId, cluster = ''): Buffer {
   const writer = new Writer();
   const at = writer.take(8);
-  writer.bytes.writeBigUInt64LE(PROTOCOL_VERSION, at);
+  writer.bytes.writeBigUInt64LE(protocolVersion, at);
   const abilities = peerAbilities.comparesPages | (self.isWitness ? peerAbilities.isWitness : 0n);
   const meant = { cluster, id: to, abilities };
   requests.write(writer, { kind: 'connect', id: self.id, address: self.address, meant });

@@ -32,7 +32,7 @@ export interface PeerTlsEvents {
 }
 
 /** The maximum size of a CONNECT request. */
-const MAX_CONNECT_BYTES = 4096;
+const maxConnectBytes = 4096;
 
 /** Handles TLS between servers on the Raft thread, so that a busy main thread cannot delay Raft. */
 export class PeerTls {
@@ -98,7 +98,7 @@ export class PeerTls {
     hosts: Introduction['hosts'],
     refuse: (reason: string) => void,
   ): void {
-    const framer = new Framer(MAX_CONNECT_BYTES);
+    const framer = new Framer(maxConnectBytes);
     let isGreeted = false;
     const receive = (bytes: Buffer): void => {
       framer.push(bytes);

@@ -5,7 +5,7 @@ import type { Instant } from '../../base/ids.ts';
  * The maximum number of peers whose last warning time is remembered. Beyond that number, all the
  * times are forgotten, which may let a few extra warnings through.
  */
-const REMEMBERED = 1024;
+const maxRemembered = 1024;
 
 /**
  * Rate-limits warnings to one per peer and interval, so that a faulty peer cannot flood the log.
@@ -25,7 +25,7 @@ export class WarningLimit {
     const now = this.#clock.now();
     const last = this.#last.get(peer);
     if (last !== undefined && now - last < this.#intervalMs) return false;
-    if (this.#last.size >= REMEMBERED) this.#last.clear();
+    if (this.#last.size >= maxRemembered) this.#last.clear();
     this.#last.set(peer, now);
     return true;
   }

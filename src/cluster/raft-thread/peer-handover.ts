@@ -25,16 +25,16 @@ export interface HandoverAddress {
 }
 
 /** The timeout for the receiver to confirm the probe descriptor. */
-const CONFIRM_TIMEOUT_MS = 5000;
+const confirmTimeoutMs = 5000;
 
 /** Each message consists of a decimal number with this many digits, plus one descriptor. */
-const NUMBER_LENGTH = 12;
+const numberLength = 12;
 
 /**
  * The number that tags the first descriptor sent, a probe that only tests whether descriptor
  * passing works.
  */
-const PROBE = 0;
+const probeId = 0;
 
 /** The sending side, on the thread that accepts connections. */
 export class DescriptorSender {
@@ -66,7 +66,7 @@ export class DescriptorSender {
   works(): Promise<boolean> {
     if (this.#works !== undefined) return Promise.resolve(this.#works);
     return new Promise((resolve) => {
-      const timer = setTimeout(() => this.#confirm(false), CONFIRM_TIMEOUT_MS);
+      const timer = setTimeout(() => this.#confirm(false), confirmTimeoutMs);
       this.#whenKnown = (works) => {
         clearTimeout(timer);
         resolve(works);
@@ -153,13 +153,13 @@ export class DescriptorSender {
       const text = bytes === undefined ? '' : Buffer.from(bytes).toString();
       if (text !== this.address.token || this.#listening === undefined) return this.#confirm(false);
       this.#pipe = pipe;
-      if (!this.#sendHandle(PROBE, this.#listening, () => {})) this.#confirm(false);
+      if (!this.#sendHandle(probeId, this.#listening, () => {})) this.#confirm(false);
     };
     pipe.readStart();
   }
 
   #sendHandle(number: number, handle: Handle, sent: () => void): boolean {
-    const text = String(number).padStart(NUMBER_LENGTH, '0');
+    const text = String(number).padStart(numberLength, '0');
     try {
       const request = new (writeBinding().WriteWrap)();
       request.oncomplete = sent;
@@ -252,7 +252,7 @@ export class DescriptorReceiver {
       return;
     }
     const number = Number(Buffer.from(bytes).toString());
-    if (number !== PROBE) {
+    if (number !== probeId) {
       // Ignore errors until the socket is claimed. Its new owner will notice that it has failed.
       this.#sockets.set(
         number,

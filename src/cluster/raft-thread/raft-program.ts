@@ -2,7 +2,7 @@ import { MessageChannel, type MessagePort, type Transferable, Worker } from 'nod
 import type { RaftThreadData } from './services.ts';
 
 /** The worker's entry point: TypeScript when running from source, and the bundle otherwise. */
-const ENTRY = new URL(
+const workerEntry = new URL(
   import.meta.url.endsWith('.ts') ? './raft-worker.ts' : './raft-worker.cjs',
   import.meta.url,
 );
@@ -47,7 +47,7 @@ function load(): Loading {
   const workerData: RaftProgramData = { data: port2 };
   // Disable descriptor tracking. The native addon opens the log files and node:fs closes them, so
   // Node would warn about closing descriptors that it did not open.
-  const worker = new Worker(ENTRY, {
+  const worker = new Worker(workerEntry, {
     name: 'raft',
     workerData,
     transferList: [port2],

@@ -52,7 +52,7 @@ type CreateTls = (events: PeerTlsEvents) => PeerTls;
 /**
  * How often a server with a hung main thread checks whether its leadership transfer has completed.
  */
-const HANDOVER_CHECK_MS = 20;
+const handoverCheckMs = 20;
 
 /** The Raft thread, which runs Raft and serves the main thread's requests. */
 class RaftWorker implements RaftThreadService {
@@ -273,7 +273,7 @@ class RaftWorker implements RaftThreadService {
     driver.request({ type: 'transfer', ticket: 0 as Ticket, to: undefined });
     const endAt = nodeClock.now() + limitMs / 5;
     const end = (): void => {
-      if (this.#leads() && nodeClock.now() < endAt) nodeClock.after(HANDOVER_CHECK_MS, end);
+      if (this.#leads() && nodeClock.now() < endAt) nodeClock.after(handoverCheckMs, end);
       else killProcess();
     };
     end();

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Instant, Term } from '../../base/ids.ts';
 
 /** The size of a lease in shared memory. */
-const LEASE_BYTES = 32;
+const leaseBytes = 32;
 
 /**
  * The leader's lease, stored in shared memory. The Raft thread sets it, and the main thread checks
@@ -31,7 +31,7 @@ export class SharedLease {
   /** @param memory the memory of the other thread's lease. If omitted, a new lease is created. */
   constructor(clock: Clock, memory?: SharedArrayBuffer) {
     this.#clock = clock;
-    this.memory = memory ?? new SharedArrayBuffer(LEASE_BYTES);
+    this.memory = memory ?? new SharedArrayBuffer(leaseBytes);
     this.#until = new Float64Array(this.memory, 0, 1);
     this.#term = new Float64Array(this.memory, 8, 1);
     this.#fence = new Int32Array(this.memory, 16, 1);

@@ -7,7 +7,7 @@ import type { Repairs } from './repairs.ts';
 import { scrubService } from './scrub-service.ts';
 
 /** The worker's entry point: TypeScript when running from source, and the bundle otherwise. */
-const ENTRY = new URL(
+const workerEntry = new URL(
   import.meta.url.endsWith('.ts') ? './scrub-worker.ts' : './scrub-worker.js',
   import.meta.url,
 );
@@ -107,7 +107,7 @@ export class Scrub {
    */
   async #readAll(): Promise<{ damages: number; readBytes: number }> {
     const { clock, directory, repairs } = this.#deps;
-    const worker = new Worker(ENTRY, { name: 'scrub' });
+    const worker = new Worker(workerEntry, { name: 'scrub' });
     this.#worker = worker;
     const channel = new Channel(worker, clock);
     worker.on('error', (error: Error) => channel.close(error));

@@ -65,7 +65,7 @@ export interface ClientConnectionDependencies {
  * How long a closing connection lingers so that the client can read its last responses. Requests
  * that arrive meanwhile are discarded.
  */
-const LAST_ANSWERS_MS = 10_000;
+const lastResponsesMs = 10_000;
 
 /**
  * An accepted connection, which moves bytes between a socket and the client's session. The session
@@ -202,7 +202,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     // reset, and the client would lose its last responses.
     this.#writer.end();
     this.resumeReading();
-    const timer = setTimeout(() => socket.destroy(), LAST_ANSWERS_MS);
+    const timer = setTimeout(() => socket.destroy(), lastResponsesMs);
     socket.once('close', () => clearTimeout(timer));
   }
 

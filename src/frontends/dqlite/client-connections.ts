@@ -6,11 +6,11 @@ import { type ClientOrigin, originOf } from './client-origin.ts';
 import { OtherProtocols, type OtherProtocolsDependencies } from './other-protocols.ts';
 
 /** How often to poll for busy clients during shutdown. */
-const POLL_MS = 10;
+const pollMs = 10;
 /** Clients are considered quiet once they have sent nothing for this long. */
-const QUIET_MS = 100;
+const quietMs = 100;
 /** How often the credentials of connected clients are rechecked. */
-const CREDENTIAL_CHECK_MS = 1000;
+const credentialCheckMs = 1000;
 
 export type ClientConnectionsDependencies = Omit<
   ClientConnectionDependencies,
@@ -37,7 +37,7 @@ export class ClientConnections {
     // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
     // monitors those.
     if (deps.hasUsers)
-      this.#timer = setInterval(() => this.#checkCredentials(), CREDENTIAL_CHECK_MS).unref();
+      this.#timer = setInterval(() => this.#checkCredentials(), credentialCheckMs).unref();
   }
 
   /** Serves a socket that was accepted with `pauseOnConnect`. */
@@ -60,7 +60,7 @@ export class ClientConnections {
       receivedCount = 0;
       for (const connection of this.#open) receivedCount += connection.receivedCount;
       if (receivedCount !== before || this.#busy()) activeAt = now;
-      return now - activeAt >= QUIET_MS;
+      return now - activeAt >= quietMs;
     }, deadline);
   }
 
@@ -85,6 +85,6 @@ export class ClientConnections {
 /** @param deadline a `performance.now` timestamp */
 async function until(condition: () => boolean, deadline: number): Promise<void> {
   while (!condition() && performance.now() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
 }

@@ -11,17 +11,17 @@ import { StartFailure } from '../../runtime/process/start-failure.ts';
  * The idle time before TCP keepalive probes start. A connection to a dead host is closed after
  * about two minutes.
  */
-const KEEP_ALIVE_DELAY_MS = 30_000;
+const keepAliveDelayMs = 30_000;
 /** How long clients have to read their last responses during shutdown. */
-const CLOSE_TIMEOUT_MS = 1000;
+const closeTimeoutMs = 1000;
 /** The listen backlog. The kernel caps it at net.core.somaxconn. */
-const BACKLOG = 4096;
+const backlog = 4096;
 
 /**
  * Extra connections allowed beyond `maxConnections`, so that peers and operators can still get in.
  * A client on such a connection gets an error if it opens a database.
  */
-const CONNECTIONS_BEYOND = 64;
+const extraConnections = 64;
 
 /** The listener's view of an accepted connection. */
 export interface Accepted {
@@ -65,7 +65,7 @@ export class Listener {
     this.#server = createServer({
       noDelay: true,
       keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
+      keepAliveInitialDelay: keepAliveDelayMs,
       pauseOnConnect: true,
     });
     this.#server.on('connection', (socket) => this.#accepted(socket));
@@ -95,7 +95,7 @@ export class Listener {
     assert(endpoint !== undefined, 'the configuration holds addresses that were checked');
     this.#isUnixSocket = 'path' in endpoint;
     try {
-      await listenOn(this.#server, endpoint, BACKLOG);
+      await listenOn(this.#server, endpoint, backlog);
     } catch (error) {
       throw listenFailure(address, error as Error);
     }
@@ -121,7 +121,7 @@ export class Listener {
     const sockets = [...this.#sockets];
     const timer = setTimeout(() => {
       for (const socket of sockets) socket.destroy();
-    }, CLOSE_TIMEOUT_MS);
+    }, closeTimeoutMs);
     await Promise.all(sockets.map((socket) => new Promise((done) => socket.once('close', done))));
     clearTimeout(timer);
   }
@@ -172,9 +172,7 @@ export class Listener {
     const beyond = this.#sockets.size - this.#deps.maxConnections;
     if (beyond < 0) return true;
     this.#warn('too many connections: see --max-connections', {});
-    return (
-      this.#closeOldest('silent') || beyond < CONNECTIONS_BEYOND || this.#closeOldest('asking')
-    );
+    return this.#closeOldest('silent') || beyond < extraConnections || this.#closeOldest('asking');
   }
 
   /** Closes the oldest connection in the given stage. Returns false if there is none. */

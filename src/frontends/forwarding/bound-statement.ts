@@ -4,7 +4,7 @@ import type { Value } from '../../protocol/values.ts';
 import { Writer } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
-import { encodeLong, LONG_BYTES } from './long-values.ts';
+import { encodeLong, longBytes } from './long-values.ts';
 import { MissingValue } from './outcomes.ts';
 import { parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
@@ -23,8 +23,8 @@ export interface Bound {
 /** The value of `Bound.named` for a statement without named values. */
 export const noNames: Bound['named'] = new Map();
 
-const STATEMENT_BYTES = 128;
-const VALUE_BYTES = 64;
+const statementBytes = 128;
+const valueBytes = 64;
 
 /**
  * Binds the statement's values and runs it.
@@ -57,14 +57,14 @@ export async function parametersOf(session: ClientSession, statement: Bound): Pr
 }
 
 function areLong(values: readonly Value[]): boolean {
-  return values.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
+  return values.reduce((sum, value) => sum + lengthOf(value), 0) > longBytes;
 }
 
 /** Estimates the memory used by a statement parsed from JSON, excluding its strings. */
 export function memoryOf({ named, values }: Bound): number {
-  let bytes = STATEMENT_BYTES;
+  let bytes = statementBytes;
   for (const value of named.size === 0 ? values : [...values, ...named.values()]) {
-    bytes += VALUE_BYTES + (value.type === 'blob' ? value.value.length : 0);
+    bytes += valueBytes + (value.type === 'blob' ? value.value.length : 0);
   }
   return bytes;
 }

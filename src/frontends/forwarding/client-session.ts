@@ -37,7 +37,7 @@ import {
 } from './wire-session.ts';
 
 /** How many times a statement is retried before the error is returned to the client. */
-const MAX_RETRIES = 10;
+const maxRetries = 10;
 
 // SQLite's result codes: https://www.sqlite.org/rescode.html
 const sqliteCode = { readOnly: 8, constraint: 19 } as const;
@@ -487,7 +487,7 @@ export class ClientSession {
         if (!isPortable) throw this.#lose(inTransaction);
         // Don't retry, because this statement may be what caused SQLite to fail.
         if (hasLostDatabase(error)) throw error;
-        if (repetition === MAX_RETRIES || reader?.restart() === false)
+        if (repetition === maxRetries || reader?.restart() === false)
           throw DqliteError.of('notLeader');
       }
       // Before retrying on the leader, try to serve the read locally. This server may be a former
@@ -534,7 +534,7 @@ export class ClientSession {
         this.#drop(session);
         // If the client's settings could not be restored after all retries, fail rather than run a
         // statement without them.
-        if (repetition === MAX_RETRIES) throw DqliteError.of('notLeader', (error as Error).message);
+        if (repetition === maxRetries) throw DqliteError.of('notLeader', (error as Error).message);
       }
     }
   }

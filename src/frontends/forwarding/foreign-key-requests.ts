@@ -3,8 +3,8 @@ import { holderKey } from '../../gateway/ports/access.ts';
 import type { SessionTarget } from './idle-sessions.ts';
 
 /** How long a request lasts if its client never turns foreign keys on again. */
-export const REQUEST_LIFETIME_MS = 10 * 60_000;
-const MAX_REQUESTS = 10_000;
+export const requestLifetimeMs = 10 * 60_000;
+const maxRequests = 10_000;
 
 /**
  * Remembers who ran `PRAGMA foreign_keys=OFF` and closed the connection without using it. Drivers
@@ -25,7 +25,7 @@ export class ForeignKeyRequests {
   record(target: SessionTarget, isOn: boolean): void {
     const key = keyOf(target);
     this.#expiries.delete(key);
-    if (!isOn) this.#expiries.set(key, this.#now() + REQUEST_LIFETIME_MS);
+    if (!isOn) this.#expiries.set(key, this.#now() + requestLifetimeMs);
     this.#prune();
   }
 
@@ -38,7 +38,7 @@ export class ForeignKeyRequests {
 
   #prune(): void {
     for (const [key, expiry] of this.#expiries) {
-      if (expiry > this.#now() && this.#expiries.size <= MAX_REQUESTS) return;
+      if (expiry > this.#now() && this.#expiries.size <= maxRequests) return;
       this.#expiries.delete(key);
     }
   }

@@ -8,13 +8,13 @@ export interface SessionTarget {
 }
 
 /** An idle session is closed at the first periodic check after it has been idle for this long. */
-const IDLE_MS = 10_000;
-const CHECK_MS = 1000;
+const idleMs = 10_000;
+const checkMs = 1000;
 /**
  * The maximum number of idle sessions per client and database. It is generous because opening a
  * session costs more than running a statement.
  */
-const KEPT_SESSIONS = 256;
+const keptSessions = 256;
 
 interface Idle {
   readonly session: WireSession;
@@ -49,8 +49,8 @@ export class IdleSessions {
     const idle = this.#idle.get(key) ?? [];
     this.#idle.set(key, idle);
     idle.push({ session, since: performance.now() });
-    if (idle.length > KEPT_SESSIONS) idle.shift()?.session.close();
-    this.#timer ??= setInterval(() => this.#closeUnused(), CHECK_MS).unref();
+    if (idle.length > keptSessions) idle.shift()?.session.close();
+    this.#timer ??= setInterval(() => this.#closeUnused(), checkMs).unref();
   }
 
   /** Closes all idle sessions, because they may be connected to the wrong server by now. */
@@ -61,7 +61,7 @@ export class IdleSessions {
   }
 
   #closeUnused(): void {
-    const limit = performance.now() - IDLE_MS;
+    const limit = performance.now() - idleMs;
     for (const [key, idle] of this.#idle) {
       while ((idle[0]?.since ?? limit) < limit) idle.shift()?.session.close();
       if (idle.length === 0) this.#idle.delete(key);

@@ -5,10 +5,10 @@ import { isTransient } from './outcomes.ts';
 import { WireSession } from './wire-session.ts';
 
 /** How long clients wait for a leader. */
-export const LEADER_WAIT_MS = 15_000;
+export const leaderWaitMs = 15_000;
 
 /** The cap on the exponential backoff between attempts to reach the leader. */
-const LONGEST_PAUSE_MS = 50;
+const maxPauseMs = 50;
 
 /** A pool of sessions on the leader, which may be this server or another one. */
 export class LeaderSessions {
@@ -60,8 +60,8 @@ export class LeaderSessions {
   }
 
   async #open({ database, identity }: SessionTarget): Promise<WireSession> {
-    const deadline = performance.now() + LEADER_WAIT_MS;
-    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    const deadline = performance.now() + leaderWaitMs;
+    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
       let reason = '';
       try {
         const { credentials } = this.#links;

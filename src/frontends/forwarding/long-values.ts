@@ -9,13 +9,13 @@ import { type Response, responses } from '../../protocol/responses.ts';
 import { type Value, valueCode } from '../../protocol/values.ts';
 import { Reader, Writer } from '../../protocol/words.ts';
 import { stringOf, utf8Of } from '../../runtime/slices/long-bytes.ts';
-import { STEP_WORK, type Work } from '../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../runtime/slices/time-slice.ts';
 
 /**
  * Messages and parameters larger than this many bytes are converted to or from UTF-8 in chunks, so
  * that they do not block the event loop.
  */
-export const LONG_BYTES = 256 * 1024;
+export const longBytes = 256 * 1024;
 
 /**
  * Like `decodeResponse`, but decodes long strings in chunks so that other work can run in between.
@@ -40,7 +40,7 @@ export function* encodeLong(values: readonly Value[]): Work<Parameters> {
     const one: Value = isText(value) ? { type: 'blob', value: yield* utf8Of(value.value) } : value;
     sent.push(one);
     bytes += lengthOf(one) + 16;
-    yield STEP_WORK;
+    yield stepWork;
   }
   const parameters = encodeParameters(sent, new Writer(bytes));
   // The strings were encoded as blobs above. The length-prefixed string type, `textWithNul`, has

@@ -1,8 +1,8 @@
 import type { ClientSession } from './client-session.ts';
 
 /** Bounds on the number of cached statements and on the length of each. */
-const MAX_TEXTS = 1000;
-const MAX_TEXT_LENGTH = 2000;
+const maxTexts = 1000;
+const maxTextLength = 2000;
 
 /**
  * Caches parameter names by SQL string. They depend only on the SQL, so SQLite has to be asked only
@@ -22,9 +22,9 @@ export async function parameterNames(
   let names = known.get(sql);
   if (names === undefined) {
     names = (await session.inspect(sql)).parameters;
-    if (sql.length > MAX_TEXT_LENGTH) return names;
+    if (sql.length > maxTextLength) return names;
     const [oldest] = known.keys();
-    if (known.size >= MAX_TEXTS && oldest !== undefined) known.delete(oldest);
+    if (known.size >= maxTexts && oldest !== undefined) known.delete(oldest);
     known.set(sql, names);
   }
   return names;

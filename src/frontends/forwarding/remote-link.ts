@@ -11,16 +11,16 @@ import type { Link, LinkUser } from './link.ts';
 import { handshakeWord } from './local-link.ts';
 
 /** The timeout for connecting to another server. */
-const CONNECT_MS = 3000;
+const connectMs = 3000;
 
 /** The socket is paused while more than this many bytes are unread. */
-const READ_AHEAD_BYTES = 256 * 1024;
+const readAheadBytes = 256 * 1024;
 
 /**
  * The maximum size of the remote server's response when `introduce` tells it which user the link
  * acts for. A valid response is always short.
  */
-const MAX_ANSWER_BYTES = 4096;
+const maxResponseBytes = 4096;
 
 /** The destination of a link, and the client on whose behalf it is opened. */
 export interface RemoteLinkOptions {
@@ -39,12 +39,12 @@ export interface RemoteLinkOptions {
 }
 
 /** How often a link checks whether its server is still the leader. */
-const CHECK_MS = 1000;
+const checkMs = 1000;
 /**
  * The number of consecutive checks that must find the server deposed before the link is closed. The
  * delay gives a deposed but healthy leader time to respond.
  */
-const CHECKS_OF_DEPOSED = 3;
+const checksOfDeposed = 3;
 
 /** A connection to another server. */
 export class RemoteLink implements Link {
@@ -87,7 +87,7 @@ export class RemoteLink implements Link {
     socket.unref();
     socket.on('data', (bytes: Buffer) => {
       user.received(bytes);
-      if (user.unreadBytes > READ_AHEAD_BYTES) socket.pause();
+      if (user.unreadBytes > readAheadBytes) socket.pause();
     });
     socket.on('end', () => socket.destroy());
     socket.on('close', () => user.ended());
@@ -114,7 +114,7 @@ async function connect(
 ): Promise<Socket> {
   const attempt = new AbortController();
   const giveUp = (): void => attempt.abort(new DOMException('no response', 'TimeoutError'));
-  const timer = setTimeout(giveUp, CONNECT_MS).unref();
+  const timer = setTimeout(giveUp, connectMs).unref();
   const cancel = whenSilent(giveUp);
   try {
     return await openSocket(address, attempt.signal, dial);
@@ -131,7 +131,7 @@ async function introduce(socket: Socket, { grant, name }: Identity): Promise<voi
     writer,
     grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant },
   );
-  const framer = new Framer(MAX_ANSWER_BYTES);
+  const framer = new Framer(maxResponseBytes);
   const reply = await new Promise<Frame>((resolve, reject) => {
     const receive = (bytes: Buffer): void => {
       framer.push(bytes);
@@ -167,7 +167,7 @@ function closeWhenDeposed(socket: Socket, isDeposed: () => boolean): void {
   let deposed = 0;
   const timer = setInterval(() => {
     deposed = isDeposed() ? deposed + 1 : 0;
-    if (deposed === CHECKS_OF_DEPOSED) socket.destroy();
-  }, CHECK_MS).unref();
+    if (deposed === checksOfDeposed) socket.destroy();
+  }, checkMs).unref();
   socket.once('close', () => clearInterval(timer));
 }

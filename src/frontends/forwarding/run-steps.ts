@@ -1,19 +1,19 @@
-import { UNKNOWN_WORK, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
+import { unknownWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
 import type { SessionState } from './session-state.ts';
 
 /** How many times the steps are retried after a leader change. */
-const MAX_RESTARTS = 5;
+const maxRestarts = 5;
 
 /** After this many conflicts, a transaction takes the write lock. */
-const CONFLICTS_BEFORE_LOCK = 2;
+const conflictsBeforeLock = 2;
 
 /**
  * The number of steps that run before the first yield to the event loop. Typical requests have no
  * more steps than this, so they never yield.
  */
-const STEPS_AT_ONCE = 4;
+const stepsAtOnce = 4;
 
 /** A sequence of steps that can be rewound and replayed. */
 export interface Steps {
@@ -54,11 +54,11 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
   let executed = 0;
   const goesBack = (): boolean => {
     if (start?.commits !== session.commits || !steps.rewind(start.step)) return false;
-    session.resetTo(start.state, conflicts >= CONFLICTS_BEFORE_LOCK);
+    session.resetTo(start.state, conflicts >= conflictsBeforeLock);
     return true;
   };
   for (let step = 0; step < steps.count; step++) {
-    const pause = step < STEPS_AT_ONCE ? undefined : yieldIfSliceExpired(UNKNOWN_WORK);
+    const pause = step < stepsAtOnce ? undefined : yieldIfSliceExpired(unknownWork);
     if (pause !== undefined) await pause;
     const state = session.portableState;
     if (state !== undefined) {
@@ -80,8 +80,8 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
     if (!(failure?.error instanceof TransactionLost)) executed = Math.max(executed, step + 1);
     const mayRunAgain =
       failure?.error instanceof TransactionLost
-        ? ++restarts <= MAX_RESTARTS
-        : session.conflicts > conflictsBefore && ++conflicts <= CONFLICTS_BEFORE_LOCK;
+        ? ++restarts <= maxRestarts
+        : session.conflicts > conflictsBefore && ++conflicts <= conflictsBeforeLock;
     if (mayRunAgain && start !== undefined && goesBack()) step = start.step - 1;
     else if (failure !== undefined) throw failure.error;
   }

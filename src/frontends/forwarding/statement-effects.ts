@@ -20,7 +20,7 @@ export function mayWrite(sql: SqlText, offset = 0): boolean {
  * How many tokens to examine. The longest form, BEGIN TRANSACTION READONLY, has three, and reading
  * a fourth detects any trailing text.
  */
-const MAX_TOKENS_OF_BEGIN = 4;
+const maxTokensOfBegin = 4;
 
 /**
  * Returns true if a statement begins a libSQL read-only transaction. SQLite itself would treat
@@ -28,7 +28,7 @@ const MAX_TOKENS_OF_BEGIN = 4;
  */
 export function beginsReadOnly(sql: string): boolean {
   if (firstKeyword(sql) !== 'BEGIN') return false;
-  const words = leadingTokens(sql, MAX_TOKENS_OF_BEGIN).slice(1);
+  const words = leadingTokens(sql, maxTokensOfBegin).slice(1);
   return words.filter((word) => word !== 'TRANSACTION').join() === 'READONLY';
 }
 

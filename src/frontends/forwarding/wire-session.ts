@@ -11,7 +11,7 @@ import { decodeResponse, type Response, type ResponseOf } from '../../protocol/r
 import { Writer } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
-import { decodeLong, LONG_BYTES } from './long-values.ts';
+import { decodeLong, longBytes } from './long-values.ts';
 import { haveSameCounts, newState, type SessionState } from './session-state.ts';
 import { takesLock } from './statement-effects.ts';
 
@@ -43,20 +43,20 @@ const sqliteError = 1;
  * The size of the largest possible response. It is this large because a row is never split across
  * messages.
  */
-const MAX_ANSWER_BYTES = 1024 ** 3 + 4096;
+const maxResponseBytes = 1024 ** 3 + 4096;
 
 /**
  * If the server has a memory limit, memory must be reserved before a message of at least this size
  * is received.
  */
-const RESERVED_FROM_BYTES = 1024 ** 2;
+const reservedFromBytes = 1024 ** 2;
 /** The same for `Link.admit`. */
-const ADMITTED_FROM_BYTES = 64 * 1024;
+const admittedFromBytes = 64 * 1024;
 /**
  * How many copies of a message may be allocated while it is consumed: the concatenated network
  * chunks, the decoded pieces of a string, the flattened string, and the front end's encoded output.
  */
-const COPIES_OF_MESSAGE = 4;
+const copiesOfMessage = 4;
 
 /**
  * Thrown when the connection closes before the response arrives. The request may have been
@@ -70,7 +70,7 @@ export class WireSession implements LinkUser {
   inTransaction = false;
   /** The counters and settings left by the statements run so far. */
   state = newState;
-  readonly #framer = new Framer(MAX_ANSWER_BYTES);
+  readonly #framer = new Framer(maxResponseBytes);
   readonly #writer = new Writer();
   #accepted = newest;
   #link: Link | undefined;
@@ -312,7 +312,7 @@ export class WireSession implements LinkUser {
    */
   #nextIfBuffered(): Response | undefined {
     if (this.#release !== undefined) return undefined;
-    if (this.#framer.nextBodyBytes >= Math.min(LONG_BYTES, ADMITTED_FROM_BYTES)) return undefined;
+    if (this.#framer.nextBodyBytes >= Math.min(longBytes, admittedFromBytes)) return undefined;
     const frame = this.#framer.next();
     return frame && this.#unlessInternal(decodeResponse(frame), frame.type);
   }
@@ -335,13 +335,11 @@ export class WireSession implements LinkUser {
       // The link is not drained while waiting for memory, so backpressure keeps the rest of the
       // message on the sender's side.
       const bytes = this.#framer.nextBodyBytes;
-      if (bytes >= ADMITTED_FROM_BYTES) this.#release ??= await this.#reserve(bytes);
+      if (bytes >= admittedFromBytes) this.#release ??= await this.#reserve(bytes);
       const frame = this.#framer.next();
       if (frame !== undefined) {
         const response =
-          frame.body.length > LONG_BYTES
-            ? await inSlices(decodeLong(frame))
-            : decodeResponse(frame);
+          frame.body.length > longBytes ? await inSlices(decodeLong(frame)) : decodeResponse(frame);
         const wanted = this.#unlessInternal(response, frame.type);
         if (wanted !== undefined) return wanted;
         continue;
@@ -365,7 +363,7 @@ export class WireSession implements LinkUser {
     const holdsLock = this.#hasLocked && this.inTransaction;
     const endTurn = holdsLock ? undefined : await link?.admit?.(bytes);
     const release =
-      bytes < RESERVED_FROM_BYTES ? undefined : await link?.reserve?.(COPIES_OF_MESSAGE * bytes);
+      bytes < reservedFromBytes ? undefined : await link?.reserve?.(copiesOfMessage * bytes);
     return () => {
       release?.();
       endTurn?.();

@@ -2,10 +2,10 @@ import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import type { Audit } from '../../observe/audit.ts';
 import type { Operations } from '../../observe/operations.ts';
 import {
-  ADMISSION_PATH,
   type AdmissionRequest,
+  admissionPath,
 } from '../../security/certificates/accept-invitation.ts';
-import { isHostName, SERVER_NAME } from '../../security/certificates/holder.ts';
+import { isHostName, serverName } from '../../security/certificates/holder.ts';
 import {
   type Acceptance,
   InvitationRefused,
@@ -17,7 +17,7 @@ import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
 
 /** The maximum number of hosts in a server certificate. */
-const MAX_HOSTS = 20;
+const maxHosts = 20;
 
 /** Issues the tokens of `dqlited cluster invite --servers`. */
 export function invitationRoute(operations: Operations): Route {
@@ -43,7 +43,7 @@ function parseInvitation(body: string): InvitationRequest {
     const { authority, hosts }: InvitationRequest = JSON.parse(body);
     const { certificate, key } = authority;
     const isPair = new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
-    const areHosts = hosts === undefined || (hosts.length <= MAX_HOSTS && hosts.every(isHostName));
+    const areHosts = hosts === undefined || (hosts.length <= maxHosts && hosts.every(isHostName));
     if (isPair && areHosts) return { authority: { certificate, key }, hosts };
   } catch {}
   throw new HttpError(
@@ -57,7 +57,7 @@ function parseInvitation(body: string): InvitationRequest {
 export function admissionRoute(invitations: Invitations, audit: Audit): Route {
   return {
     method: 'POST',
-    path: ADMISSION_PATH,
+    path: admissionPath,
     needs: 'nothing',
     async handle(exchange) {
       const { socket } = exchange.request;
@@ -65,7 +65,7 @@ export function admissionRoute(invitations: Invitations, audit: Audit): Route {
         throw new HttpError(403, 'TLS_NEEDED', 'tokens are accepted over TLS only');
       }
       const acceptance = parseAcceptance(await exchange.shortText());
-      const who = { name: SERVER_NAME, proof: 'token', client: socket.remoteAddress };
+      const who = { name: serverName, proof: 'token', client: socket.remoteAddress };
       try {
         exchange.json(await invitations.accept(acceptance));
         audit.record('certificate issued', { ...who, hosts: acceptance.hosts });
@@ -83,7 +83,7 @@ function parseAcceptance(body: string): Acceptance {
   try {
     const { hosts, id, publicKey, secret }: AdmissionRequest = JSON.parse(body);
     const { asymmetricKeyDetails: key } = createPublicKey(publicKey);
-    if (key?.namedCurve === 'prime256v1' && hosts.length <= MAX_HOSTS && hosts.every(isHostName)) {
+    if (key?.namedCurve === 'prime256v1' && hosts.length <= maxHosts && hosts.every(isHostName)) {
       const [idBytes, secretBytes] = [
         Buffer.from(id, 'base64url'),
         Buffer.from(secret, 'base64url'),

@@ -33,7 +33,7 @@ export interface DatabaseRoutesDependencies {
  * The timeout for creating, copying or dropping a database, the same as in the `dqlited database`
  * command. The operation is also aborted if the client disconnects.
  */
-const TIMEOUT_MS = 3_600_000;
+const timeoutMs = 3_600_000;
 
 /**
  * Creates, copies and drops databases, using the paths of libSQL's admin API. It shares its
@@ -120,7 +120,7 @@ export async function withDatabases<T>(
   work: (databases: Databases, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const ended = new AbortController();
-  const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
+  const timer = setTimeout(() => ended.abort(), timeoutMs).unref();
   exchange.response.once('close', () => ended.abort());
   try {
     return await work(databasesFor(exchange, ended.signal, deps), ended.signal);

@@ -24,10 +24,10 @@ interface ExplainDependencies extends DatabaseRoutesDependencies {
   readonly sessions: Sessions;
 }
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 /** The size to which the thread's SQLite may grow, and what the whole thread then occupies. */
-const HEAP_BYTES = 32 * MIB;
-const THREAD_BYTES = HEAP_BYTES + 16 * MIB;
+const heapBytes = 32 * mib;
+const threadBytes = heapBytes + 16 * mib;
 
 /**
  * Serves `POST /api/explain`. Requests take turns, so that together they use no more than one
@@ -105,14 +105,14 @@ async function explained(
   config: Config,
 ): Promise<Explanation> {
   const limitBytes = memoryBudget(config)?.limitBytes ?? Number.POSITIVE_INFINITY;
-  if (process.memoryUsage.rss() + THREAD_BYTES > memoryMarks.stop * limitBytes) {
+  if (process.memoryUsage.rss() + threadBytes > memoryMarks.stop * limitBytes) {
     const message =
       'the server is too close to its memory limit to explain a statement: use `dqlited explain`';
     throw new HttpError(503, 'BUSY', message);
   }
   const limits = { doubleQuotedStrings: config.doubleQuotedStrings };
   try {
-    return await explainOnThread({ schema, sql, heapBytes: HEAP_BYTES, limits }, signal);
+    return await explainOnThread({ schema, sql, heapBytes, limits }, signal);
   } catch (error) {
     if (error instanceof UsageError) throw malformed(error.message);
     throw error instanceof Failure ? new HttpError(400, 'SQLITE_ERROR', error.message) : error;

@@ -23,7 +23,7 @@ import { RoundTrip } from './round-trip.ts';
 import { type Match, type Route, type RoutePattern, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
 import type { Spool } from './spool.ts';
-import { HEAD_MS, KEEP_ALIVE_MS } from './timeouts.ts';
+import { headMs, keepAliveMs } from './timeouts.ts';
 import {
   isDeclinedUpgrade,
   refuseUpgrade,
@@ -45,14 +45,14 @@ export interface HttpServerDependencies {
 }
 
 /** How often connections are checked for timeouts and expired credentials. */
-const CHECK_MS = 1000;
+const checkMs = 1000;
 /** The amount of memory that a request may use before it counts against the client memory limit. */
-const UNCOUNTED_BYTES = 8 * 1024;
+const uncountedBytes = 8 * 1024;
 /** How often `finishRequests` polls for requests in flight. */
-const POLL_MS = 10;
+const pollMs = 10;
 
 /** How long to discard the rest of a rejected body before closing the connection. */
-const LINGER_MS = 1000;
+const lingerMs = 1000;
 
 /** The status codes with which a request can be rejected before its body is read. */
 const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
@@ -102,7 +102,7 @@ export class HttpServer {
     this.#upgrades = new Router(deps.upgrades);
     this.#server = createServer({
       IncomingMessage: UpgradeOnlyToWebSocket as typeof IncomingMessage,
-      keepAliveTimeout: KEEP_ALIVE_MS,
+      keepAliveTimeout: keepAliveMs,
       // Node's own check would bypass the `RequestQueue`. See `#start`.
       requireHostHeader: false,
       ServerResponse: SafeResponse,
@@ -128,7 +128,7 @@ export class HttpServer {
       fallBack('http-parser');
       deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
     }
-    this.#timer = setInterval(() => this.#checkConnections(), CHECK_MS).unref();
+    this.#timer = setInterval(() => this.#checkConnections(), checkMs).unref();
   }
 
   /** Serves a connection, on the fast path where possible. */
@@ -185,7 +185,7 @@ export class HttpServer {
       [...this.#connections.values()].some(isBusy) ||
       [...this.#fastConnections].some(({ isSending }) => isSending);
     while (hasWork() && performance.now() < deadline) {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
     clearInterval(this.#timer);
     for (const [socket, { requests }] of this.#connections) {
@@ -232,7 +232,7 @@ export class HttpServer {
 
   async #serve(trip: RoundTrip, origin: ClientOrigin): Promise<void> {
     const { request } = trip;
-    const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES, this.#deps.spool);
+    const memory = new HeldMemory(this.#deps.memory, uncountedBytes, this.#deps.spool);
     try {
       const { login, maxBodyBytes, site, spool } = this.#deps;
       checkTarget(request);
@@ -340,7 +340,7 @@ export class HttpServer {
       else if (current !== undefined) {
         const reason = current.reasonToEnd(now, maxStalledQueryMs);
         if (reason !== undefined) requests.abort(reason);
-      } else if (now - since > HEAD_MS) requests.abort(timedOut());
+      } else if (now - since > headMs) requests.abort(timedOut());
     }
   }
 }
@@ -350,7 +350,7 @@ export class HttpServer {
  * resets the connection, and a client or proxy that is still sending would never see the response.
  */
 function endLingering(response: ServerResponse, body: Buffer): void {
-  const timer = setTimeout(() => response.end(), LINGER_MS).unref();
+  const timer = setTimeout(() => response.end(), lingerMs).unref();
   response.once('close', () => clearTimeout(timer));
   response.write(body);
   response.req.once('end', () => response.end()).resume();

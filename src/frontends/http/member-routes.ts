@@ -15,7 +15,7 @@ const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 /**
  * The size limit for the leader's response to a membership change. Such responses are always small.
  */
-const MAX_ANSWER_BYTES = 64 * 1024;
+const maxResponseBytes = 64 * 1024;
 
 /**
  * Returns the routes for membership changes. They use the same requests and checks as
@@ -82,7 +82,7 @@ function badInput(message: string): HttpError {
  */
 async function askLeader(links: Links, { identity }: Exchange, request: Request): Promise<void> {
   const openLink = await links.toLeader(identity);
-  const framer = new Framer(MAX_ANSWER_BYTES);
+  const framer = new Framer(maxResponseBytes);
   let link: Link | undefined;
   try {
     const response = new Promise<void>((resolve, reject) => {

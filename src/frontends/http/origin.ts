@@ -17,7 +17,7 @@ export interface Site {
 }
 
 /** How long a browser may cache the response to a CORS preflight. */
-const PREFLIGHT_SECONDS = 600;
+const preflightSeconds = 600;
 
 /**
  * Rejects requests that a third-party web page makes through a user's browser. The browser can
@@ -67,7 +67,7 @@ export function admitListedPage(trip: RoundTrip, site: Site): boolean {
   const { response } = trip;
   response.setHeader('access-control-allow-methods', 'GET, POST, PUT, DELETE');
   if (wanted !== undefined) response.setHeader('access-control-allow-headers', wanted);
-  response.setHeader('access-control-max-age', PREFLIGHT_SECONDS);
+  response.setHeader('access-control-max-age', preflightSeconds);
   response.writeHead(204).end();
   return true;
 }

@@ -8,10 +8,10 @@ import type { RequestMonitor } from './request-watch.ts';
  * The socket is no longer read once this many requests are waiting, though the rest of the current
  * read is still parsed. Below the limit, a disconnect is noticed at once.
  */
-export const MAX_WAITING_REQUESTS = 16;
+export const maxWaitingRequests = 16;
 
 /** How long a closing connection waits for the client to close its end. */
-const CLOSE_WAIT_MS = 10_000;
+const closeWaitMs = 10_000;
 
 /** Something that the client has sent, and that has to wait for the earlier responses. */
 interface Turn {
@@ -131,7 +131,7 @@ export class RequestQueue {
   close(): void {
     const socket = this.#socket;
     // A client whose upload was rejected has already been given time to read the response.
-    const waitMs = this.current?.response.req.complete === false ? 0 : CLOSE_WAIT_MS;
+    const waitMs = this.current?.response.req.complete === false ? 0 : closeWaitMs;
     socket.end(() => {
       const timer = setTimeout(() => socket.destroy(), waitMs).unref();
       socket.once('close', () => clearTimeout(timer));
@@ -170,7 +170,7 @@ export class RequestQueue {
   }
 
   #isFull(): boolean {
-    if (this.#isUpgradeWaiting || this.#waiting.length >= MAX_WAITING_REQUESTS) return true;
+    if (this.#isUpgradeWaiting || this.#waiting.length >= maxWaitingRequests) return true;
     const request = this.#waiting.at(-1)?.response?.req;
     return request !== undefined && isBodyBackedUp(request);
   }

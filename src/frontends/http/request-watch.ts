@@ -5,24 +5,24 @@ import { idleTimeMs, type RoundTrip } from './round-trip.ts';
 import { isSubscription } from './subscriptions/subscribe.ts';
 
 /** The timeout for receiving a request body. */
-const BODY_MS = 300_000;
+const bodyMs = 300_000;
 /**
  * An authenticated client is allowed this much extra time per uploaded byte, so that imports of any
  * size can finish.
  */
-const MS_PER_UPLOADED_BYTE = 1000 / (64 * 1024);
+const msPerUploadedByte = 1000 / (64 * 1024);
 
 /**
  * If the client closes its end of the connection within this time of sending a request, it is
  * assumed to have half-closed and to be still waiting for the response. A later close means that it
  * has given up.
  */
-const HALF_CLOSE_MS = 20;
+const halfCloseMs = 20;
 /**
  * A client that seems to have half-closed its connection may in fact be gone, so its request is
  * aborted if the server has sent it nothing for this long.
  */
-const HALF_CLOSED_WAIT_MS = 2000;
+const halfClosedWaitMs = 2000;
 
 /** Decides when the connection of a request in flight must be closed. */
 export class RequestMonitor {
@@ -55,7 +55,7 @@ export class RequestMonitor {
    * still waiting for the response.
    */
   outlastsEndOfInput(): boolean {
-    const isPrompt = idleTimeMs() - this.#trip.arrivedAt < HALF_CLOSE_MS;
+    const isPrompt = idleTimeMs() - this.#trip.arrivedAt < halfCloseMs;
     this.#isHalfClosed = isPrompt && !isSubscription(this.response);
     return this.#isHalfClosed;
   }
@@ -79,7 +79,7 @@ export class RequestMonitor {
     this.#receivedBefore ??= socket.bytesRead;
     const uploaded =
       this.#trip.identity === undefined ? 0 : socket.bytesRead - this.#receivedBefore;
-    return now - this.#trip.beganAt > BODY_MS + uploaded * MS_PER_UPLOADED_BYTE;
+    return now - this.#trip.beganAt > bodyMs + uploaded * msPerUploadedByte;
   }
 
   /**
@@ -105,7 +105,7 @@ export class RequestMonitor {
     const isTimed = !writableEnded && (waitsForClient || this.#isHalfClosed);
     if (!isTimed || sentBytes !== this.#sentBytes) this.#sentAt = now;
     this.#sentBytes = sentBytes;
-    const limitMs = waitsForClient ? stallMs : HALF_CLOSED_WAIT_MS;
+    const limitMs = waitsForClient ? stallMs : halfClosedWaitMs;
     return limitMs > 0 && now - this.#sentAt > limitMs;
   }
 }

@@ -19,7 +19,7 @@ import { SpooledBody } from './spooled-body.ts';
 import { endTogether } from './together.ts';
 
 /** A larger response is written by `node:http`, which applies backpressure. */
-const MAX_FAST_RESPONSE_BYTES = 128 * 1024;
+const maxFastResponseBytes = 128 * 1024;
 
 /** A complete response that is short enough for the fast path. */
 export interface ShortResponse {
@@ -182,7 +182,7 @@ export class RoundTrip {
   send(body: string | Uint8Array, type: string, status: number): void {
     const bodyBytes = Buffer.byteLength(body);
     const encoding = bodyBytes === body.length ? 'latin1' : 'utf8';
-    if (this.#body !== undefined && bodyBytes <= MAX_FAST_RESPONSE_BYTES) {
+    if (this.#body !== undefined && bodyBytes <= maxFastResponseBytes) {
       assert(this.#short === undefined, 'a request gets one response');
       this.#short = { status, headers: this.#headers, type, body, bodyBytes };
       endTogether(this, body, encoding);

@@ -10,7 +10,7 @@ import { rateLimited } from '../../observe/warnings.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
 import { type Config, maxResponseBytes } from '../../settings/config.ts';
-import { LEADER_WAIT_MS } from '../forwarding/leader-sessions.ts';
+import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import { Links } from '../forwarding/links.ts';
 import { createSessions } from '../forwarding/sessions.ts';
 import { admissionRoute, invitationRoute } from './admission-route.ts';
@@ -116,7 +116,7 @@ export function routeTable(
     ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
-  const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };
+  const witness = { gateway, mayRedirect, waitMs: leaderWaitMs };
   const unlessWitness = (routes: Route[]): Route[] =>
     config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = [

@@ -54,8 +54,8 @@ interface Row<R> {
 }
 
 /** Bounds on the number of cached paths and on the length of each. */
-const MAX_REMEMBERED = 1000;
-const MAX_REMEMBERED_LENGTH = 200;
+const maxRemembered = 1000;
+const maxRememberedLength = 200;
 
 /** Finds the route for a request. */
 export class Router<R extends RoutePattern = Route> {
@@ -85,8 +85,8 @@ export class Router<R extends RoutePattern = Route> {
     const known = this.#found.get(path);
     if (known?.route.method === method) return known;
     const found = this.#search(method, path);
-    if ('route' in found && path.length < MAX_REMEMBERED_LENGTH) {
-      if (this.#found.size >= MAX_REMEMBERED) this.#found.clear();
+    if ('route' in found && path.length < maxRememberedLength) {
+      if (this.#found.size >= maxRemembered) this.#found.clear();
       this.#found.set(path, found);
     }
     return found;

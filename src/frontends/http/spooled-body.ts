@@ -7,7 +7,7 @@ import { untilDrained } from './until-read.ts';
 type Callback = (error?: Error | null) => void;
 
 /** The unit of disk I/O. A smaller body stays in memory. */
-const BLOCK_BYTES = 256 * 1024;
+const blockBytes = 256 * 1024;
 
 /**
  * Collects a response body, and sends it with a `Content-Length` once it is complete.
@@ -47,7 +47,7 @@ export class SpooledBody extends Writable {
   override _write(bytes: Buffer, _encoding: BufferEncoding, done: Callback): void {
     this.#tail.push(bytes);
     this.#tailBytes += bytes.length;
-    if (this.#tailBytes < BLOCK_BYTES) done();
+    if (this.#tailBytes < blockBytes) done();
     else this.#store(this.#takeTail()).then(() => done(), done);
   }
 
@@ -82,8 +82,8 @@ export class SpooledBody extends Writable {
     const response = this.#response;
     const fileBytes = this.#fileBytes;
     response.setHeader('content-length', this.sizeBytes);
-    for (let offset = 0; offset < fileBytes; offset += BLOCK_BYTES) {
-      const block = await this.#file.read(offset, Math.min(BLOCK_BYTES, fileBytes - offset));
+    for (let offset = 0; offset < fileBytes; offset += blockBytes) {
+      const block = await this.#file.read(offset, Math.min(blockBytes, fileBytes - offset));
       if (!response.write(block)) await untilDrained(response);
     }
     for (const block of this.#overflow) if (!response.write(block)) await untilDrained(response);

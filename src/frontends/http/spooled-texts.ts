@@ -2,7 +2,7 @@ import type { Text } from '../../formats/long-text.ts';
 import { type Spool, SpoolFile } from './spool.ts';
 
 /** Texts are written together once they have this total length. */
-const BLOCK_LENGTH = 128 * 1024;
+const blockLength = 128 * 1024;
 
 interface Entry {
   /** Undefined once the text is on disk. */
@@ -37,7 +37,7 @@ export class SpooledTexts {
    * memory. If the disk has no room, they stay in memory.
    */
   async flush(): Promise<number> {
-    if (this.#unwrittenLength < BLOCK_LENGTH) return 0;
+    if (this.#unwrittenLength < blockLength) return 0;
     this.#unwrittenLength = 0;
     const entries = this.#unwritten.splice(0);
     const block = Buffer.concat(entries.map(({ text = '' }) => Buffer.from(text)));

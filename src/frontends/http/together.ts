@@ -2,7 +2,7 @@
  * The maximum number of HTTP requests that are started in one batch. The limit lets clients of the
  * dqlite protocol be served between batches.
  */
-const MAX_TOGETHER = 16;
+const maxTogether = 16;
 
 const starts: (() => void)[] = [];
 
@@ -17,7 +17,7 @@ export function startTogether(start: () => void): void {
 }
 
 function startAll(): void {
-  for (const start of starts.splice(0, MAX_TOGETHER)) start();
+  for (const start of starts.splice(0, maxTogether)) start();
   if (starts.length > 0) setImmediate(startAll);
 }
 

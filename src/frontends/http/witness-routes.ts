@@ -19,7 +19,7 @@ export interface WitnessDependencies {
 }
 
 /** The delay between attempts to find the leader. */
-const PAUSE_MS = 50;
+const pauseMs = 50;
 
 const refusal = 'this server is a witness, and serves no clients';
 
@@ -71,7 +71,7 @@ async function servingLeader({
     // to which the leader sends no messages.
     const leader = consensus.latest.leader ?? (await cluster.findLeader());
     if (leader !== undefined && !leader.isWitness) return leader.address;
-    await pause(PAUSE_MS);
+    await pause(pauseMs);
   }
   return undefined;
 }

@@ -22,7 +22,7 @@ export interface FollowerReadsDependencies {
  * A read that tolerates stale data triggers a background refresh if this much time has passed since
  * the leader was last queried.
  */
-const REFRESH_MS = 1000;
+const refreshMs = 1000;
 
 const nobody: Waiter = { resume: () => {}, fail: () => {} };
 
@@ -66,7 +66,7 @@ export class FollowerReads {
       nowWithSuspensions(clock) -
       Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
     const isNewer = age <= ageMs;
-    if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#request.inFlight) {
+    if (isNewer && age > Math.min(ageMs / 2, refreshMs) && !this.#request.inFlight) {
       this.#request.wait(nobody);
     }
     return isNewer;

@@ -1,18 +1,18 @@
 import type { Clock } from '../../base/clock.ts';
-import { UPLOAD_BYTES, Upload, UploadQueue } from './upload-queue.ts';
+import { Upload, UploadQueue, uploadBytes } from './upload-queue.ts';
 
 /** How long a client may sit on memory that others are waiting for. */
-export const HOARDING_MS = 15_000;
+export const hoardingMs = 15_000;
 /**
  * With pacing, the multiple of the limit at which clients are evicted at once. The size of a row is
  * unknown until it has been produced, so each SQL thread can overshoot the limit.
  */
-const OVERSHOOT = 3;
+const overshootFactor = 3;
 /** The most that one client adds to `cappedUnsentBytes`, so that a few cannot delay everyone. */
-const MAX_UNSENT_BYTES = 2 * 1024 ** 2;
+const maxUnsentBytes = 2 * 1024 ** 2;
 
 /** How often delayed work checks whether other clients have read their rows. */
-export const UNSENT_POLL_MS = 25;
+export const unsentPollMs = 25;
 
 /** A client on whose behalf the server holds memory. */
 export interface MemoryHolder {
@@ -32,7 +32,7 @@ export interface MemoryHolder {
  */
 export class ClientMemory {
   readonly limitBytes: number;
-  /** The total of `MemoryShare.setUnsent`, in full and up to `MAX_UNSENT_BYTES` per client. */
+  /** The total of `MemoryShare.setUnsent`, in full and up to `maxUnsentBytes` per client. */
   unsentBytes = 0;
   cappedUnsentBytes = 0;
   readonly #clock: Clock;
@@ -97,7 +97,7 @@ export class ClientMemory {
   }
 
   /**
-   * Returns true if a long read must not start yet. Clients that keep it waiting for `HOARDING_MS`
+   * Returns true if a long read must not start yet. Clients that keep it waiting for `hoardingMs`
    * without making progress are evicted.
    */
   delaysRead(): boolean {
@@ -105,7 +105,7 @@ export class ClientMemory {
     if (this.#watchesLargestHolders) return true;
     this.#watchesLargestHolders = true;
     for (const { memory } of this.#holders()) memory.isStalled = true;
-    this.#clock.after(HOARDING_MS, () => this.#evictLargestHolders());
+    this.#clock.after(hoardingMs, () => this.#evictLargestHolders());
     return true;
   }
 
@@ -120,7 +120,7 @@ export class ClientMemory {
   /** Resolves once `delaysRead` returns false. */
   async untilReadsMayStart(): Promise<void> {
     while (this.delaysRead()) {
-      await new Promise<void>((resolve) => this.#clock.after(UNSENT_POLL_MS, resolve));
+      await new Promise<void>((resolve) => this.#clock.after(unsentPollMs, resolve));
     }
   }
 
@@ -151,7 +151,7 @@ export class ClientMemory {
       this.#onFull(holder.memory.heldBytes);
       holder.freeMemory();
       // Failing a session's request doesn't free the rows that it has left unread.
-      if (holder.memory.isStalled && holder.memory.heldBytes >= UPLOAD_BYTES) holder.freeMemory();
+      if (holder.memory.isStalled && holder.memory.heldBytes >= uploadBytes) holder.freeMemory();
     }
   }
 
@@ -175,7 +175,7 @@ export class ClientMemory {
   #evictionBytes(): number {
     // A limit that was not scaled down to the pacing budget has room for the overshoot already.
     return this.isPaced
-      ? Math.max(this.limitBytes, OVERSHOOT * this.#pacingBytes)
+      ? Math.max(this.limitBytes, overshootFactor * this.#pacingBytes)
       : this.limitBytes;
   }
 
@@ -249,14 +249,14 @@ export class MemoryShare {
     this.#unsentBytes = bytes;
     this.#memory.unsentBytes += bytes - before;
     this.#memory.cappedUnsentBytes +=
-      Math.min(bytes, MAX_UNSENT_BYTES) - Math.min(before, MAX_UNSENT_BYTES);
+      Math.min(bytes, maxUnsentBytes) - Math.min(before, maxUnsentBytes);
   }
 
   /** Sets the number of bytes currently held for the client. */
   hold(bytes: number): void {
     const change = bytes - this.#heldBytes;
     if (change === 0) return;
-    if (Math.abs(change) >= UPLOAD_BYTES) this.isStalled = false;
+    if (Math.abs(change) >= uploadBytes) this.isStalled = false;
     this.#heldBytes = bytes;
     this.#memory.change(change);
   }

@@ -7,7 +7,7 @@ import {
 } from '../../protocol/framer.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { Output } from '../ports/output.ts';
-import { UPLOAD_BYTES, type Upload } from './upload-queue.ts';
+import { type Upload, uploadBytes } from './upload-queue.ts';
 
 /** The message type of INTERRUPT, which a session watches for while it sends rows. */
 const interruptType = 10;
@@ -139,7 +139,7 @@ export class Input {
   #awaitsTurn(): boolean {
     if (this.#queueUpload === undefined || this.#stage !== 'admitted') return false;
     const { nextBodyBytes } = this.#framer;
-    if (nextBodyBytes < UPLOAD_BYTES || this.#nextType() !== undefined) return false;
+    if (nextBodyBytes < uploadBytes || this.#nextType() !== undefined) return false;
     this.#upload ??= this.#queueUpload(nextBodyBytes, () => {
       if (this.#upload !== undefined) this.applyBackpressure();
     });

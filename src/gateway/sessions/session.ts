@@ -19,7 +19,7 @@ import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
 import { ResponseBuffer } from './answers.ts';
-import { type MemoryHolder, MemoryShare, UNSENT_POLL_MS } from './client-memory.ts';
+import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
 import { OpenDatabase } from './open-database.ts';
@@ -245,7 +245,7 @@ export class Session implements MemoryHolder, Requester {
   *untilRoomForRows(): Steps {
     const { clock } = this.shared;
     while (this.lacksRoomForRows) {
-      yield* this.task.pause((waiter) => waitFor(clock, UNSENT_POLL_MS, waiter), 'notLeader');
+      yield* this.task.pause((waiter) => waitFor(clock, unsentPollMs, waiter), 'notLeader');
     }
   }
 

@@ -1,11 +1,11 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 
 /** A request of at least this size is an *upload*, and has to wait its turn. */
-export const UPLOAD_BYTES = 64 * 1024;
+export const uploadBytes = 64 * 1024;
 /** A request is in memory this many times: as it arrived, parsed, and on its way to SQLite. */
-const COPIES = 3;
-/** While uploads wait, one that receives less than `UPLOAD_BYTES` in this time loses its turn. */
-export const STALL_MS = 1000;
+const copiesPerRequest = 3;
+/** While uploads wait, one that receives less than `uploadBytes` in this time loses its turn. */
+export const stallMs = 1000;
 
 /**
  * Admits large requests in order of arrival, as many as fit into a budget. The others stay in their
@@ -50,7 +50,7 @@ export class UploadQueue {
     this.#waiting.delete(upload);
     this.#reservedBytes += bytes - (this.#admitted.get(upload) ?? 0);
     this.#admitted.set(upload, bytes);
-    upload.recentBytes = UPLOAD_BYTES;
+    upload.recentBytes = uploadBytes;
   }
 
   remove(upload: Upload): void {
@@ -71,7 +71,9 @@ export class UploadQueue {
   }
 
   #bytesFor({ sizeBytes }: Upload): number {
-    return sizeBytes === undefined ? Math.floor(this.#budgetBytes / 2) : COPIES * sizeBytes;
+    return sizeBytes === undefined
+      ? Math.floor(this.#budgetBytes / 2)
+      : copiesPerRequest * sizeBytes;
   }
 
   #fits(upload: Upload): boolean {
@@ -80,19 +82,19 @@ export class UploadQueue {
   }
 
   #watchForStalls(): void {
-    const dueAt = this.#clock.now() + STALL_MS;
-    this.#timer ??= this.#clock.after(STALL_MS, () => {
+    const dueAt = this.#clock.now() + stallMs;
+    this.#timer ??= this.#clock.after(stallMs, () => {
       this.#timer = undefined;
       if (this.#waiting.size === 0) return;
       // If the timer is late, it may have been the server that stopped reading.
-      if (this.#clock.now() - dueAt < STALL_MS / 10) this.#removeStalled();
+      if (this.#clock.now() - dueAt < stallMs / 10) this.#removeStalled();
       this.#watchForStalls();
     });
   }
 
   #removeStalled(): void {
     for (const upload of [...this.#admitted.keys()]) {
-      if (upload.isArriving && upload.recentBytes < UPLOAD_BYTES) this.remove(upload);
+      if (upload.isArriving && upload.recentBytes < uploadBytes) this.remove(upload);
       upload.recentBytes = 0;
     }
   }
@@ -123,7 +125,7 @@ export class Upload {
   /** Records progress. An upload that has lost its turn queues again. */
   received(bytes: number): void {
     this.recentBytes += bytes;
-    if (this.isArriving && this.recentBytes >= UPLOAD_BYTES) this.#queue.add(this);
+    if (this.isArriving && this.recentBytes >= uploadBytes) this.#queue.add(this);
   }
 
   /** Called when the whole request is in memory. */

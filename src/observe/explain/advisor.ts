@@ -24,7 +24,7 @@ export interface Advice {
 }
 
 /** The weight of a scan, relative to a sort. */
-const SCAN_WEIGHT = 2;
+const scanWeight = 2;
 
 /** Finds the indexes to create, and leaves the copy as it was. */
 export function advise(copy: SchemaCopy, sql: string, tables: readonly Candidates[]): Advice {
@@ -52,7 +52,7 @@ class Search {
     this.#tables = new Map(tables.map((one) => [one.table.name, one]));
     this.#existing = tables.flatMap(({ table }) => table.indexes);
     const cost = costOf(copy.plan(sql), this.#existing);
-    this.#start = { indexes: [], cost, waste: SCAN_WEIGHT * cost.scans + cost.sorts };
+    this.#start = { indexes: [], cost, waste: scanWeight * cost.scans + cost.sorts };
   }
 
   run(): Advice {
@@ -106,7 +106,7 @@ class Search {
     const installed = [...this.#installed.values()];
     const cost = costOf(this.#copy.plan(this.#sql), [...installed, ...this.#existing]);
     const used = installed.filter((index) => cost.uses.some((use) => use.index === index));
-    const waste = this.#isWorse(cost) ? Infinity : SCAN_WEIGHT * cost.scans + cost.sorts;
+    const waste = this.#isWorse(cost) ? Infinity : scanWeight * cost.scans + cost.sorts;
     return { indexes: used, cost, waste };
   }
 

@@ -17,13 +17,13 @@ export interface Candidates {
 }
 
 /** Longer expressions are not considered for an index. */
-const MAX_EXPRESSION_TOKENS = 40;
+const maxExpressionTokens = 40;
 
 /**
  * Unlikely terms are tried only to fill up this number. The search takes time for each, and an ORM
  * lists every column of every table.
  */
-const MIN_TERMS = 12;
+const minTerms = 12;
 
 /** With these arguments, a date function is rejected in an index, but only once there is a row. */
 const volatileArguments = ['now', 'localtime', 'utc', 'subsec', 'subsecond'];
@@ -67,7 +67,7 @@ export function candidatesOf(
   }
   // A statement can use a column without naming it, as through `*` or a natural join.
   unlikely.push(...table.columns.map((name) => ({ text: name })));
-  const count = Math.max(distinct(likely).length, MIN_TERMS);
+  const count = Math.max(distinct(likely).length, minTerms);
   return {
     table,
     terms: distinct([...likely, ...unlikely]).slice(0, count),
@@ -196,7 +196,7 @@ class TermReader {
     let text = '';
     let depth = 0;
     let hasColumn = false;
-    for (const [i, token] of this.tokens.slice(start, start + MAX_EXPRESSION_TOKENS).entries()) {
+    for (const [i, token] of this.tokens.slice(start, start + maxExpressionTokens).entries()) {
       const { kind, name = '', word } = token;
       const column = this.columnAt(start + i);
       const isFunction = kind === 'word' && this.#wordAt(start + i + 1) === '(';

@@ -5,7 +5,7 @@ import type { ExplainJob, ExplainOutcome } from './explain-worker.ts';
 import type { Explanation } from './explanation.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
-const ENTRY = new URL(
+const workerEntry = new URL(
   import.meta.url.endsWith('.ts') ? './explain-worker.ts' : './explain-worker.js',
   import.meta.url,
 );
@@ -17,7 +17,7 @@ const ENTRY = new URL(
  */
 export async function explainOnThread(job: ExplainJob, signal: AbortSignal): Promise<Explanation> {
   signal.throwIfAborted();
-  const worker = new Worker(ENTRY, { name: 'explain', workerData: job });
+  const worker = new Worker(workerEntry, { name: 'explain', workerData: job });
   try {
     const [outcome] = (await once(worker, 'message', { signal })) as [ExplainOutcome];
     if ('explanation' in outcome) return outcome.explanation;

@@ -16,7 +16,7 @@ import { folded, type Token, tokensOf } from './tokens.ts';
 const unplanned =
   /^(ALTER|ANALYZE|ATTACH|BEGIN|COMMIT|CREATE|DETACH|DROP|END|PRAGMA|REINDEX|RELEASE|ROLLBACK|SAVEPOINT|VACUUM)$/;
 
-const MAX_NAME_LENGTH = 60;
+const maxNameLength = 60;
 
 /**
  * Plans a statement on an empty copy of a schema, and suggests indexes for it.
@@ -83,7 +83,7 @@ function create(copy: SchemaCopy, indexes: readonly Index[], { objects }: Schema
   return indexes.flatMap((index) => {
     const words = [index.table, ...index.terms.map(({ text }) => text)].join(' ');
     const base = ['idx', ...(folded(words).match(/[\p{L}\p{N}]+/gu) ?? [])].join('_');
-    const stem = [...base].slice(0, MAX_NAME_LENGTH).join('');
+    const stem = [...base].slice(0, maxNameLength).join('');
     let name = stem;
     for (let i = 2; taken.has(name); i++) name = `${stem}_${i}`;
     taken.add(name);

@@ -30,7 +30,7 @@ export interface PlanCost {
   readonly uses: readonly IndexUse[];
 }
 
-const EQUALITY_WEIGHT = 3;
+const equalityWeight = 3;
 
 /** Reads the cost of a plan from the wording of its steps. */
 export function costOf(plan: readonly PlanStep[], indexes: readonly KnownIndex[]): PlanCost {
@@ -58,7 +58,7 @@ export function costOf(plan: readonly PlanStep[], indexes: readonly KnownIndex[]
     const isSearch = line.startsWith('SEARCH') && (terms.length > 0 || findsExtreme);
     if (isSearch && !line.includes(' USING AUTOMATIC ')) {
       constraints.push(...terms);
-      precision += terms.length + (EQUALITY_WEIGHT - 1) * equalities + Number(findsExtreme);
+      precision += terms.length + (equalityWeight - 1) * equalities + Number(findsExtreme);
     } else if (index?.isPartial !== true) {
       scans++;
     }

@@ -6,14 +6,14 @@ import type { Sample } from './sample.ts';
  * Limits the cardinality of per-database metrics, since each database costs Prometheus several
  * series.
  */
-const MAX_NAMED = 200;
+const maxNamed = 200;
 
 /**
- * Returns the databases that get their own labeled metrics, at most `MAX_NAMED` of them. The oldest
+ * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The oldest
  * databases are chosen, so that the selection does not change as new ones are created.
  */
 function named({ databases }: Sample): readonly DatabaseStatus[] {
-  return databases.slice(0, MAX_NAMED);
+  return databases.slice(0, maxNamed);
 }
 
 export const databaseMetrics: readonly Metric[] = [
@@ -26,7 +26,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This metric and the next three cover the first ${MAX_NAMED} databases`,
+    help: `Size of a database. This metric and the next three cover the first ${maxNamed} databases`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },

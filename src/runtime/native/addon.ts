@@ -12,7 +12,7 @@ export type LoadedAddon =
  * The possible paths to the addon, relative to this file. The first applies in the source tree
  * (src/runtime/native), and the second in the compiled copy (dist/js).
  */
-const PATHS = ['../../../native-aio/index.js', '../../native-aio/index.js'];
+const addonPaths = ['../../../native-aio/index.js', '../../native-aio/index.js'];
 
 /**
  * Loads the addon. Never throws: if the addon is unavailable, the result has a `reason` and the
@@ -20,7 +20,7 @@ const PATHS = ['../../../native-aio/index.js', '../../native-aio/index.js'];
  */
 export function loadNativeAddon(): LoadedAddon {
   const require = createRequire(import.meta.url);
-  for (const path of PATHS) {
+  for (const path of addonPaths) {
     try {
       return require(path) as LoadedAddon;
     } catch (error) {

@@ -13,15 +13,15 @@ export interface TestNetworkData {
   readonly cut: SharedArrayBuffer;
 }
 
-const KEY = 'dqlited test network';
+const sharedKey = 'dqlited test network';
 /** The polling interval, which bounds how long connections stay open after a cut. */
-const CHECK_MS = 5;
+const checkMs = 5;
 
 /**
  * Lets a test cut the connections opened by this thread and by any threads that it starts later.
  */
 export function useTestNetwork(data: TestNetworkData): void {
-  setEnvironmentData(KEY, data as never);
+  setEnvironmentData(sharedKey, data as never);
 }
 
 let network: TestNetwork | undefined | null = null;
@@ -31,7 +31,7 @@ let network: TestNetwork | undefined | null = null;
  */
 export function testNetwork(): TestNetwork | undefined {
   if (network === null) {
-    const data = getEnvironmentData(KEY) as unknown as TestNetworkData | undefined;
+    const data = getEnvironmentData(sharedKey) as unknown as TestNetworkData | undefined;
     network = data && new TestNetwork(data);
   }
   return network;
@@ -57,7 +57,7 @@ class TestNetwork {
     const socket = connect();
     this.#open.set(socket, server);
     socket.once('close', () => this.#open.delete(socket));
-    this.#timer ??= setInterval(() => this.#closeCut(), CHECK_MS).unref();
+    this.#timer ??= setInterval(() => this.#closeCut(), checkMs).unref();
     return socket;
   }
 

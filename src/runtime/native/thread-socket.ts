@@ -9,9 +9,9 @@ import type { MessagePort } from 'node:worker_threads';
 type Message = Uint8Array<ArrayBuffer> | number | null;
 
 /** The flow control window. As with a socket, the writer waits once this many bytes are unread. */
-const WINDOW_BYTES = 256 * 1024;
+const windowBytes = 256 * 1024;
 /** The receiver acknowledges data in batches of this size rather than per message. */
-const REPORT_BYTES = WINDOW_BYTES / 4;
+const reportBytes = windowBytes / 4;
 
 /**
  * Returns one end of a connection between two threads of this process. Clients and servers can use
@@ -39,7 +39,7 @@ class ThreadStream extends Duplex {
   }
 
   override _read(): void {
-    if (this.#unreportedBytes < REPORT_BYTES) return;
+    if (this.#unreportedBytes < reportBytes) return;
     this.#port.postMessage(this.#unreportedBytes satisfies Message);
     this.#unreportedBytes = 0;
   }
@@ -50,7 +50,7 @@ class ThreadStream extends Duplex {
     const bytes = new Uint8Array(chunk);
     this.#port.postMessage(bytes satisfies Message, [bytes.buffer]);
     this.#unreadBytes += bytes.length;
-    if (this.#unreadBytes < WINDOW_BYTES) done();
+    if (this.#unreadBytes < windowBytes) done();
     else this.#written = done;
   }
 

@@ -19,14 +19,14 @@ export const fallbacks = {
 
 export type PrivateInterface = keyof typeof fallbacks;
 
-const KEY = 'dqlited.fallbacks';
+const sharedKey = 'dqlited.fallbacks';
 const names = Object.keys(fallbacks) as PrivateInterface[];
 
 /** One flag per interface. Threads share the memory, so a single probe covers all of them. */
 const inUse =
-  (getEnvironmentData(KEY) as Uint8Array | undefined) ??
+  (getEnvironmentData(sharedKey) as Uint8Array | undefined) ??
   new Uint8Array(new SharedArrayBuffer(names.length));
-setEnvironmentData(KEY, inUse);
+setEnvironmentData(sharedKey, inUse);
 
 /** Records that an interface has failed its probe, and must not be used. */
 export function fallBack(name: PrivateInterface): void {

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 
 /** The polling interval. */
-const PERIOD_MS = 1000;
+const periodMs = 1000;
 
 /**
  * Calls `changed` a few seconds after files change, debouncing files that are replaced in quick
@@ -18,7 +18,7 @@ export class FileWatcher {
   constructor(paths: readonly string[], changed: () => void) {
     this.#paths = paths;
     this.#changed = changed;
-    this.#timer = setInterval(() => void this.#poll(), PERIOD_MS).unref();
+    this.#timer = setInterval(() => void this.#poll(), periodMs).unref();
     void this.#poll();
   }
 

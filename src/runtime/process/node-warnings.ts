@@ -1,7 +1,7 @@
 import type { Logger } from '../../base/logger.ts';
 
 /** The log message for a warning from Node.js. */
-export const NODE_WARNING = 'Node.js warning';
+export const nodeWarning = 'Node.js warning';
 
 /** The warnings buffered by `keepNodeWarnings`. */
 const kept: Error[] = [];
@@ -11,7 +11,7 @@ const kept: Error[] = [];
  * they go to stderr as plain text, interleaved with the JSON log lines.
  */
 export function logNodeWarnings(logger: Logger): void {
-  const log = (warning: Error): void => logger.warn({ err: warning }, NODE_WARNING);
+  const log = (warning: Error): void => logger.warn({ err: warning }, nodeWarning);
   listen(log);
   for (const warning of kept.splice(0)) log(warning);
 }

@@ -28,7 +28,7 @@ export interface ProcessSample {
 }
 
 /** The sampling interval for the event loop delay. */
-const RESOLUTION_MS = 20;
+const resolutionMs = 20;
 
 /**
  * Collects process metrics. Event loop monitoring does not start until the first sample, because it
@@ -55,12 +55,12 @@ export class ProcessMeter {
 
   #delay(): DelaySample {
     if (this.#delays === undefined) {
-      this.#delays = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
+      this.#delays = monitorEventLoopDelay({ resolution: resolutionMs });
       this.#delays.enable();
     }
     const delays = this.#delays;
     // The histogram records the full time between wakeups, so subtract the nominal interval.
-    const seconds = (ns: number): number => Math.max(0, ns / 1e9 - RESOLUTION_MS / 1000);
+    const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
     const { count } = delays;
     const isEmpty = count === 0;
     this.#count += count;

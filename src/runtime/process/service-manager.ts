@@ -18,7 +18,7 @@ export interface NotifyVariables {
 }
 
 /** `systemd-notify` is killed after this time, even if systemd has not accepted the message. */
-const NOTIFY_TIMEOUT_MS = 5000;
+const notifyTimeoutMs = 5000;
 
 /**
  * Creates a `ServiceManager` that runs `systemd-notify` for each message, because Node.js has no
@@ -35,7 +35,7 @@ export function serviceManager(
   let isMissing = false;
   const notify = (...assignments: string[]): void => {
     if (isMissing) return;
-    const options = { timeout: NOTIFY_TIMEOUT_MS };
+    const options = { timeout: notifyTimeoutMs };
     const child = execFile('systemd-notify', assignments, options, (error) => {
       if (error === null) return;
       isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';

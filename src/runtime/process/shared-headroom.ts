@@ -2,7 +2,7 @@ import { system } from '../native/system.ts';
 import type { LargeHeapTurn } from './large-heap-turn.ts';
 import { memoryMarks } from './memory-guard.ts';
 
-const KIB = 1024;
+const kib = 1024;
 /**
  * When a thread is allowed to grow its SQLite heap, the granted bytes are subtracted from the
  * available memory for this long. By then the thread has normally written to the new memory, so it
@@ -17,7 +17,7 @@ const fillMs = 200;
  * its memory limit (`memoryMarks.stop`) than other growth is, so that a statement does not fail
  * merely because a snapshot has briefly raised memory usage.
  */
-const ordinaryGrowth = { stepBytes: 8 * KIB * KIB, heapBytes: 40 * KIB * KIB } as const;
+const ordinaryGrowth = { stepBytes: 8 * kib * kib, heapBytes: 40 * kib * kib } as const;
 
 /**
  * Returns the threshold, as a fraction of the memory limit, up to which a SQLite heap may grow by
@@ -32,7 +32,7 @@ export function markForGrowth(bytes: number, sizeBytes: number): number {
  * Growth by more than `stepBytes` is for one huge value, which will be copied on its way to the
  * client or the log. It is granted only if there is room for `factor` times its size.
  */
-const hugeGrowth = { stepBytes: 32 * KIB * KIB, factor: 2.5 } as const;
+const hugeGrowth = { stepBytes: 32 * kib * kib, factor: 2.5 } as const;
 /** A heap beyond this fraction of the limit needs the `LargeHeapTurn` to grow by a large step. */
 const largeHeapShare = 1 / 20;
 /** How long a thread waits for other statements to free memory, and how often it checks. */
@@ -78,8 +78,8 @@ function takeHeadroom(
 ): boolean {
   const period = Number(process.hrtime.bigint() / BigInt(fillMs * 1e6)) | 0;
   if (Atomics.exchange(grants, 0, period) !== period) Atomics.store(grants, 1, 0);
-  const size = Math.ceil(neededFor(bytes) / KIB);
-  const grantedBytes = (Atomics.add(grants, 1, size) + size) * KIB;
+  const size = Math.ceil(neededFor(bytes) / kib);
+  const grantedBytes = (Atomics.add(grants, 1, size) + size) * kib;
   if (system.residentBytes() + grantedBytes <= mark * limitBytes) return true;
   Atomics.sub(grants, 1, size);
   return false;

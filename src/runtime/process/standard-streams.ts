@@ -3,13 +3,13 @@ import { isatty } from 'node:tty';
 import { system } from '../native/system.ts';
 
 /** How much output a thread buffers for a slow reader. Beyond that, the oldest lines are dropped. */
-const MAX_BUFFERED_BYTES = 1024 ** 2;
+const maxBufferedBytes = 1024 ** 2;
 /** How long an exiting process waits for a slow reader. */
-const FLUSH_MS = 1000;
+const flushMs = 1000;
 /** The delay before retrying a write to a full pipe. */
-const BUSY_RETRY_MS = 5;
+const busyRetryMs = 5;
 /** The delay before retrying after any other error, such as a full disk. */
-const FAILED_RETRY_MS = 1000;
+const failedRetryMs = 1000;
 
 type Outcome = 'written' | 'busy' | 'failed';
 
@@ -37,22 +37,22 @@ export class StandardStream {
     this.#lines.push(line);
     this.#bufferedBytes += Buffer.byteLength(line);
     this.#drainOrRetry();
-    while (this.#bufferedBytes > MAX_BUFFERED_BYTES && this.#lines.length > 1) {
+    while (this.#bufferedBytes > maxBufferedBytes && this.#lines.length > 1) {
       this.#removeOldest();
       this.#dropped += 1;
     }
   }
 
   /**
-   * Writes the buffered lines, blocking for at most `FLUSH_MS`. This happens automatically on exit,
+   * Writes the buffered lines, blocking for at most `flushMs`. This happens automatically on exit,
    * but not if the thread is terminated or the process is killed. A later write reopens the stream.
    */
   readonly close = (): void => {
     if (this.#descriptor === undefined) return;
-    const deadline = performance.now() + FLUSH_MS;
+    const deadline = performance.now() + flushMs;
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
     while (this.#drain() === 'busy' && performance.now() < deadline) {
-      Atomics.wait(sleeper, 0, 0, BUSY_RETRY_MS);
+      Atomics.wait(sleeper, 0, 0, busyRetryMs);
     }
     clearTimeout(this.#retry);
     this.#retry = undefined;
@@ -68,7 +68,7 @@ export class StandardStream {
       this.#retry = undefined;
       this.#drainOrRetry();
     };
-    this.#retry = setTimeout(retry, outcome === 'busy' ? BUSY_RETRY_MS : FAILED_RETRY_MS).unref();
+    this.#retry = setTimeout(retry, outcome === 'busy' ? busyRetryMs : failedRetryMs).unref();
   }
 
   #drain(): Outcome {

@@ -5,8 +5,8 @@ import { nodeClock } from './node-clock.ts';
 /**
  * The total time budget of a warm-up, and the length of each slice. Other work runs between slices.
  */
-const TOTAL_MS = 150;
-const SLICE_MS = 2;
+const totalMs = 150;
+const sliceMs = 2;
 
 /**
  * Runs a workload repeatedly during startup to warm up the JIT compiler, so that the first clients
@@ -23,10 +23,10 @@ export async function warmUp(
     await nextTurn(nodeClock);
     transferOnce();
     const exercise = await begin();
-    for (let usedMs = 0; usedMs < TOTAL_MS; ) {
+    for (let usedMs = 0; usedMs < totalMs; ) {
       await nextTurn(nodeClock);
       const beganAt = nodeClock.now();
-      while (nodeClock.now() < beganAt + SLICE_MS) await exercise();
+      while (nodeClock.now() < beganAt + sliceMs) await exercise();
       usedMs += nodeClock.now() - beganAt;
     }
   } catch (error) {

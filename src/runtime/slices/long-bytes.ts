@@ -1,8 +1,8 @@
 import { piecesOf } from '../../formats/long-text.ts';
-import { STEP_WORK, type Work } from './time-slice.ts';
+import { stepWork, type Work } from './time-slice.ts';
 
 /** Long strings are decoded and validated in chunks of this size. */
-export const PIECE_BYTES = 64 * 1024;
+export const pieceBytes = 64 * 1024;
 
 /** Returns the nearest UTF-8 character boundary at or before `offset`. */
 export function characterStart(bytes: Buffer, offset: number): number {
@@ -16,7 +16,7 @@ export function characterStart(bytes: Buffer, offset: number): number {
 export function* stringOf(bytes: Buffer): Work<string> {
   let text = '';
   for (let start = 0; start < bytes.length; ) {
-    const end = characterStart(bytes, start + PIECE_BYTES);
+    const end = characterStart(bytes, start + pieceBytes);
     text += bytes.toString('utf8', start, end);
     yield end - start;
     start = end;
@@ -40,7 +40,7 @@ export function* joined(pieces: readonly Buffer[]): Work<Buffer> {
   let at = 0;
   for (const piece of pieces) {
     at += piece.copy(whole, at);
-    yield STEP_WORK + piece.length;
+    yield stepWork + piece.length;
   }
   return whole;
 }

@@ -4,22 +4,22 @@
  * loop, so the latency of a short request does not grow with the number of long ones.
  */
 
-const SLICE_MS = 4;
+const sliceMs = 4;
 
 /**
  * The clock is checked only after this much work, so short requests rarely read it. One unit of
  * work corresponds to processing one byte.
  */
-const WORK_BETWEEN_CLOCK_CHECKS = 16 * 1024;
+const workBetweenClockChecks = 16 * 1024;
 
 /** The fixed cost of a small step such as a statement, value or row, in addition to its bytes. */
-export const STEP_WORK = 64;
+export const stepWork = 64;
 
 /**
  * The cost to charge for work of unknown duration, such as a SQLite statement. It forces a clock
  * check.
  */
-export const UNKNOWN_WORK = WORK_BETWEEN_CLOCK_CHECKS;
+export const unknownWork = workBetweenClockChecks;
 
 /**
  * An interruptible computation. Each `yield` reports the amount of work done since the previous
@@ -40,7 +40,7 @@ let sliceEndsAt: number | undefined;
  */
 export function yieldIfSliceExpired(work: number): Promise<void> | undefined {
   workSinceClockCheck += work;
-  if (workSinceClockCheck < WORK_BETWEEN_CLOCK_CHECKS) return undefined;
+  if (workSinceClockCheck < workBetweenClockChecks) return undefined;
   workSinceClockCheck = 0;
   if (sliceEndsAt === undefined) beginSlice();
   else if (performance.now() >= sliceEndsAt) return nextSlice();
@@ -77,7 +77,7 @@ function untilPause<Result>(work: Work<Result>): IteratorReturnResult<Result> | 
 }
 
 function beginSlice(): void {
-  sliceEndsAt = performance.now() + SLICE_MS;
+  sliceEndsAt = performance.now() + sliceMs;
   setImmediate(() => {
     sliceEndsAt = undefined;
   });

@@ -10,10 +10,10 @@ import { descriptorOf } from './socket-handle.ts';
 import { readStatically } from './static-reads.ts';
 import { TlsWriter } from './tls-writes.ts';
 
-const HOST = '127.0.0.1';
+const loopbackHost = '127.0.0.1';
 /** A probe's deadline counts timer ticks rather than time, so a paused process does not miss it. */
-const TICK_MS = 20;
-const MAX_TICKS = 100;
+const tickMs = 20;
+const maxTicks = 100;
 
 /**
  * Echoes a connection through a private interface. Returns false if the interface is missing.
@@ -79,7 +79,7 @@ interface Transport {
 
 function plaintext(): Transport {
   const server = createServer({ pauseOnConnect: true });
-  return { server, event: 'connection', dial: (port) => connect(port, HOST) };
+  return { server, event: 'connection', dial: (port) => connect(port, loopbackHost) };
 }
 
 /** Uses a pre-shared key, which needs no certificate. */
@@ -96,7 +96,7 @@ async function encrypted(): Promise<Transport> {
   return {
     server: tls.createServer({ ...options, noDelay: true, pskCallback: () => psk }),
     event: 'secureConnection',
-    dial: (port) => tls.connect(port, HOST, client).setNoDelay(),
+    dial: (port) => tls.connect(port, loopbackHost, client).setNoDelay(),
   };
 }
 
@@ -111,9 +111,9 @@ async function probe(name: PrivateInterface, transport: Transport, echo: Echo): 
   const deadline = new AbortController();
   const { signal } = deadline;
   let ticks = 0;
-  const timer = setInterval(() => ++ticks === MAX_TICKS && deadline.abort(), TICK_MS);
+  const timer = setInterval(() => ++ticks === maxTicks && deadline.abort(), tickMs);
   try {
-    await once(server.on(transport.event, own).listen(0, HOST), 'listening', { signal });
+    await once(server.on(transport.event, own).listen(0, loopbackHost), 'listening', { signal });
     const client = transport.dial((server.address() as AddressInfo).port);
     own(client.once('close', () => deadline.abort()));
     const [accepted] = (await once(server, transport.event, { signal })) as [Socket];

@@ -16,7 +16,7 @@ import { binding } from './stream-binding.ts';
 import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 
 /** libuv's UV_EOF. */
-const END_OF_STREAM = -4095;
+const endOfStream = -4095;
 
 const nothing = Buffer.alloc(0);
 /** The buffer shared by all connections. Decrypted data is copied out before the next read. */
@@ -84,7 +84,7 @@ class TlsReading implements Reading, BatchMember {
     handle.onread = () => {
       const count = binding?.streamBaseState[binding.kReadBytesOrError] ?? 0;
       if (count > 0) this.#decryptedByNode(copyToSlab(decrypted, 0, count));
-      else if (count === END_OF_STREAM) this.#endSoon();
+      else if (count === endOfStream) this.#endSoon();
       else readByStream.call(handle);
     };
     if (batching !== undefined && !hasFallenBack('openssl-hooks'))

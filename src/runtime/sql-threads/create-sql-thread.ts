@@ -12,7 +12,7 @@ import { statementPriority } from './statement-priority.ts';
 const isSource = import.meta.url.endsWith('.ts');
 
 /** The stack size of an SQL thread. SQLite's recursion needs more than a worker's default. */
-const STACK_MIB = 4;
+const stackMib = 4;
 
 /**
  * Returns a factory for SQL worker threads. Their code is read now, because the first thread may
@@ -33,7 +33,7 @@ export function sqlThreadCreator(
       name: 'sql',
       eval: !isSource,
       workerData: { ...data, limits, slice } satisfies SqlThreadData,
-      resourceLimits: { stackSizeMb: STACK_MIB },
+      resourceLimits: { stackSizeMb: stackMib },
     });
     // Lower the priority right away. Thread startup costs more than many statements, and must not
     // delay small requests.

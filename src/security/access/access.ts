@@ -27,7 +27,7 @@ const reasons: Readonly<Record<PasswordVerdict, string>> = {
 };
 
 /** How long the response to a wrong password is delayed. */
-const REFUSAL_AFTER_MS = 1000;
+const refusalAfterMs = 1000;
 
 /**
  * The result of a login: the user's identity, `wrong` if the name or password is incorrect, or
@@ -116,7 +116,7 @@ export class Access {
     if (verdict !== 'crowded') this.#lockout.wrongPassword(client);
     // Delaying the response slows down a client that guesses passwords, and limits the work it
     // causes.
-    await pause(REFUSAL_AFTER_MS);
+    await pause(refusalAfterMs);
     return verdict === 'later' || verdict === 'crowded' ? 'later' : 'wrong';
   }
 

@@ -14,13 +14,13 @@ export interface LockoutDependencies {
 }
 
 /** How long an address is locked out. */
-const LOCKED_MS = 10_000;
-const WINDOW_MS = 1000;
-const QUIET_MS = 60_000;
+const lockedMs = 10_000;
+const windowMs = 1000;
+const quietMs = 60_000;
 /** How long an address is exempt from lockout after one of its clients has authenticated. */
-const KNOWN_MS = 24 * 3_600_000;
+const knownMs = 24 * 3_600_000;
 /** The maximum number of addresses to track. */
-const MAX_REMEMBERED = 10_000;
+const maxRemembered = 10_000;
 const never = Number.NEGATIVE_INFINITY;
 
 interface Tries {
@@ -70,17 +70,17 @@ export class Lockout {
   wrongPassword(address: string): void {
     const network = networkOf(address);
     const now = this.#deps.clock.now();
-    if (now - (this.#known.get(network) ?? never) < KNOWN_MS) return;
+    if (now - (this.#known.get(network) ?? never) < knownMs) return;
     const tries = this.#tries.get(network) ?? { count: 0, windowBeganAt: now, lockedUntil: never };
-    if (now - tries.windowBeganAt >= WINDOW_MS) {
+    if (now - tries.windowBeganAt >= windowMs) {
       tries.count = 0;
       tries.windowBeganAt = now;
     }
     tries.count++;
     this.#tries.set(network, tries);
     if (tries.count <= this.#deps.maxWrongPasswords || tries.lockedUntil > now) return;
-    const isNew = now - tries.lockedUntil > QUIET_MS;
-    tries.lockedUntil = now + LOCKED_MS;
+    const isNew = now - tries.lockedUntil > quietMs;
+    tries.lockedUntil = now + lockedMs;
     if (isNew) this.#deps.onLocked(address);
     void this.#releaseMember(network);
   }
@@ -121,6 +121,6 @@ class Recent<V> {
     this.#values.delete(key);
     this.#values.set(key, value);
     const [oldest] = this.#values.keys();
-    if (this.#values.size > MAX_REMEMBERED && oldest !== undefined) this.#values.delete(oldest);
+    if (this.#values.size > maxRemembered && oldest !== undefined) this.#values.delete(oldest);
   }
 }

@@ -22,9 +22,9 @@ export interface LoginAttempt {
 }
 
 /** The capacity of each of the two caches, one for correct and one for incorrect passwords. */
-const REMEMBERED = 1000;
+const maxRemembered = 1000;
 /** The maximum number of queued checks. */
-const MAX_WAITING = 8;
+const maxWaiting = 8;
 
 /** Compares a password with its hash. May reject if memory runs out. */
 export type ComparePassword = (password: string, stored: PasswordHash) => Promise<boolean>;
@@ -60,7 +60,7 @@ export class PasswordChecks {
     if (pending !== undefined) return { verdict: await pending, isNew: false };
     const source = `${attempt.client} ${attempt.user}`;
     if (this.#busy.has(source)) return { verdict: 'later', isNew: false };
-    if (this.#busy.size >= MAX_WAITING) return { verdict: 'crowded', isNew: false };
+    if (this.#busy.size >= maxWaiting) return { verdict: 'crowded', isNew: false };
     this.#busy.add(source);
     const { promise, resolve } = withResolvers<PasswordVerdict>();
     this.#pending.set(digest, promise);
@@ -99,7 +99,7 @@ class DigestCache {
   add(digest: string): void {
     this.#digests.add(digest);
     const [oldest] = this.#digests;
-    if (this.#digests.size > REMEMBERED && oldest !== undefined) this.#digests.delete(oldest);
+    if (this.#digests.size > maxRemembered && oldest !== undefined) this.#digests.delete(oldest);
   }
 }
 

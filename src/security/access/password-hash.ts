@@ -21,19 +21,19 @@ export type HashCosts = Pick<PasswordHash, 'cost' | 'blockSize' | 'parallelism'>
  */
 const defaultCosts: HashCosts = { cost: 15, blockSize: 8, parallelism: 3 };
 
-const SALT_BYTES = 16;
-const HASH_BYTES = 32;
+const saltBytes = 16;
+const hashBytes = 32;
 
 /** The maximum scrypt cost. A higher one would use too much memory per login. */
-const MAX_COST = 17;
-const MAX_FACTOR = 16;
+const maxCost = 17;
+const maxFactor = 16;
 
 const form = /^scrypt:(\d{1,2}):(\d{1,2}):(\d{1,2}):([\w-]{16,}):([\w-]{16,})$/;
 
 /** Hashes a password for the access file. The result needs no quoting in YAML. */
 export function hashPassword(password: string, costs = defaultCosts): string {
-  const salt = randomBytes(SALT_BYTES);
-  const hash = scryptSync(normalized(password), salt, HASH_BYTES, optionsFor(costs));
+  const salt = randomBytes(saltBytes);
+  const hash = scryptSync(normalized(password), salt, hashBytes, optionsFor(costs));
   const { cost, blockSize, parallelism } = costs;
   const parts = [cost, blockSize, parallelism, salt.toString('base64url')];
   return `scrypt:${parts.join(':')}:${hash.toString('base64url')}`;
@@ -55,7 +55,7 @@ export function parsePasswordHash(text: string): PasswordHash | undefined {
     hash: Buffer.from(hash, 'base64url'),
   };
   const isCostly =
-    parsed.cost > MAX_COST || Math.max(parsed.blockSize, parsed.parallelism) > MAX_FACTOR;
+    parsed.cost > maxCost || Math.max(parsed.blockSize, parsed.parallelism) > maxFactor;
   const isEmpty = Math.min(parsed.cost, parsed.blockSize, parsed.parallelism) < 1;
   return isCostly || isEmpty ? undefined : parsed;
 }
@@ -79,6 +79,6 @@ function normalized(password: string): string {
 }
 
 function optionsFor({ cost, blockSize, parallelism }: HashCosts) {
-  const N = 2 ** cost;
-  return { N, r: blockSize, p: parallelism, maxmem: 256 * N * blockSize };
+  const scryptCost = 2 ** cost;
+  return { N: scryptCost, r: blockSize, p: parallelism, maxmem: 256 * scryptCost * blockSize };
 }

@@ -19,7 +19,7 @@ const program = isSource
   : readFileSync(new URL('./password-worker.cjs', import.meta.url), 'utf8');
 
 /** The thread uses several megabytes, so it exits after being idle for this long. */
-const IDLE_MS = 30_000;
+const idleMs = 30_000;
 
 /**
  * Verifies passwords on a low-priority thread, so that password guessing doesn't slow down other
@@ -39,7 +39,7 @@ export class PasswordThread {
     const result = once(this.#worker, 'message') as Promise<[boolean]>;
     this.#worker.postMessage({ password, hash } satisfies PasswordRequest);
     const [isRight] = await result;
-    this.#idle = setTimeout(() => this.close(), IDLE_MS).unref();
+    this.#idle = setTimeout(() => this.close(), idleMs).unref();
     return isRight;
   };
 

@@ -12,9 +12,9 @@ export interface PasswordRequest {
  * The thread's nice value. Requests take priority over password checks, but logins must not starve
  * on a busy machine.
  */
-const PRIORITY = 10;
+const threadPriority = 10;
 
-system.setThreadPriority(PRIORITY);
+system.setThreadPriority(threadPriority);
 parentPort?.on('message', ({ hash, password }: PasswordRequest) => {
   const stored = parsePasswordHash(hash);
   parentPort?.postMessage(stored !== undefined && isPassword(password, stored));

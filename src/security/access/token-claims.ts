@@ -24,7 +24,7 @@ const accessWords = new Map<unknown, DatabaseRight>([
 const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const;
 
 /** Longer names are truncated in messages and logs. */
-const MAX_NAME_LENGTH = 100;
+const maxNameLength = 100;
 
 /**
  * Validates the registered claims of RFC 7519, section 4.1. Like libSQL's server, it treats a null
@@ -61,7 +61,7 @@ export function grantOf(claims: Claims, key: string): Grant {
   const { all, read, write } = isGiven(claims.p) ? byScopes(claims.p) : legacy;
   const databases = all === null ? [...write, ...read].join(',') : '*';
   const holder = typeof sub === 'string' ? sub : databases;
-  const name = `token:${holder.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
+  const name = `token:${holder.slice(0, maxNameLength).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
   const expiresAtMs = timeIn(claims, 'exp') ?? null;
   return { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) };
 }

@@ -18,9 +18,9 @@ import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts'
 const algorithms = ['EdDSA', 'Ed25519'];
 
 /** The maximum token length, which is the most that fits in the headers of an HTTP request. */
-const MAX_TOKEN_LENGTH = 16 * 1024;
+const maxTokenLength = 16 * 1024;
 /** The number of verified tokens to cache, so that their signatures are not checked again. */
-const REMEMBERED = 1000;
+const maxRemembered = 1000;
 
 /** The reason for rejecting a token. `isForged` is set if no trusted key signed it. */
 interface Refusal {
@@ -134,7 +134,7 @@ export class Tokens {
   }
 
   async #check(token: string): Promise<Identity | Refusal> {
-    if (token.length > MAX_TOKEN_LENGTH) return { reason: 'it is too long', isForged: true };
+    if (token.length > maxTokenLength) return { reason: 'it is too long', isForged: true };
     for (const [name, key] of this.#keys) {
       try {
         await compactVerify(token, key, { algorithms });
@@ -154,7 +154,7 @@ export class Tokens {
     const identity = new TokenIdentity(grant, isValid, tokenId);
     this.#checked.set(token, identity);
     const [oldest] = this.#checked.keys();
-    if (this.#checked.size > REMEMBERED && oldest !== undefined) this.#checked.delete(oldest);
+    if (this.#checked.size > maxRemembered && oldest !== undefined) this.#checked.delete(oldest);
     return identity;
   }
 }

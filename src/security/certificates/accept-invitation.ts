@@ -3,12 +3,12 @@ import { request } from 'node:https';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
 import { type Endpoint, parseAddress } from '../../base/address.ts';
 import { Failure } from '../../base/errors.ts';
-import { COMMON_DNS_NAME } from './authority.ts';
+import { commonDnsName } from './authority.ts';
 import type { Admission } from './invitations.ts';
 import type { JoinToken } from './token.ts';
 
 /** The route to which a new server POSTs the contents of its join token. */
-export const ADMISSION_PATH = '/api/admission';
+export const admissionPath = '/api/admission';
 
 /** The body of an admission request. Binary fields are encoded as base64url. */
 export interface AdmissionRequest {
@@ -19,7 +19,7 @@ export interface AdmissionRequest {
   readonly hosts: readonly string[];
 }
 
-const TIMEOUT_MS = 10_000;
+const timeoutMs = 10_000;
 
 /**
  * Requests a certificate for a new server from the server that issued the token. The secret is sent
@@ -74,9 +74,9 @@ export function authorityOf(
   return new Promise((resolve, reject) => {
     const socket = connect({
       ...endpoint,
-      servername: COMMON_DNS_NAME,
+      servername: commonDnsName,
       rejectUnauthorized: false,
-      timeout: TIMEOUT_MS,
+      timeout: timeoutMs,
     });
     socket.once('error', reject);
     socket.once('timeout', () => socket.destroy(new Error('no response')));
@@ -109,13 +109,13 @@ function post(endpoint: Endpoint, ca: string, body: string) {
     const sent = request(
       {
         ...('host' in endpoint ? endpoint : { socketPath: endpoint.path }),
-        path: ADMISSION_PATH,
+        path: admissionPath,
         method: 'POST',
         headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
         ca,
-        servername: COMMON_DNS_NAME,
+        servername: commonDnsName,
         agent: false,
-        timeout: TIMEOUT_MS,
+        timeout: timeoutMs,
       },
       (response) => {
         response

@@ -13,14 +13,14 @@ export interface Credentials {
  * certificate and expects the server's certificate to have that name too, so all certificates of a
  * cluster share it.
  */
-export const COMMON_DNS_NAME = 'dqlited';
+export const commonDnsName = 'dqlited';
 
 /** The longest validity that all browsers and operating systems accept. */
-const CERTIFICATE_DAYS = 825;
-const AUTHORITY_DAYS = 3650;
+const certificateDays = 825;
+const authorityDays = 3650;
 
 /** Certificates are backdated by a day to allow for clock skew. */
-const CLOCK_ERROR_DAYS = 1;
+const clockErrorDays = 1;
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
@@ -39,7 +39,7 @@ export function publicKeyOf(pem: string): string {
  * Creates a certificate authority (CA). Its name includes the date, so that operators can tell CAs
  * apart.
  */
-export async function createAuthority(days = AUTHORITY_DAYS): Promise<Credentials> {
+export async function createAuthority(days = authorityDays): Promise<Credentials> {
   const x509 = await loadLibrary();
   const key = createKey();
   const publicKey = await x509.imported(publicKeyOf(key));
@@ -71,7 +71,7 @@ export async function signCertificate(
   authority: Credentials,
   { name, hosts, isServer }: Holder,
   publicKey: string,
-  days = CERTIFICATE_DAYS,
+  days = certificateDays,
 ): Promise<string> {
   const x509 = await loadLibrary();
   const issuer = new x509.X509Certificate(authority.certificate);
@@ -93,7 +93,7 @@ export async function signCertificate(
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension(isServer ? [serverAuth, clientAuth] : [clientAuth]),
-      new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: COMMON_DNS_NAME }, ...names]),
+      new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: commonDnsName }, ...names]),
       await x509.SubjectKeyIdentifierExtension.create(subjectKey),
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
@@ -126,5 +126,5 @@ function pemOf(certificate: { toString(format: 'pem'): string }): string {
 
 function validity(days: number): { notBefore: Date; notAfter: Date } {
   const fromNow = (count: number): Date => new Date(Date.now() + count * 86_400_000);
-  return { notBefore: fromNow(-CLOCK_ERROR_DAYS), notAfter: fromNow(days - CLOCK_ERROR_DAYS) };
+  return { notBefore: fromNow(-clockErrorDays), notAfter: fromNow(days - clockErrorDays) };
 }

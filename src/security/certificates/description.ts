@@ -1,5 +1,5 @@
 import { createHash, X509Certificate } from 'node:crypto';
-import { COMMON_DNS_NAME } from './authority.ts';
+import { commonDnsName } from './authority.ts';
 import type { Holder } from './holder.ts';
 
 /** The fields of a parsed certificate. */
@@ -15,7 +15,7 @@ export interface CertificateDescription extends Holder {
 }
 
 /** The OID of the `serverAuth` extended key usage. */
-const SERVER_USE = '1.3.6.1.5.5.7.3.1';
+const serverUse = '1.3.6.1.5.5.7.3.1';
 
 /** Parses the certificates in a PEM string. Other blocks, such as keys, are ignored. */
 export function describeCertificates(text: string): CertificateDescription[] {
@@ -33,13 +33,13 @@ export function fingerprintOf(certificate: string): Buffer {
   return createHash('sha256').update(new X509Certificate(certificate).raw).digest();
 }
 
-/** Returns the host names and IP addresses in a certificate, excluding `COMMON_DNS_NAME`. */
+/** Returns the host names and IP addresses in a certificate, excluding `commonDnsName`. */
 export function hostsIn({
   subjectAltName = '',
 }: Pick<X509Certificate, 'subjectAltName'>): string[] {
   return subjectAltName.split(', ').flatMap((name) => {
     const [, host] = /^(?:DNS|IP Address):(.+)$/.exec(name) ?? [];
-    return host === undefined || host === COMMON_DNS_NAME ? [] : [host];
+    return host === undefined || host === commonDnsName ? [] : [host];
   });
 }
 
@@ -49,7 +49,7 @@ function describe(certificate: X509Certificate): CertificateDescription {
     hosts: hostsIn(certificate),
     // A certificate without the extended key usage extension is valid for any purpose, including
     // server authentication.
-    isServer: certificate.keyUsage?.includes(SERVER_USE) ?? true,
+    isServer: certificate.keyUsage?.includes(serverUse) ?? true,
     isAuthority: certificate.ca,
     validUntil: new Date(certificate.validTo),
     issuer: commonNameIn(certificate.issuer),

@@ -20,7 +20,7 @@ import type { Holder } from './holder.ts';
  * The file name of the CA's private key. The file never leaves the directory in which `dqlited cert
  * init` created it.
  */
-export const AUTHORITY_KEY = 'ca.key';
+export const authorityKey = 'ca.key';
 
 /**
  * Creates a directory with a new CA.
@@ -31,7 +31,7 @@ export async function createDirectory(directory: string): Promise<Credentials> {
   const authority = await createAuthority();
   // Write the key first. It is never overwritten, and its presence marks the directory as having a
   // CA.
-  if (!(await writeKey(join(directory, AUTHORITY_KEY), authority.key))) {
+  if (!(await writeKey(join(directory, authorityKey), authority.key))) {
     const next = 'dqlited cert issue --server HOST';
     throw new UsageError(
       `${directory} already has a CA: add a server with \`${next}\`, or choose another --dir`,
@@ -49,7 +49,7 @@ export async function createDirectory(directory: string): Promise<Credentials> {
  */
 export async function readAuthority(directory: string): Promise<Credentials> {
   try {
-    const key = await readFile(join(directory, AUTHORITY_KEY), 'utf8');
+    const key = await readFile(join(directory, authorityKey), 'utf8');
     const known = splitCertificates(await readFile(join(directory, fileNames.authority), 'utf8'));
     const signs = (certificate: string): boolean => publicKeyOf(certificate) === publicKeyOf(key);
     const ordered = [...known.filter(signs), ...known.filter((one) => !signs(one))];

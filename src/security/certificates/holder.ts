@@ -14,11 +14,11 @@ export interface Holder {
 }
 
 /** The common name shared by all servers. Their certificates differ in the hosts that they list. */
-export const SERVER_NAME = 'server';
+export const serverName = 'server';
 
 /** Describes the holder of a server certificate. */
 export function serverOn(hosts: readonly string[]): Holder {
-  return { name: SERVER_NAME, hosts, isServer: true };
+  return { name: serverName, hosts, isServer: true };
 }
 
 /** Describes the holder of a client certificate, which may be a user or a program. */

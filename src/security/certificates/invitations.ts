@@ -55,14 +55,14 @@ type State =
   | { readonly kind: 'ended'; readonly reason: string };
 
 /** How long a token is valid. */
-const INVITATION_MS = 3_600_000;
+const invitationMs = 3_600_000;
 /**
  * How long an expired invitation is kept, so that the server can still explain why it rejects the
  * token.
  */
-const REMEMBERED_MS = 24 * 3_600_000;
-const MAX_INVITATIONS = 1000;
-const MAX_WRONG_SECRETS = 5;
+const rememberedMs = 24 * 3_600_000;
+const maxInvitations = 1000;
+const maxWrongSecrets = 5;
 
 /**
  * Tracks the invitations that this server has issued. They exist only in its memory: a restart
@@ -79,9 +79,9 @@ export class Invitations {
 
   /** Issues an invitation, unless too many are already being tracked. */
   invite(request: InvitationRequest): InvitationMade {
-    if (this.#invitations.size >= MAX_INVITATIONS) {
+    if (this.#invitations.size >= maxInvitations) {
       return {
-        refused: `this server has made ${MAX_INVITATIONS} tokens today: use another server`,
+        refused: `this server has made ${maxInvitations} tokens today: use another server`,
       };
     }
     const [id, secret] = [randomBytes(8), randomBytes(16)];
@@ -91,13 +91,13 @@ export class Invitations {
       if (invitation.state.kind === 'open') {
         invitation.state = { kind: 'ended', reason: 'has expired: it was valid for an hour' };
       }
-      invitation.timer = this.#clock.after(REMEMBERED_MS, forget);
+      invitation.timer = this.#clock.after(rememberedMs, forget);
     };
     const invitation: Invitation = {
       secretHash: hashOf(secret),
       wrongSecrets: 0,
       state: { kind: 'open', request },
-      timer: this.#clock.after(INVITATION_MS, expire),
+      timer: this.#clock.after(invitationMs, expire),
     };
     this.#invitations.set(key, invitation);
     return { id, secret };
@@ -116,7 +116,7 @@ export class Invitations {
     }
     if (!timingSafeEqual(hashOf(secret), invitation.secretHash)) {
       invitation.wrongSecrets += 1;
-      if (invitation.wrongSecrets === MAX_WRONG_SECRETS && invitation.state.kind === 'open') {
+      if (invitation.wrongSecrets === maxWrongSecrets && invitation.state.kind === 'open') {
         invitation.state = { kind: 'ended', reason: 'was revoked after too many wrong guesses' };
       }
       throw new InvitationRefused('has a wrong secret');

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { createAuthority } from './authority.ts';
 import { splitCertificates } from './description.ts';
 import { fileNames, replaceFile, writeKey } from './files.ts';
-import { AUTHORITY_KEY, directoriesOf, expiredSince, readAuthority } from './folder.ts';
+import { authorityKey, directoriesOf, expiredSince, readAuthority } from './folder.ts';
 import { renew } from './renew.ts';
 
 /** The stage that a CA rotation has reached after a call to `rotateAuthority`. */
 export type RotationStep = 'introduced' | 'in use' | 'alone' | 'replaced';
 
 /** The file that holds the new CA's private key during a rotation, until that CA starts signing. */
-const NEXT_KEY = 'next-ca.key';
+const nextKeyName = 'next-ca.key';
 
 /**
  * Performs the next of the three steps that replace a CA. Each step reissues all certificates,
@@ -40,7 +40,7 @@ export async function rotateAuthority(dir: string): Promise<RotationStep> {
 async function advance(directory: string): Promise<RotationStep> {
   const [signer = '', other] = splitCertificates((await readAuthority(directory)).certificate);
   const trusted = join(directory, fileNames.authority);
-  const nextKey = join(directory, NEXT_KEY);
+  const nextKey = join(directory, nextKeyName);
   if (other === undefined) {
     const next = await createAuthority();
     // A failed attempt may have left behind a key without a certificate.
@@ -50,7 +50,7 @@ async function advance(directory: string): Promise<RotationStep> {
     return 'introduced';
   }
   if (existsSync(nextKey)) {
-    await rename(nextKey, join(directory, AUTHORITY_KEY));
+    await rename(nextKey, join(directory, authorityKey));
     return 'in use';
   }
   await replaceFile(trusted, signer);

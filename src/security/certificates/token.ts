@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 
 /**
  * Everything that a new server needs to obtain its certificate. It is serialized as a single word
- * that starts with `TOKEN_PREFIX`.
+ * that starts with `tokenPrefix`.
  */
 export interface JoinToken {
   /** The address of the server that issued the token. */
@@ -19,19 +19,19 @@ export interface JoinToken {
 }
 
 /** No address starts with this prefix, so tokens and addresses cannot be confused. */
-const TOKEN_PREFIX = 'dqlited-join:';
+const tokenPrefix = 'dqlited-join:';
 
 const lengths = { check: 4, authority: 32, id: 8, secret: 16 } as const;
 
 /** Returns true if `text` has the token prefix, whether or not the rest is valid. */
 export function isToken(text: string): boolean {
-  return text.startsWith(TOKEN_PREFIX);
+  return text.startsWith(tokenPrefix);
 }
 
 /** Serializes a token, including a checksum. */
 export function formatToken({ address, authority, id, secret }: JoinToken): string {
   const content = Buffer.concat([authority, id, secret, Buffer.from(address)]);
-  return TOKEN_PREFIX + Buffer.concat([checkOf(content), content]).toString('base64url');
+  return tokenPrefix + Buffer.concat([checkOf(content), content]).toString('base64url');
 }
 
 /**
@@ -39,7 +39,7 @@ export function formatToken({ address, authority, id, secret }: JoinToken): stri
  * copy and paste.
  */
 export function parseToken(text: string): JoinToken | undefined {
-  const bytes = Buffer.from(text.slice(TOKEN_PREFIX.length), 'base64url');
+  const bytes = Buffer.from(text.slice(tokenPrefix.length), 'base64url');
   const [check, content] = [bytes.subarray(0, lengths.check), bytes.subarray(lengths.check)];
   if (!isToken(text) || !check.equals(checkOf(content))) return undefined;
   let offset = 0;

@@ -18,16 +18,16 @@ export interface HandshakeSlot {
  * an accepted certificate, its slot stays occupied for at least this long, which limits how often
  * such clients can connect.
  */
-const UNAUTHENTICATED_HOLD_MS = 1000;
+const unauthenticatedHoldMs = 1000;
 /**
  * Clients are divided into groups for rate limiting. This is the maximum share of a CPU that may be
  * spent on TLS handshakes with the unauthenticated clients of one group.
  */
-const UNAUTHENTICATED_CPU_SHARE = 1 / 10;
+const unauthenticatedCpuShare = 1 / 10;
 /** A client is disconnected after waiting this long for a slot. */
-const WAIT_MS = 20_000;
+const waitMs = 20_000;
 /** The maximum number of waiting clients per group. */
-const MAX_WAITING = 1024;
+const maxWaiting = 1024;
 
 interface Waiting {
   readonly socket: Socket;
@@ -69,8 +69,8 @@ export class HandshakeSlots {
     const group = this.#groups.get(name) ?? { taken: 0, waiting: [], freeAt: 0 };
     this.#groups.set(name, group);
     group.waiting.push({ socket, start });
-    socket.setTimeout(WAIT_MS, () => socket.destroy());
-    if (group.waiting.length > MAX_WAITING) group.waiting.shift()?.socket.destroy();
+    socket.setTimeout(waitMs, () => socket.destroy());
+    if (group.waiting.length > maxWaiting) group.waiting.shift()?.socket.destroy();
     this.#schedule();
   }
 
@@ -114,10 +114,10 @@ export class HandshakeSlots {
     const took = (ms: number): void => {
       if (!isTaken) return;
       const now = performance.now();
-      const at = Math.max(now + UNAUTHENTICATED_HOLD_MS, group.freeAt);
+      const at = Math.max(now + unauthenticatedHoldMs, group.freeAt);
       // Stagger the release of the slots when many unauthenticated clients connect at once.
       group.freeAt =
-        at + Math.max(UNAUTHENTICATED_HOLD_MS / this.#capacity, ms / UNAUTHENTICATED_CPU_SHARE);
+        at + Math.max(unauthenticatedHoldMs / this.#capacity, ms / unauthenticatedCpuShare);
       timer = setTimeout(leave, at - now).unref();
     };
     return { leave, took };

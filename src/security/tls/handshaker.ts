@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls';
 
-const HANDSHAKE_TIMEOUT_MS = 20_000;
-const TICKET_KEYS_BYTES = 48;
+const handshakeTimeoutMs = 20_000;
+const ticketKeysBytes = 48;
 
 /** A handshake in progress. */
 interface Handshake {
@@ -33,7 +33,7 @@ export class Handshaker {
       // Let the client choose the cipher that is fastest on its hardware.
       honorCipherOrder: false,
       sessionIdContext: 'dqlited',
-      ticketKeys: randomBytes(TICKET_KEYS_BYTES),
+      ticketKeys: randomBytes(ticketKeysBytes),
     };
     this.#server = this.#createServer((secure) => this.#pending.get(endpointsOf(secure)));
   }
@@ -64,7 +64,7 @@ export class Handshaker {
     const timer = setTimeout(() => {
       socket.destroy();
       handshake.failed(new Error('the client did not complete the TLS handshake'));
-    }, HANDSHAKE_TIMEOUT_MS).unref();
+    }, handshakeTimeoutMs).unref();
     socket.once('close', finish);
     if (key === undefined || this.#pending.has(key)) {
       // A connection without unique endpoints, such as a Unix socket, gets a server of its own.

@@ -29,11 +29,11 @@ export interface ServerTlsOptions {
   readonly logger: Logger;
 }
 
-const DAY_MS = 24 * 3_600_000;
+const dayMs = 24 * 3_600_000;
 /** How many days before a certificate expires the warnings start. */
-const WARNING_DAYS = 30;
+const warningDays = 30;
 /** The interval between expiry checks. */
-const CHECK_MS = 3_600_000;
+const checkMs = 3_600_000;
 
 /**
  * Holds this server's certificates, for both inbound and outbound connections. They are reloaded
@@ -68,7 +68,7 @@ export class ServerTls {
     this.#dialer = new TlsDialer(credentials, options);
     const { cert, key, ca } = options.files;
     this.#watch = new FileWatcher([cert, key, ...ca], () => void this.reload());
-    this.#timer = setInterval(() => this.#checkDates(), CHECK_MS).unref();
+    this.#timer = setInterval(() => this.#checkDates(), checkMs).unref();
     this.#checkDates();
   }
 
@@ -120,7 +120,7 @@ export class ServerTls {
     };
     const certificate = ownCertificate(this.#credentials);
     const end = new Date(certificate.validTo);
-    const daysLeft = Math.floor((end.getTime() - Date.now()) / DAY_MS);
+    const daysLeft = Math.floor((end.getTime() - Date.now()) / dayMs);
     const validUntil = end.toISOString();
     return { required, name: commonNameIn(certificate.subject), validUntil, daysLeft, files };
   }
@@ -156,7 +156,7 @@ export class ServerTls {
         { name, validUntil },
         'the certificate has expired: clients and other servers will reject it',
       );
-    } else if (daysLeft < WARNING_DAYS) {
+    } else if (daysLeft < warningDays) {
       logger.warn({ name, validUntil }, `the certificate expires in ${daysLeft} days`);
     }
   }

@@ -32,7 +32,7 @@ export interface ClientCertificate {
  * Certificates expire by the wall clock, but timers don't follow adjustments of the wall clock.
  * Expiry is therefore also checked at this interval.
  */
-const EXPIRY_CHECK_MS = 1000;
+const expiryCheckMs = 1000;
 
 /** The certificates that a client presented in a full handshake, leaf first. */
 type Chain = readonly X509Certificate[];
@@ -231,7 +231,7 @@ export class TlsAcceptor {
       if (Date.now() >= this.#nextExpiryMs) this.closeOutdated();
       else this.#watchExpiry();
     };
-    const delayMs = Math.max(0, Math.min(EXPIRY_CHECK_MS, this.#nextExpiryMs - Date.now()));
+    const delayMs = Math.max(0, Math.min(expiryCheckMs, this.#nextExpiryMs - Date.now()));
     this.#timer = setTimeout(check, delayMs).unref();
   }
 }

@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto';
 
 /** Bounds the search for a path. No real client sends this many certificates. */
-const MAX_PRESENTED = 32;
+const maxPresented = 32;
 
 /**
  * Returns a peer's leaf certificate, followed by the other certificates that it presented in the
@@ -51,7 +51,7 @@ function bestPath(
   authorities: readonly X509Certificate[],
   isEnd: (certificate: X509Certificate) => boolean,
 ): X509Certificate[] | undefined {
-  const intermediates = presented.slice(1, MAX_PRESENTED).filter(({ ca }) => ca);
+  const intermediates = presented.slice(1, maxPresented).filter(({ ca }) => ca);
   const unreached = new Set([...latestFirst(authorities), ...latestFirst(intermediates)]);
   const paths = [presented.slice(0, 1)];
   for (let path = paths.shift(); path !== undefined; path = paths.shift()) {

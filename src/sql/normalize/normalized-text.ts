@@ -1,7 +1,7 @@
 /** Longer statements are cut, and count as one if they differ only after this point. */
 const maxNormalizedBytes = 16 * 1024;
 
-const SPACE = 0x20;
+const space = 0x20;
 const decoder = new TextDecoder();
 
 /** Folds the case of an ASCII letter, as SQLite does for keywords and names. */
@@ -66,11 +66,11 @@ export class NormalizedText {
     const end = Math.min(this.length, maxNormalizedBytes);
     let low = 0x811c9dc5;
     let high = 0x2545f491;
-    let previous = SPACE;
+    let previous = space;
     for (let at = 0; at < end; at++) {
       const byte = folded(bytes[at] as number);
-      if (byte === SPACE) {
-        const next = at + 1 < end ? folded(bytes[at + 1] as number) : SPACE;
+      if (byte === space) {
+        const next = at + 1 < end ? folded(bytes[at + 1] as number) : space;
         if (!isInWord(previous) || !isInWord(next)) continue;
       }
       previous = byte;

@@ -4,17 +4,17 @@ const maxShapeBytes = 512;
 const maxSqlBytes = 4096;
 
 /** These stand for literals in a shape. A statement that contains them itself has no shape. */
-const NUMBER = 1;
-const STRING = 2;
+const numberMark = 1;
+const stringMark = 2;
 
-const QUOTE = 0x27;
-const DOT = 0x2e;
+const quote = 0x27;
+const dot = 0x2e;
 
 const role = { other: 0, word: 1, digit: 2, quote: 3, opensName: 4, unsupported: 5 } as const;
 const roles = new Uint8Array(256).map((_, byte) => {
   const character = String.fromCharCode(byte);
-  if (byte <= STRING || '$:@#'.includes(character)) return role.unsupported;
-  if (byte === QUOTE) return role.quote;
+  if (byte <= stringMark || '$:@#'.includes(character)) return role.unsupported;
+  if (byte === quote) return role.quote;
   if ('"`['.includes(character)) return role.opensName;
   if (/\d/.test(character)) return role.digit;
   // The digits after a question mark number a parameter.
@@ -76,13 +76,13 @@ function writeShape(sql: Uint8Array, shape: Uint8Array): number {
       if ((byte === 0x2d && previous === 0x2d) || (byte === 0x2a && previous === 0x2f)) return 0;
       shape[length++] = byte;
     } else if (kind === role.digit) {
-      while (at < end && (roles[sql[at] as number] === role.digit || sql[at] === DOT)) at++;
+      while (at < end && (roles[sql[at] as number] === role.digit || sql[at] === dot)) at++;
       if (at < end && roles[sql[at] as number] === role.word) return 0;
-      shape[length++] = NUMBER;
+      shape[length++] = numberMark;
     } else if (kind === role.quote) {
-      while (at < end && sql[at++] !== QUOTE);
+      while (at < end && sql[at++] !== quote);
       // A doubled quote continues the string.
-      if (length === 0 || shape[length - 1] !== STRING) shape[length++] = STRING;
+      if (length === 0 || shape[length - 1] !== stringMark) shape[length++] = stringMark;
     } else if (kind === role.opensName) {
       const closing = byte === 0x5b ? 0x5d : byte;
       shape[length++] = byte;

@@ -6,7 +6,7 @@
 const extension = process.env.DQLITED_EXTENSION;
 
 /** The longest wait for the worker that serves the package sqlite3. */
-const WORKER_TIMEOUT_MS = 30000;
+const workerTimeoutMs = 30000;
 
 function quietly(work) {
   try {
@@ -77,7 +77,7 @@ function hookSqlite3(path) {
   const done = new Int32Array(new SharedArrayBuffer(4));
   const options = { eval: true, env: {}, execArgv: [], workerData: { done, extension, path } };
   new Worker(`(${loadInWorker})()`, options).on('error', () => {}).unref();
-  Atomics.wait(done, 0, 0, WORKER_TIMEOUT_MS);
+  Atomics.wait(done, 0, 0, workerTimeoutMs);
 }
 
 function loadInWorker() {

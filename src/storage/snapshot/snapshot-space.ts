@@ -2,9 +2,9 @@ import type { Disk } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 
 /** The fraction of the free space that an incoming snapshot must leave for the log. */
-const SHARE_LEFT = 0.1;
+const shareLeft = 0.1;
 /** Free space is rechecked after this many snapshot bytes, or sooner if space is tight. */
-const RECHECK_AFTER_BYTES = 16 * 1024 * 1024;
+const recheckAfterBytes = 16 * 1024 * 1024;
 
 /**
  * Passes through the chunks of an incoming snapshot as long as there is enough free space, so that
@@ -36,8 +36,8 @@ export async function spaceGuard(
 ): Promise<(bytes: number) => Promise<void>> {
   const free = async (): Promise<number> =>
     (await disk.freeBytes?.(directory)) ?? Number.POSITIVE_INFINITY;
-  const leftBytes = SHARE_LEFT * (await free());
-  const lookAfterBytes = Math.min(RECHECK_AFTER_BYTES, leftBytes);
+  const leftBytes = shareLeft * (await free());
+  const lookAfterBytes = Math.min(recheckAfterBytes, leftBytes);
   let newBytes = 0;
   return async (bytes) => {
     newBytes += bytes;

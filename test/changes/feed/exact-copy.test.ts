@@ -14,8 +14,8 @@ t.setTimeout(1_800_000);
 
 const firstSeed = numberSetting('COPY_SEED', 1);
 const seeds = numberSetting('COPY_SEEDS', { short: 2, full: 4, nightly: 100 });
-const CHECKPOINTS = 4;
-const STEPS_PER_CHECKPOINT = 12;
+const checkpoints = 4;
+const stepsPerCheckpoint = 12;
 
 const port = await lastingPort();
 const address = `127.0.0.1:${port}`;
@@ -57,16 +57,16 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await copies.add();
     await copies.add([names[0]]);
     for (let count = 0; count < 3; count++) await copies.addRandom(names);
-    for (let n = 1; n <= CHECKPOINTS; n++) {
-      for (let step = 0; step < STEPS_PER_CHECKPOINT; step++) await run(connection, next());
+    for (let n = 1; n <= checkpoints; n++) {
+      for (let step = 0; step < stepsPerCheckpoint; step++) await run(connection, next());
       if (n === 2) await run(connection, ['VACUUM']);
       await connection.exec(`INSERT INTO checkpoints VALUES (${n})`);
       await copies.dump(n);
       if (n === 2) await (seed % 2 === 0 ? copies.addRandom(names) : copies.add());
     }
     t.strictSame(
-      await copies.compare(CHECKPOINTS),
-      [...Array(5).fill(CHECKPOINTS), CHECKPOINTS - 1],
+      await copies.compare(checkpoints),
+      [...Array(5).fill(checkpoints), checkpoints - 1],
       `every copy equals each dump, after ${copies.alters} alters`,
     );
     t.strictSame(errorLines(server), []);

@@ -8,7 +8,7 @@ import { ask } from '../../support/web-client.ts';
 
 t.setTimeout(600_000);
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 const server = await daemonFor(t, [
   ...['--max-live-runs', '4', '--max-live-memory', '32MiB'],
   ...['--statement-timeout', '0', '--query-stall-timeout', '0'],
@@ -20,7 +20,7 @@ const untilMetric = (name: string, value: number) =>
     async () => (await metric(name)) === value,
     () => `${name} is ${value}`,
   );
-const blobOf = (mebibytes: number) => `SELECT hex(zeroblob(${(mebibytes * MIB) / 2}))`;
+const blobOf = (mebibytes: number) => `SELECT hex(zeroblob(${(mebibytes * mib) / 2}))`;
 
 /** Subscribes, but never reads. */
 function stalled(t: Test, sql: string) {
@@ -54,7 +54,7 @@ t.test('a flood of large queries waits its turn, within the memory for live quer
   const clients = await opening;
   for (const client of clients) await client.until(/^{"columns"/);
   const heldBytes = await metric('live_query_memory_bytes');
-  t.ok(heldBytes > 16 * MIB && heldBytes <= 32 * MIB, `${heldBytes} bytes of 50 MB are kept`);
+  t.ok(heldBytes > 16 * mib && heldBytes <= 32 * mib, `${heldBytes} bytes of 50 MB are kept`);
 
   const latecomer = await subscribe(0);
   await latecomer.until(/^{"columns"/);
@@ -70,7 +70,7 @@ t.test('when unread results fill the memory, a large query is BUSY', async (t) =
   await untilMetric('live_query_memory_bytes', 0);
   const reader = stalled(t, blobOf(13));
   await once(reader, 'response');
-  t.ok((await metric('client_memory_bytes')) < 13 * MIB, 'other clients do not pay for it');
+  t.ok((await metric('client_memory_bytes')) < 13 * mib, 'other clients do not pay for it');
   const refused = await ask(`${url}/live`, { body: blobOf(8) });
   t.match(refused, { status: 503, body: /"code":"BUSY".*--max-live-memory/ });
   await (await Subscriber.open(t, `${url}/live`, 'SELECT 1 AS n')).until('{"rows":[{"n":1}]}');

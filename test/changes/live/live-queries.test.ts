@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { applyPatch } from '../../../src/base/row-patch.ts';
-import { NODE_WARNING } from '../../../src/runtime/process/node-warnings.ts';
+import { nodeWarning } from '../../../src/runtime/process/node-warnings.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { StoppableClock } from '../../security/stoppable-clock.ts';
 import { dqlited } from '../../support/command-line.ts';
@@ -413,5 +413,5 @@ t.test(
 
 t.test('the server has logged no error', async (t) => {
   t.strictSame(errorLines(server), []);
-  t.notMatch(server.log(), NODE_WARNING);
+  t.notMatch(server.log(), nodeWarning);
 });

@@ -11,7 +11,7 @@ import { MemoryGuard } from '../../../src/runtime/process/memory-guard.ts';
 import { reservationMs } from '../../../src/runtime/process/memory-reservations.ts';
 import { TestClock } from '../../cluster/peers/peer-world.ts';
 
-const MIB = 1024 ** 2;
+const mib = 1024 ** 2;
 
 function encoded(response: Response): Buffer {
   const writer = new Writer();
@@ -22,11 +22,11 @@ function encoded(response: Response): Buffer {
 t.test('a large response is only received once there is memory for its copies', async (t) => {
   const clock = new TestClock();
   const queue = new MemoryQueue(clock);
-  let resident = 60 * MIB;
+  let resident = 60 * mib;
   const guard = new MemoryGuard({
     clock,
     queue,
-    limitBytes: 100 * MIB,
+    limitBytes: 100 * mib,
     residentBytes: () => resident,
     reclaim: async () => {},
     onThrottle: () => {},
@@ -58,15 +58,15 @@ t.test('a large response is only received once there is memory for its copies', 
   // The server reserves four times a large response's size, for the copies that it makes. Each 2
   // MiB response thus takes 8 MiB, so only two of them fit in the 20 MiB of free memory. The small
   // response needs no reservation.
-  const endFirst = await start('a', 2 * MIB);
-  for (const name of ['b', 'c', 'd', 'e']) await start(name, 2 * MIB);
+  const endFirst = await start('a', 2 * mib);
+  for (const name of ['b', 'c', 'd', 'e']) await start(name, 2 * mib);
   await start('small', 1024);
   t.same([...receiving], ['a', 'b', 'small']);
   t.ok(guard.reservations.hasBacklog);
   await endFirst();
   t.same([...receiving], ['b', 'small', 'c'], 'a lost connection releases its reservation');
 
-  resident = 79 * MIB;
+  resident = 79 * mib;
   await clock.advance(reservationMs);
   await nextTurn();
   t.same([...receiving], ['b', 'small', 'c', 'd'], 'without headroom, they take turns');

@@ -2,7 +2,7 @@
 import t from 'tap';
 import {
   ForeignKeyRequests,
-  REQUEST_LIFETIME_MS,
+  requestLifetimeMs,
 } from '../../../src/frontends/forwarding/foreign-key-requests.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, post, statement } from '../../support/libsql.ts';
@@ -144,6 +144,6 @@ t.test('a lone pragma covers one login and database, for a limited time', async 
   const covers = (...who) => requests.covers(target(...who), 'DROP TABLE p');
   requests.record(target('ann', 'a'), false);
   t.strictSame([covers('ann', 'a'), covers('bob', 'a'), covers('ann', 'b')], [true, false, false]);
-  now = REQUEST_LIFETIME_MS;
+  now = requestLifetimeMs;
   t.notOk(covers('ann', 'a'));
 });

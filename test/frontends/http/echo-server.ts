@@ -34,10 +34,10 @@ export interface Transport {
   readonly tls?: { readonly version: 'TLSv1.2' | 'TLSv1.3' } & TestCertificate['texts'];
 }
 
-export const MAX_BODY_BYTES = 64 * 1024 * 1024;
-export const STALL_MS = 30_000;
+export const maxBodyBytes = 64 * 1024 * 1024;
+export const stallMs = 30_000;
 /** The size of each piece of the response to `/stream`. */
-export const PIECE_BYTES = 50_000;
+export const pieceBytes = 50_000;
 
 const readers = {
   addon: clientReading(loadNativeAddon().addon),
@@ -98,12 +98,12 @@ export class EchoServer {
       routes: this.#routes(),
       upgrades: [rawEcho],
       login: new HttpLogin(access),
-      limits: { maxStalledQueryMs: STALL_MS },
-      maxBodyBytes: MAX_BODY_BYTES,
-      memory: new ClientMemory(2 * MAX_BODY_BYTES, new VirtualClock(), [], () => {}),
+      limits: { maxStalledQueryMs: stallMs },
+      maxBodyBytes,
+      memory: new ClientMemory(2 * maxBodyBytes, new VirtualClock(), [], () => {}),
       spool: {
         openFile: () => new NodeScratchFile(tmpdir()),
-        freeBytes: MAX_BODY_BYTES,
+        freeBytes: maxBodyBytes,
         freeDiskBytes: () => 0,
         freeMemoryBytes: 0,
       },
@@ -195,7 +195,7 @@ export class EchoServer {
   *#pieces(count: number): Generator<string> {
     for (let i = 0; i < count; i++) {
       this.pieceCount++;
-      yield String(i % 10).repeat(PIECE_BYTES);
+      yield String(i % 10).repeat(pieceBytes);
     }
   }
 }

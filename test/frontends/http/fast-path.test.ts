@@ -1,16 +1,16 @@
 import t, { type Test } from 'tap';
 import { loadLlhttp } from '../../../src/frontends/http/fast-path/request-parser.ts';
-import { HEAD_MS, KEEP_ALIVE_MS } from '../../../src/frontends/http/timeouts.ts';
+import { headMs, keepAliveMs } from '../../../src/frontends/http/timeouts.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { until } from '../../support/until.ts';
 import {
   EchoServer,
-  PIECE_BYTES,
+  pieceBytes,
   post,
   type RawClient,
-  STALL_MS,
   settle,
+  stallMs,
   type Transport,
 } from './echo-server.ts';
 
@@ -76,7 +76,7 @@ for (const [name, transport] of Object.entries(transports)) {
       await client.send('hello');
       t.ok(server.wasFast.at(-1), 'a body that follows its head');
       for (let i = 0; i < 4; i++) {
-        await advance(KEEP_ALIVE_MS);
+        await advance(keepAliveMs);
         t.ok(await isFast(), 'an active connection has no timeout');
       }
       await client.send(post('/other'));
@@ -104,12 +104,12 @@ for (const [name, transport] of Object.entries(transports)) {
     };
     const ended = () => Object.entries(clients).flatMap(([name, c]) => (c.hasEnded ? [name] : []));
     await advance(1000);
-    await advance(KEEP_ALIVE_MS - 1000);
+    await advance(keepAliveMs - 1000);
     t.strictSame(ended(), []);
     await advance(3000);
     const idle = ['idle', 'relayed', 'chunked', 'relayedHead'];
     t.strictSame(ended(), idle);
-    await advance(HEAD_MS - KEEP_ALIVE_MS);
+    await advance(headMs - keepAliveMs);
     t.strictSame(ended(), [...idle, 'silent', 'head']);
     await advance(300_000);
     t.strictSame(ended(), [...idle, 'silent', 'head', 'body']);
@@ -155,8 +155,8 @@ for (const [name, transport] of Object.entries(transports)) {
     };
     const stalled = await server.connect(t);
     stalled.socket.pause().write(post('/stream/2000'));
-    t.ok((await untilStill(() => server.pieceCount)) * PIECE_BYTES < 5e7, 'half is unsent');
-    for (let i = 0; i < 3; i++) await advance(STALL_MS);
+    t.ok((await untilStill(() => server.pieceCount)) * pieceBytes < 5e7, 'half is unsent');
+    for (let i = 0; i < 3; i++) await advance(stallMs);
     stalled.socket.resume();
     await untilTrue(() => stalled.hasEnded);
     t.ok(stalled.received.length < 5e7, 'the stall timeout has closed the connection');

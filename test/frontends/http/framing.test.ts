@@ -7,7 +7,7 @@ import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { numberSetting } from '../../support/settings.ts';
-import { EchoServer, MAX_BODY_BYTES, post, type Transport } from './echo-server.ts';
+import { EchoServer, maxBodyBytes, post, type Transport } from './echo-server.ts';
 
 const firstSeed = numberSetting('FRAMING_SEED', 1);
 const seedCount = numberSetting('FRAMING_SEEDS', { short: 30, full: 100, nightly: 1000 });
@@ -59,7 +59,7 @@ const unusual = {
   'equal lengths': post('/echo', 'hello', 'Content-Length: 5\r\n'),
   'different lengths': post('/echo', 'hello', 'Content-Length: 3\r\n'),
   ...Object.fromEntries(
-    ['+5', '-5', '05', '5 ', '5, 5', '0x5', '5.0', '', '9'.repeat(30), `${MAX_BODY_BYTES + 1}`].map(
+    ['+5', '-5', '05', '5 ', '5, 5', '0x5', '5.0', '', '9'.repeat(30), `${maxBodyBytes + 1}`].map(
       (length) => [`length "${length}"`, `${start}Content-Length: ${length}\r\n\r\nhello`],
     ),
   ),

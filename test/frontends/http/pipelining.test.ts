@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import t from 'tap';
-import { MAX_WAITING_REQUESTS } from '../../../src/frontends/http/request-queue.ts';
+import { maxWaitingRequests } from '../../../src/frontends/http/request-queue.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { until } from '../../support/until.ts';
@@ -49,7 +49,7 @@ for (const [name, transport] of Object.entries(cases)) {
 
     await t.test('requests run one at a time, in order', async (t) => {
       const server = await start();
-      const urls = Array.from({ length: 5 * MAX_WAITING_REQUESTS }, (_, i) => `/echo?${i}`);
+      const urls = Array.from({ length: 5 * maxWaitingRequests }, (_, i) => `/echo?${i}`);
       const rest = urls.map((url, i) => post(url, 'a'.repeat(i % 7 === 0 ? 100_000 : 1)));
       const client = await pipeline(server, wait, rest.join(''));
       t.strictSame(ran(server), ['/wait']);
@@ -170,7 +170,7 @@ for (const [name, transport] of Object.entries(cases)) {
 
     await t.test('a WebSocket upgrade waits for the earlier responses', async (t) => {
       const server = await start();
-      for (const count of [0, 2 * MAX_WAITING_REQUESTS]) {
+      for (const count of [0, 2 * maxWaitingRequests]) {
         const rest = `${post('/stream/5')}${post('/echo').repeat(count)}${webSocket}one`;
         const client = await pipeline(server, wait, rest);
         await client.send(' two');

@@ -100,6 +100,8 @@ export function checkOutTests(t, { commit, version }) {
 /** Applies the listed edits, enables the tests that need CI, and fits the file to today's runs. */
 async function adapted(source, version, path) {
   let changed = withEdits(source, version, path).replace(/(?<=const ciOnly = ).*/, '{};');
+  // The demo's constant has been renamed.
+  changed = changed.replace('{ DATABASE, DemoLoad }', '{ demoDatabase as DATABASE, DemoLoad }');
   // Without a size, `read` returns only one chunk in Node.js 26.
   changed = changed.replace(/\b(out|err)\.read\(\)/g, '$1.read($1.readableLength)');
   // Today's copy of the test may be listening on the same port.

@@ -21,7 +21,7 @@ import { frame, handshake, request, text, uint64, WireConnection } from '../../s
 
 const execute = promisify(execFile);
 /** How long to wait for a response. */
-const ANSWER_MS = 20_000;
+const responseMs = 20_000;
 
 t.setTimeout(300_000);
 
@@ -49,7 +49,7 @@ for (const name of ['shop', 'payroll']) {
 
 /** Returns the first response, or `closed` if the server closed the connection without one. */
 async function responseOf(connection: WireConnection): Promise<string> {
-  const received = await connection.receive(ANSWER_MS);
+  const received = await connection.receive(responseMs);
   if (received.kind !== 'message') return received.kind;
   const [type, schema] = received.bytes.subarray(4);
   // A response to a script (type 6, schema 129) can also carry a failure, which comes after an
@@ -136,6 +136,6 @@ t.test('a server that has lost its role is disconnected', async (t) => {
   await until(() => /"audit":"connected","name":"member"/.test(daemon.log()), daemon.log);
   replaceFile(file, accessFile);
 
-  t.equal((await connection.receive(ANSWER_MS)).kind, 'closed');
+  t.equal((await connection.receive(responseMs)).kind, 'closed');
   t.ok(changed('removed')(), 'not before the file has changed');
 });

@@ -26,7 +26,7 @@ import {
 } from '../../../src/security/certificates/token.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
-const HOUR_MS = 3_600_000;
+const hourMs = 3_600_000;
 
 const authority = await createAuthority();
 const fingerprint = Buffer.from(
@@ -106,10 +106,10 @@ t.test('a token is good for an hour', async (t) => {
   const { clock, invite } = await inviting(t);
   const [early, late] = [invite(), invite()];
 
-  clock.runNext(HOUR_MS - 1);
+  clock.runNext(hourMs - 1);
   await acceptInvitation(early, publicKeyOf(createKey()), ['db2']);
-  clock.runNext(HOUR_MS);
-  clock.runNext(HOUR_MS);
+  clock.runNext(hourMs);
+  clock.runNext(hourMs);
 
   await t.rejects(acceptInvitation(late, publicKeyOf(createKey()), ['db3']), {
     message: /the token has expired: it was valid for an hour/,

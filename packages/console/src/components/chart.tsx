@@ -24,12 +24,12 @@ interface ChartProps {
   readonly clipsOutliers?: boolean;
 }
 
-const HEIGHT_PX = 190;
+const heightPx = 190;
 /**
  * The minimum time span of the x-axis, so that the first few samples are not stretched across the
  * chart.
  */
-const SHOWN_SECONDS = 60;
+const shownSeconds = 60;
 
 /** A time-series chart of the last few minutes. */
 export function Chart({ clipsOutliers = false, lines, print, times, title }: ChartProps) {
@@ -53,7 +53,7 @@ export function Chart({ clipsOutliers = false, lines, print, times, title }: Cha
     );
     chart.current = made;
     const resize = new ResizeObserver(() =>
-      made.setSize({ width: element.clientWidth, height: HEIGHT_PX }),
+      made.setSize({ width: element.clientWidth, height: heightPx }),
     );
     resize.observe(element);
     return () => {
@@ -109,12 +109,12 @@ function optionsOf(
   };
   return {
     width: element.clientWidth,
-    height: HEIGHT_PX,
+    height: heightPx,
     legend: { show: false },
     padding: [8, 22, 0, 0],
     cursor: { y: false, points: { size: 6 }, drag: { x: false, y: false } },
     scales: {
-      x: { range: (_, min, max) => [Math.min(min, max - SHOWN_SECONDS), max] },
+      x: { range: (_, min, max) => [Math.min(min, max - shownSeconds), max] },
       y: { range: () => [0, top()] },
     },
     axes: [

@@ -16,12 +16,12 @@ interface Point {
 
 /** The size of a server's card, in SVG units. */
 const card = { width: 190, height: 66 };
-const COLUMN = 215;
-const MIN_CHARACTER_WIDTH = 6;
+const columnWidth = 215;
+const minCharacterWidth = 6;
 /** How long a dot takes to travel from the leader to a follower. Must match `cluster.css`. */
-const DOT_SECONDS = 1.2;
+const dotSeconds = 1.2;
 /** The number of followers that fit in one row, on a wide screen and on a phone. */
-const IN_A_ROW = { wide: 4, narrow: 2 };
+const inARow = { wide: 4, narrow: 2 };
 
 /** A diagram of the servers, with moving dots that represent log entries being replicated. */
 export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
@@ -31,15 +31,15 @@ export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
   const others = servers
     .filter((member) => member !== first)
     .sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
-  const row = Math.max(2, Math.min(others.length, isNarrow ? IN_A_ROW.narrow : IN_A_ROW.wide));
-  const width = row * COLUMN;
+  const row = Math.max(2, Math.min(others.length, isNarrow ? inARow.narrow : inARow.wide));
+  const width = row * columnWidth;
   const rows = Math.ceil(others.length / row);
   const top = first === undefined ? 0 : 120;
   const height = Math.max(card.height + 20, top + rows * 96 - 10);
   const positions = others.map((_, i): Point => {
     const inRow = Math.min(row, others.length - Math.floor(i / row) * row);
-    const start = (width - COLUMN * inRow) / 2;
-    return { x: start + COLUMN * ((i % row) + 0.5), y: top + Math.floor(i / row) * 96 + 38 };
+    const start = (width - columnWidth * inRow) / 2;
+    return { x: start + columnWidth * ((i % row) + 0.5), y: top + Math.floor(i / row) * 96 + 38 };
   });
   const centre = { x: width / 2, y: 40 };
   return (
@@ -93,7 +93,7 @@ function Link({
           cx={x}
           cy={y}
           r="3.5"
-          style={{ ...way, animationDelay: `${(i * -DOT_SECONDS) / dots}s` }}
+          style={{ ...way, animationDelay: `${(i * -dotSeconds) / dots}s` }}
         />
       ))}
     </g>
@@ -152,7 +152,7 @@ function lagOf({ connected, matchIndex, role }: Member, { lastIndex, leader }: S
 function Line({ kind, text, x, y }: Point & { kind: string; text: string }) {
   const element = useRef<SVGTextElement>(null);
   const width = card.width - x - 10;
-  const half = Math.floor(width / MIN_CHARACTER_WIDTH / 2);
+  const half = Math.floor(width / minCharacterWidth / 2);
   const shown = text.length > 2 * half + 1 ? `${text.slice(0, half)}…${text.slice(-half)}` : text;
   useLayoutEffect(() => {
     const line = element.current;

@@ -7,7 +7,7 @@ import { type Cell, type Result, textOf } from '../sql.ts';
  * The maximum number of rows rendered, since more would slow the page down. Exports include all
  * rows.
  */
-const SHOWN = 1000;
+const maxShown = 1000;
 
 const nothing: Cell = { type: 'null' };
 
@@ -25,7 +25,7 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
   }
   const sortBy = (column: number): void =>
     setOrder({ column, falls: order?.column === column && !order.falls });
-  const more = rows.length > SHOWN ? `, showing the first ${SHOWN}` : '';
+  const more = rows.length > maxShown ? `, showing the first ${maxShown}` : '';
   return (
     <section class="result" aria-label="Result">
       <div class="buttons">
@@ -63,7 +63,7 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, SHOWN).map((row, i) => (
+            {rows.slice(0, maxShown).map((row, i) => (
               <tr key={`row ${i}`}>
                 {row.map((cell, j) => (
                   <td key={`cell ${j}`} class={`${cell.type} ${isNumber(cell) ? 'number' : ''}`}>

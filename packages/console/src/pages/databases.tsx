@@ -15,7 +15,7 @@ import { TablePage } from './table.tsx';
  * The maximum number of databases listed. The page rerenders every two seconds, so more rows would
  * make it slow.
  */
-const MAX_ROWS = 200;
+const maxRows = 200;
 
 /**
  * Lists the databases with their size and activity. If the route names a database or a table, shows
@@ -73,7 +73,7 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
         {dialog === 'create' && <CreateDatabase close={close} />}
         {dialog === 'import' && <ImportDatabase close={close} />}
         {problem && <Notice tone="bad">{problem}</Notice>}
-        {(value.length > MAX_ROWS || filter !== '') && (
+        {(value.length > maxRows || filter !== '') && (
           <p>
             <input
               type="search"
@@ -82,13 +82,12 @@ export function Databases({ live, viewer, rest: [chosen, table], parameters }: P
               value={filter}
               onInput={({ currentTarget }) => setFilter(currentTarget.value)}
             />{' '}
-            {found.length > MAX_ROWS &&
-              `Showing the ${MAX_ROWS} largest of ${number(found.length)}`}
+            {found.length > maxRows && `Showing the ${maxRows} largest of ${number(found.length)}`}
           </p>
         )}
         <Table
           label="Databases"
-          rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, MAX_ROWS)}
+          rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, maxRows)}
           keyOf={({ name }) => name}
           empty={
             value.length > 0

@@ -125,14 +125,14 @@ function Phases({ live: { moments } }: Pick<PageProps, 'live'>) {
   );
 }
 
-const SHOWN = 7;
+const maxShown = 7;
 /** Log messages to omit, because the cluster diagram or another page presents them better. */
 const elsewhere: ReadonlySet<string> = new Set(['slow statement', 'members changed']);
 
 function Events({ servers }: Pick<Status, 'servers'>) {
   const { problem, value = [] } = usePolled<LogEntry[]>('/api/log', 3000);
   if (problem) return <p class="quiet">{problem}</p>;
-  const events = value.filter(({ message }) => !elsewhere.has(message)).slice(0, SHOWN);
+  const events = value.filter(({ message }) => !elsewhere.has(message)).slice(0, maxShown);
   if (events.length === 0) return <p class="quiet">No recent events.</p>;
   return (
     <>

@@ -27,7 +27,7 @@ interface TablePageProps {
 }
 
 /** How long to wait after the last keystroke in a filter before running the query. */
-const TYPING_MS = 150;
+const typingMs = 150;
 
 const tones = { Live: 'good', 'Loading…': '', 'Not current': 'warn' } as const;
 
@@ -194,11 +194,11 @@ function Key({ row }: { row: AddedRow }) {
   );
 }
 
-/** Debounces `text` by `TYPING_MS`. */
+/** Debounces `text` by `typingMs`. */
 function useDebounced(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {
-    const timer = setTimeout(() => setSettled(text), TYPING_MS);
+    const timer = setTimeout(() => setSettled(text), typingMs);
     return () => clearTimeout(timer);
   }, [text]);
   return settled;

@@ -8,9 +8,9 @@ import { usePolled } from '../live.ts';
 import { StatementDetails } from './details.tsx';
 import { measures } from './measures.ts';
 
-const SHOWN = 50;
+const maxShown = 50;
 /** Each request makes the server ask all other members. */
-const EVERY_MS = 5000;
+const everyMs = 5000;
 
 /** Shows the cluster's statement statistics. The server sorts them, since it sends only the top. */
 export function Statements({ status: { databases, isWitness } }: { status: Status }) {
@@ -19,11 +19,8 @@ export function Statements({ status: { databases, isWitness } }: { status: Statu
   const [opened, setOpened] = useState<StatementRow>();
   const [isResetting, setResetting] = useState(false);
   const filter = database === '' ? {} : { database };
-  const query = new URLSearchParams({ ...filter, sort, limit: String(SHOWN) });
-  const { again, problem, value } = usePolled<StatementReport>(
-    `/api/statements?${query}`,
-    EVERY_MS,
-  );
+  const query = new URLSearchParams({ ...filter, sort, limit: String(maxShown) });
+  const { again, problem, value } = usePolled<StatementReport>(`/api/statements?${query}`, everyMs);
   const { count = 0, statements = [], totalMs = 0, unanswered = [] } = value ?? {};
   const statement: Column<StatementRow> = {
     title: 'Statement',

@@ -15,7 +15,7 @@ import {
 } from './values.ts';
 
 /** Values larger than this are shown truncated, and cannot be edited. */
-const EDITED_BYTES = 256 * 1024;
+const editedBytes = 256 * 1024;
 
 /** A row that has just been inserted. */
 export interface AddedRow {
@@ -136,6 +136,6 @@ export class RowEdits {
 
   #encodedColumns(withDigests: boolean): string {
     const encode = withDigests ? encodedSqlWithDigest : encodedSql;
-    return this.#table.columns.map(({ name }) => encode(columnSql(name), EDITED_BYTES)).join(', ');
+    return this.#table.columns.map(({ name }) => encode(columnSql(name), editedBytes)).join(', ');
   }
 }

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { RequestFailed } from '../api.ts';
-import { HEARTBEAT_MS, liveRows } from '../live-query.ts';
+import { heartbeatMs, liveRows } from '../live-query.ts';
 import { type Description, describe } from './description.ts';
 import { decoded, type StoredValue } from './values.ts';
 import { parametersOf, queryOf, type View } from './view.ts';
@@ -44,9 +44,9 @@ interface Listener {
   heard(): void;
 }
 
-const RETRY_MS = 1000;
+const retryMs = 1000;
 /** Tolerate a late heartbeat, but mark the rows as possibly stale after several missed ones. */
-const STALE_AFTER_MS = 4 * HEARTBEAT_MS;
+const staleAfterMs = 4 * heartbeatMs;
 /** The error codes that are worth retrying. An error without a code is a broken connection. */
 const transientErrors = [
   undefined,
@@ -73,7 +73,7 @@ export function useLiveRows(database: string, table: string, view: View): LiveRo
     };
     const heard = (): void => {
       clearTimeout(timer);
-      timer = setTimeout(() => tell({ isSilent: true }), STALE_AFTER_MS);
+      timer = setTimeout(() => tell({ isSilent: true }), staleAfterMs);
       // Returning the same state object avoids rerendering the grid on every heartbeat.
       setState((last) => (last.isSilent ? { ...last, isSilent: false } : last));
     };
@@ -126,7 +126,7 @@ async function follow(
       failedStamp = transientErrors.includes(error.code) ? undefined : table?.stamp;
       tell({ problem: error.message, isFollowing: false });
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await new Promise((resolve) => setTimeout(resolve, retryMs));
   }
 }
 

@@ -4,12 +4,12 @@ import { runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 import type { Shown } from './live-rows.ts';
 import { countLimit, countQueryOf } from './view.ts';
 
-const LEAST_REST_MS = 1000;
+const minRestMs = 1000;
 /**
  * After counting a table's rows, wait this many times as long as the count took before counting
  * again, so that a browser tab cannot keep one of the server's CPUs busy.
  */
-const REST_FACTOR = 5;
+const restFactor = 5;
 
 /**
  * Returns the row count across all pages, or undefined while it is unknown. The live query counts
@@ -55,7 +55,7 @@ export function useRowCount(
         setLast({ key, count });
       }
       const tookMs = performance.now() - startedAt;
-      timer = setTimeout(recount, Math.max(LEAST_REST_MS, REST_FACTOR * tookMs));
+      timer = setTimeout(recount, Math.max(minRestMs, restFactor * tookMs));
     };
     void recount();
     return () => {

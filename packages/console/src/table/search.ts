@@ -1,7 +1,7 @@
 import { type Fragment, joined, textFragment } from './values.ts';
 
 /** The highest code point of any letter that has case variants. */
-const LAST_CASED_CODE_POINT = 0x1e943;
+const lastCasedCodePoint = 0x1e943;
 
 /** All cased letters, grouped by their case-folded form. Built on the first search. */
 let lettersByFold: ReadonlyMap<string, readonly string[]> | undefined;
@@ -68,7 +68,7 @@ function folded(letter: string): string {
 
 function groupLetters(): Map<string, string[]> {
   const groups = new Map<string, string[]>();
-  for (let code = 0; code <= LAST_CASED_CODE_POINT; code++) {
+  for (let code = 0; code <= lastCasedCodePoint; code++) {
     const letter = String.fromCodePoint(code);
     if (!/\p{Changes_When_Casemapped}/u.test(letter)) continue;
     const fold = folded(letter);

@@ -41,13 +41,13 @@ export interface View {
 }
 
 /** The maximum number of bytes fetched for a grid cell. */
-const SHOWN_BYTES = 200;
+const shownBytes = 200;
 /**
  * The maximum number of rows that the live query counts, starting at the current page. The count is
  * capped because the query reruns after every write to any row that it has read, including rows
  * that it only counted.
  */
-const COUNTED_AHEAD = 10_000;
+const countedAhead = 10_000;
 
 /** Parses a view from URL parameters. */
 export function viewOf(parameters: URLSearchParams): View {
@@ -84,7 +84,7 @@ export function parametersOf({ search, filters, sort, page, pageSize }: View): U
 
 /** Returns the cap on the row count. A count that reaches it is only a lower bound. */
 export function countLimit({ page, pageSize }: View): number {
-  return page * pageSize + COUNTED_AHEAD;
+  return page * pageSize + countedAhead;
 }
 
 /**
@@ -95,7 +95,7 @@ export function countLimit({ page, pageSize }: View): number {
  */
 export function queryOf(table: Description, view: View): Fragment {
   const identity = table.identity.map((name) => encodedSql(columnSql(name))).join(" || ' ' || ");
-  const values = table.columns.map(({ name }) => encodedSql(columnSql(name), SHOWN_BYTES));
+  const values = table.columns.map(({ name }) => encodedSql(columnSql(name), shownBytes));
   return joined([
     'SELECT (SELECT count(*) FROM (SELECT 1',
     matchingRows(table, view),

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { markedEncoding } from '../../../base/text-file.ts';
 import { type ChunkDecoder, decoderFor } from '../../../formats/text-decoders.ts';
-import { characterStart, joined, PIECE_BYTES } from '../../../runtime/slices/long-bytes.ts';
+import { characterStart, joined, pieceBytes } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError, malformed } from '../http-error.ts';
@@ -41,7 +41,7 @@ export function inUtf8(
 /** Returns the offset of the first invalid UTF-8 byte, or undefined if there is none. */
 export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
   for (let start = 0; start < bytes.length; ) {
-    const end = characterStart(bytes, start + PIECE_BYTES);
+    const end = characterStart(bytes, start + pieceBytes);
     const piece = end - start === bytes.length ? bytes : bytes.subarray(start, end);
     if (!isUtf8(piece)) {
       const repaired = Buffer.from(piece.toString());
@@ -64,12 +64,12 @@ export function notUtf8(line: number): HttpError {
 function* converted(body: Buffer, charset: string, memory: HeldMemory): Work<Buffer> {
   const decoder = decoderOf(charset);
   const pieces: Buffer[] = [];
-  for (let at = 0; at < body.length; at += PIECE_BYTES) {
-    const end = at + PIECE_BYTES;
+  for (let at = 0; at < body.length; at += pieceBytes) {
+    const end = at + pieceBytes;
     const piece = Buffer.from(decoded(decoder, body.subarray(at, end)));
     memory.take(piece.length);
     pieces.push(piece);
-    yield PIECE_BYTES;
+    yield pieceBytes;
   }
   decoded(decoder, undefined);
   return yield* joined(pieces);

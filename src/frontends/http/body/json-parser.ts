@@ -1,4 +1,4 @@
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 
 /** The limits on JSON in a request, as documented in docs/reference/http.md. */
 export const jsonLimits = {
@@ -34,24 +34,24 @@ export class JsonParseError extends Error {
 }
 
 const codeOf = (character: string): number => character.charCodeAt(0);
-const QUOTE = codeOf('"');
-const BACKSLASH = codeOf('\\');
-const COMMA = codeOf(',');
-const COLON = codeOf(':');
-const LOWER_U = codeOf('u');
-const OPEN_ARRAY = codeOf('[');
-const CLOSE_ARRAY = codeOf(']');
-const OPEN_OBJECT = codeOf('{');
-const CLOSE_OBJECT = codeOf('}');
+const quote = codeOf('"');
+const backslash = codeOf('\\');
+const comma = codeOf(',');
+const colon = codeOf(':');
+const lowerU = codeOf('u');
+const openArray = codeOf('[');
+const closeArray = codeOf(']');
+const openObject = codeOf('{');
+const closeObject = codeOf('}');
 
 const isBlank = (code: number | undefined): boolean =>
   code === 0x20 || code === 0x0a || code === 0x0d || code === 0x09;
 const endsWord = (code: number | undefined): boolean =>
   code === undefined ||
   code <= 0x20 ||
-  code === COMMA ||
-  code === CLOSE_ARRAY ||
-  code === CLOSE_OBJECT;
+  code === comma ||
+  code === closeArray ||
+  code === closeObject;
 
 const numberForm = /^-?(?:0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/;
 const words = new Map<string, unknown>([
@@ -61,9 +61,9 @@ const words = new Map<string, unknown>([
 ]);
 
 /** The parser can yield after this many bytes, even in the middle of a string. */
-const PIECE_BYTES = 8 * 1024;
+const pieceBytes = 8 * 1024;
 /** The approximate memory overhead of one value, excluding its characters. */
-const VALUE_BYTES = 32;
+const valueBytes = 32;
 
 /** An array or object that has not been closed yet. */
 interface Open {
@@ -106,12 +106,12 @@ export class JsonParser {
     const { length } = this.#bytes;
     while (this.#at < length) {
       const start = this.#at;
-      const end = Math.min(length, start + PIECE_BYTES);
+      const end = Math.min(length, start + pieceBytes);
       this.#values = 0;
       this.#characters = 0;
       while (this.#at < end) this.#step();
-      this.#takeMemory(this.#characters + this.#values * VALUE_BYTES);
-      yield this.#at - start + this.#values * STEP_WORK;
+      this.#takeMemory(this.#characters + this.#values * valueBytes);
+      yield this.#at - start + this.#values * stepWork;
     }
     if (this.#expects !== 'nothing') throw this.#mistake('it ends too early');
     return this.#result;
@@ -131,20 +131,20 @@ export class JsonParser {
       this.#add(this.#open.pop()?.value);
     } else if (expects === 'item' || expects === 'first') this.#readItem(code, open);
     else if (expects === 'nothing') throw this.#mistake('there is extra text after its end');
-    else if (code === (expects === 'colon' ? COLON : COMMA)) {
+    else if (code === (expects === 'colon' ? colon : comma)) {
       this.#at++;
       this.#expects = 'item';
     } else throw this.#mistake(`a ${expects} is missing`);
   }
 
   #readItem(code: number | undefined, open: Open | undefined): void {
-    if (code === QUOTE) {
+    if (code === quote) {
       this.#at++;
       this.#readString('');
-    } else if (open?.closing === CLOSE_OBJECT && open.key === undefined) {
+    } else if (open?.closing === closeObject && open.key === undefined) {
       throw this.#mistake('a name in double quotes is missing');
-    } else if (code === OPEN_ARRAY) this.#begin([], CLOSE_ARRAY);
-    else if (code === OPEN_OBJECT) this.#begin({}, CLOSE_OBJECT);
+    } else if (code === openArray) this.#begin([], closeArray);
+    else if (code === openObject) this.#begin({}, closeObject);
     else this.#readWord();
   }
 
@@ -161,19 +161,19 @@ export class JsonParser {
   #readString(before: string): void {
     const bytes = this.#bytes;
     const start = this.#at;
-    const limit = Math.min(bytes.length, start + PIECE_BYTES);
+    const limit = Math.min(bytes.length, start + pieceBytes);
     let end = start;
     let isPlain = true;
-    for (; end < limit && bytes[end] !== QUOTE; end++) {
+    for (; end < limit && bytes[end] !== quote; end++) {
       const code = bytes[end] as number;
-      if (code === BACKSLASH) end += bytes[end + 1] === LOWER_U ? 5 : 1;
-      if (code === BACKSLASH || code < 0x20) isPlain = false;
+      if (code === backslash) end += bytes[end + 1] === lowerU ? 5 : 1;
+      if (code === backslash || code < 0x20) isPlain = false;
     }
     while (((bytes[end] ?? 0) & 0xc0) === 0x80) end++;
     const piece = bytes.toString('utf8', start, end);
     this.#characters += piece.length;
     const text = before + (isPlain ? piece : this.#unescaped(piece));
-    const isComplete = bytes[end] === QUOTE;
+    const isComplete = bytes[end] === quote;
     this.#at = isComplete ? end + 1 : Math.min(end, bytes.length);
     this.#string = isComplete ? undefined : text;
     if (isComplete) this.#add(text);
@@ -215,7 +215,7 @@ export class JsonParser {
     this.#expects = 'comma';
     // Count the value for memory accounting, unless it is an object key. Objects with the same keys
     // share those strings.
-    if (open?.closing !== CLOSE_OBJECT || open.key !== undefined) this.#values++;
+    if (open?.closing !== closeObject || open.key !== undefined) this.#values++;
     if (open === undefined) {
       this.#result = value;
       this.#expects = 'nothing';

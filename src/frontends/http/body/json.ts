@@ -10,10 +10,10 @@ import { locationOf } from './place.ts';
  * Bodies up to this size go to `JSON.parse`, which is several times faster than `JsonParser` and
  * takes about a millisecond at this size.
  */
-const SHORT_BYTES = 64 * 1024;
+const shortBytes = 64 * 1024;
 
 /** The approximate memory used by parsed JSON, per byte of input. */
-const MEMORY_PER_BYTE = 4;
+const memoryPerByte = 4;
 
 /**
  * Matches every number that might need a `NumberLiteral`, with some false positives inside strings.
@@ -25,9 +25,9 @@ const unusualNumber = /[:,[]\s*-?(?:[\d.]{16}|\d+\.0+(?!\d)|[\d.]+[eE])/;
  * @throws HttpError that describes the error and its line
  */
 export function parseJson(body: Buffer, memory: HeldMemory): unknown | Promise<unknown> {
-  const value = body.length <= SHORT_BYTES ? parseUsual(body) : undefined;
+  const value = body.length <= shortBytes ? parseUsual(body) : undefined;
   if (value === undefined) return inSlices(parseAny(body, memory));
-  memory.take(MEMORY_PER_BYTE * body.length);
+  memory.take(memoryPerByte * body.length);
   return value;
 }
 

@@ -11,14 +11,14 @@ export type TextLocation = {
   readonly column: number;
 };
 
-const PIECE_BYTES = 16 * 1024;
+const pieceBytes = 16 * 1024;
 
 /** Converts a byte offset in UTF-8 text to a location. */
 export function* locationOf(text: Buffer, offset: number): Work<TextLocation> {
   const before = text.subarray(0, offset);
   let [position, line, lineStart] = [0, 1, 0];
   for (let start = 0; start < before.length; ) {
-    const end = characterStart(before, start + PIECE_BYTES);
+    const end = characterStart(before, start + pieceBytes);
     const piece = before.toString('utf8', start, end);
     for (let at = piece.indexOf('\n'); at >= 0; at = piece.indexOf('\n', at + 1)) {
       line++;
@@ -26,7 +26,7 @@ export function* locationOf(text: Buffer, offset: number): Work<TextLocation> {
     }
     position += piece.length;
     start = end;
-    yield PIECE_BYTES;
+    yield pieceBytes;
   }
   return { position, line, column: position - lineStart + 1 };
 }

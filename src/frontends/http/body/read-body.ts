@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { UPLOAD_BYTES } from '../../../gateway/sessions/upload-queue.ts';
+import { uploadBytes } from '../../../gateway/sessions/upload-queue.ts';
 import { joined } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { type HeldMemory, memoryUsedUp } from '../held-memory.ts';
@@ -19,12 +19,12 @@ export type HoldsLock = (start: Buffer) => boolean;
  * If the declared length exceeds this, chunks are copied into one buffer as they arrive, so the
  * body is never in memory twice.
  */
-const LONG_BODY_BYTES = 256 * 1024;
+const longBodyBytes = 256 * 1024;
 /**
  * The memory overhead of each received chunk of a body. It is counted because a client can send
  * one-byte chunks, whose overhead far exceeds their content.
  */
-const PIECE_BYTES = 200;
+const pieceBytes = 200;
 
 /**
  * Reads a whole request body into memory. Its declared length must be within the limit.
@@ -40,7 +40,7 @@ export function readBody(
   if (request.destroyed) return Promise.reject(incomplete());
   return new Promise((resolve, reject) => {
     // Allocating up front is cheap, because the kernel commits pages only when they are written.
-    let whole = announced > LONG_BODY_BYTES ? Buffer.allocUnsafeSlow(announced) : undefined;
+    let whole = announced > longBodyBytes ? Buffer.allocUnsafeSlow(announced) : undefined;
     let pieces: Buffer[] = [];
     let length = 0;
     const fail = (error: unknown): void => {
@@ -64,14 +64,14 @@ export function readBody(
     request.on('data', (piece: Buffer) => {
       try {
         if (length + piece.length > limit.bytes) throw bodyTooLarge(limit);
-        memory.take(piece.length + (whole === undefined ? PIECE_BYTES : 0));
+        memory.take(piece.length + (whole === undefined ? pieceBytes : 0));
       } catch (error) {
         return fail(error);
       }
       if (whole === undefined) pieces.push(piece);
       else piece.copy(whole, length);
       length += piece.length;
-      if ((announced || length) >= UPLOAD_BYTES) awaitTurn(piece);
+      if ((announced || length) >= uploadBytes) awaitTurn(piece);
     });
     request.once('end', () => {
       memory.onEviction = undefined;
@@ -92,7 +92,7 @@ export function readBody(
  * @throws HttpError
  */
 export function takeBody(body: Buffer, memory: HeldMemory): Buffer {
-  memory.take(body.length + PIECE_BYTES);
+  memory.take(body.length + pieceBytes);
   return body;
 }
 

@@ -1,13 +1,13 @@
 import { errorTable } from '../../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../../base/sql-statements.ts';
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { locationOf } from './place.ts';
 
-const PIECE_BYTES = 16 * 1024;
+const pieceBytes = 16 * 1024;
 /** The memory used by the offsets of one statement. */
-const SPAN_BYTES = 16;
+const spanBytes = 16;
 
 /**
  * An SQL script, split into statements. Only their offsets are stored, because a dump can contain
@@ -27,11 +27,11 @@ export class Script {
   static *split(bytes: Buffer, maxStatementBytes: number, memory: HeldMemory): Work<Script> {
     const script = new Script(bytes);
     const splitter = new StatementSplitter();
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      const piece = bytes.length <= PIECE_BYTES ? bytes : bytes.subarray(at, at + PIECE_BYTES);
+    for (let at = 0; at < bytes.length; at += pieceBytes) {
+      const piece = bytes.length <= pieceBytes ? bytes : bytes.subarray(at, at + pieceBytes);
       const count = script.#add(splitter.push(piece));
-      memory.take(count * SPAN_BYTES);
-      yield piece.length + count * STEP_WORK;
+      memory.take(count * spanBytes);
+      yield piece.length + count * stepWork;
     }
     script.#add(splitter.end());
     const { start, end } = script.#longest;

@@ -4,15 +4,15 @@ import { malformed } from '../http-error.ts';
 import { NumberLiteral } from './json-parser.ts';
 
 /** SQLite's limit on the number of parameters in a statement. */
-const MAX_PARAMETERS = 32_766;
+const maxParameters = 32_766;
 
 /** Base64 is decoded in chunks of this length. */
-const PIECE_LENGTH = 64 * 1024;
+const pieceLength = 64 * 1024;
 
 /** @throws HttpError if `count` exceeds the parameter limit */
 export function checkValueCount(count: number): void {
-  if (count > MAX_PARAMETERS) {
-    throw malformed(`a statement can have ${MAX_PARAMETERS} values, not ${count}`);
+  if (count > maxParameters) {
+    throw malformed(`a statement can have ${maxParameters} values, not ${count}`);
   }
 }
 
@@ -62,8 +62,8 @@ export function* blobValue(base64: string): Work<Value> {
   let length = 0;
   /** The characters left over from the previous chunk, at most one group of four. */
   let rest = '';
-  for (let at = 0; at < base64.length; at += PIECE_LENGTH) {
-    const piece = rest + base64.slice(at, at + PIECE_LENGTH).replace(/\s+/g, '');
+  for (let at = 0; at < base64.length; at += pieceLength) {
+    const piece = rest + base64.slice(at, at + pieceLength).replace(/\s+/g, '');
     // Hold back the last group, since it is the only one that may contain padding.
     const groups = piece.slice(0, Math.max(0, (piece.length - 1) & ~3));
     if (/[^\w+/-]/.test(groups)) throw notBase64();

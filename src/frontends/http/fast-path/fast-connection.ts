@@ -7,7 +7,7 @@ import type { ClientOrigin } from '../../dqlite/client-origin.ts';
 import type { HttpClient, HttpInput } from '../../dqlite/http-client.ts';
 import type { RequestHead } from '../request-head.ts';
 import { type FastPath, RoundTrip, type ShortResponse } from '../round-trip.ts';
-import { HEAD_MS, KEEP_ALIVE_MS } from '../timeouts.ts';
+import { headMs, keepAliveMs } from '../timeouts.ts';
 import { RelaySocket } from './relay-socket.ts';
 import type { RequestParser } from './request-parser.ts';
 import { responseBytes } from './response-bytes.ts';
@@ -16,17 +16,17 @@ import { responseBytes } from './response-bytes.ts';
  * The limit for a request that arrives in a single read. It bounds the memory that a client holds
  * while its login is checked, before the body counts against any limit.
  */
-const MAX_REQUEST_BYTES = 64 * 1024;
+const maxRequestBytes = 64 * 1024;
 /**
  * The limits for a body that arrives after its head. They are low because the fast path doesn't
  * account for the memory of an incomplete request.
  */
-const MAX_AWAITED_BODY_BYTES = 8 * 1024;
-const MAX_AWAITED_CHUNKS = 8;
+const maxAwaitedBodyBytes = 8 * 1024;
+const maxAwaitedChunks = 8;
 /** `check` moves a request of this age to `node:http`, where its timeouts are enforced. */
-const SLOW_REQUEST_MS = 100;
+const slowRequestMs = 100;
 /** Like `node:http`, outlast the advertised idle timeout, so that clients close first. */
-const KEEP_ALIVE_GRACE_MS = 1000;
+const keepAliveGraceMs = 1000;
 
 const noBody = Buffer.alloc(0);
 
@@ -124,7 +124,7 @@ export class FastConnection implements HttpClient, FastPath {
       this.#begin(parser.isOrdinary && begun === 1 ? head : undefined, bytes, piece);
     } else if (
       inFlight !== undefined &&
-      inFlight.chunks.length < MAX_AWAITED_CHUNKS &&
+      inFlight.chunks.length < maxAwaitedChunks &&
       piece !== undefined &&
       parser.isOrdinary &&
       begun === 0
@@ -162,10 +162,10 @@ export class FastConnection implements HttpClient, FastPath {
     }
     this.#relay?.check(now);
     if (this.#inFlight !== undefined) {
-      if (now - this.#inFlight.trip.beganAt >= SLOW_REQUEST_MS) this.replay();
+      if (now - this.#inFlight.trip.beganAt >= slowRequestMs) this.replay();
     } else if (this.#relay === undefined) {
       const isNew = this.#parser.requestCount === 0;
-      const limitMs = isNew ? HEAD_MS : KEEP_ALIVE_MS + KEEP_ALIVE_GRACE_MS;
+      const limitMs = isNew ? headMs : keepAliveMs + keepAliveGraceMs;
       // As in `node:http`, the timeout starts only when the client has taken the whole response.
       if (this.#writer.bufferedBytes > 0) this.#since = now;
       else if (now - this.#since > limitMs) this.destroy();
@@ -199,8 +199,8 @@ export class FastConnection implements HttpClient, FastPath {
       return;
     }
     const isTooLarge = this.#parser.isBetweenRequests
-      ? bytes.length > MAX_REQUEST_BYTES
-      : Number(head.headers['content-length']) > MAX_AWAITED_BODY_BYTES;
+      ? bytes.length > maxRequestBytes
+      : Number(head.headers['content-length']) > maxAwaitedBodyBytes;
     if (isTooLarge) {
       this.#lend().receive(bytes);
       return;

@@ -7,7 +7,7 @@ import { isEncrypted } from '../origin.ts';
 type Callback = (error?: Error | null) => void;
 
 /** Chunks up to this total size are copied into one buffer, to save system calls and packets. */
-const MAX_JOINED_BYTES = 64 * 1024;
+const maxJoinedBytes = 64 * 1024;
 
 /**
  * The stream through which `node:http` borrows a connection of the fast path. It has the members of
@@ -99,7 +99,7 @@ export class RelaySocket extends Duplex {
   override _writev(chunks: { chunk: Buffer }[], done: Callback): void {
     const pieces = chunks.map(({ chunk }) => chunk);
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    this.#send(length > MAX_JOINED_BYTES ? pieces : [Buffer.concat(pieces, length)], length, done);
+    this.#send(length > maxJoinedBytes ? pieces : [Buffer.concat(pieces, length)], length, done);
   }
 
   override _write(bytes: Buffer, _encoding: BufferEncoding, done: Callback): void {

@@ -1,7 +1,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { ShortResponse } from '../round-trip.ts';
 import { safeHeaders } from '../safe-response.ts';
-import { KEEP_ALIVE_MS } from '../timeouts.ts';
+import { keepAliveMs } from '../timeouts.ts';
 
 /** The status line and the security headers, by status. */
 const openings = new Map<number, Buffer>();
@@ -42,7 +42,7 @@ function currentClosing(): Buffer {
     const lines = linesOf({
       Date: new Date(second * 1000).toUTCString(),
       Connection: 'keep-alive',
-      'Keep-Alive': `timeout=${KEEP_ALIVE_MS / 1000}`,
+      'Keep-Alive': `timeout=${keepAliveMs / 1000}`,
     });
     closing = Buffer.from(`${lines}\r\n`);
   }

@@ -1,6 +1,6 @@
 import {
-  STEP_WORK,
-  UNKNOWN_WORK,
+  stepWork,
+  unknownWork,
   type Work,
   yieldIfSliceExpired,
 } from '../../../runtime/slices/time-slice.ts';
@@ -15,7 +15,7 @@ import { type Statement, statementFrom } from './statement.ts';
 import type { StoredTexts } from './stored-texts.ts';
 
 /** The estimated memory used by one term of a condition. */
-const TERM_BYTES = 100;
+const termBytes = 100;
 
 /** One statement of a batch, and the condition under which it runs. */
 export interface Step {
@@ -49,9 +49,9 @@ export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemo
     const fields = fieldsOf(step, 'a step');
     const { condition, terms } = conditionFrom(fields.condition);
     const statement = yield* statementFrom(fields.stmt, stored);
-    memory.take(memoryOf(statement) + terms * TERM_BYTES);
+    memory.take(memoryOf(statement) + terms * termBytes);
     steps.push({ condition, statement });
-    yield terms * STEP_WORK;
+    yield terms * stepWork;
   }
   return steps;
 }
@@ -95,7 +95,7 @@ export async function runBatch(
     fail(outcomes.length - 1, error);
     for (let i = outcomes.length; i < steps.length; i++) {
       if (isDue(i)) fail(i, error);
-      await yieldIfSliceExpired(UNKNOWN_WORK);
+      await yieldIfSliceExpired(unknownWork);
     }
   }
 }

@@ -21,14 +21,14 @@ import { sqlText } from '../body/values.ts';
  * database.
  */
 
-const FORMAT = 1;
+const batonFormat = 1;
 
 /**
  * The maximum size of the stream state embedded in a baton, the token with which a libSQL client
  * continues its stream in its next request. The size is limited because the baton travels with
  * every request and response.
  */
-const MAX_CONTENT_LENGTH = 16 * 1024;
+const maxContentLength = 16 * 1024;
 
 /** The state of a stream, apart from any transaction or temporary tables. */
 export interface BatonContent {
@@ -57,15 +57,15 @@ export function packContent(
   let length = 0;
   for (const entry of texts) {
     length += entry[1].length + 1;
-    if (length > MAX_CONTENT_LENGTH) return undefined;
+    if (length > maxContentLength) return undefined;
     stored.push(entry);
   }
   const counts = [state.changes, state.totalChanges, state.lastInsertRowid].map(String);
-  const fields = [FORMAT, holderOf(opening), counts, state.settings, stored];
+  const fields = [batonFormat, holderOf(opening), counts, state.settings, stored];
   const optional = [state.failedCommit, opening.identity.tokenId];
   const json = JSON.stringify(optional.some(Boolean) ? [...fields, ...optional] : fields);
   const content = Buffer.from(json).toString('base64url');
-  return content.length > MAX_CONTENT_LENGTH ? undefined : content;
+  return content.length > maxContentLength ? undefined : content;
 }
 
 /**
@@ -73,12 +73,12 @@ export function packContent(
  * another client or database.
  */
 export function unpackContent(opening: SessionTarget, content: string): BatonContent | undefined {
-  if (content.length > MAX_CONTENT_LENGTH) return undefined;
+  if (content.length > maxContentLength) return undefined;
   try {
     const [format, holder, counts, settings, texts, failedCommit, tokenId] = JSON.parse(
       Buffer.from(content, 'base64url').toString(),
     );
-    if (format !== FORMAT || holder !== holderOf(opening) || !settings.every(isSetting))
+    if (format !== batonFormat || holder !== holderOf(opening) || !settings.every(isSetting))
       return undefined;
     if (typeof tokenId === 'string' && tokenId !== opening.identity.tokenId) return undefined;
     const count = (i: number): bigint => BigInt.asIntN(64, BigInt(counts[i]));

@@ -19,7 +19,7 @@ const always: Condition = () => true;
  * The maximum number of terms in one condition. Real clients use two or three. `jsonLimits` bounds
  * the nesting depth.
  */
-const MAX_TERMS = 10_000;
+const maxTerms = 10_000;
 
 /**
  * Parses a step's optional condition, and counts its terms.
@@ -32,7 +32,7 @@ export function conditionFrom(input: unknown): { condition: Condition; terms: nu
 }
 
 function nestedFrom(input: unknown, counted: { terms: number }): Condition {
-  if (++counted.terms > MAX_TERMS) throw malformed(`a condition has more than ${MAX_TERMS} parts`);
+  if (++counted.terms > maxTerms) throw malformed(`a condition has more than ${maxTerms} parts`);
   const { cond, conds, step, type } = fieldsOf(input, 'a condition');
   const inner = (one: unknown): Condition => nestedFrom(one, counted);
   switch (type) {

@@ -17,7 +17,7 @@ import type { Statement } from './statement.ts';
  * A cursor's output is buffered until it reaches this size. As long as nothing has been sent, a
  * transaction that is lost in a leader change can be retried without the client noticing.
  */
-const HELD_BYTES = 64 * 1024;
+const heldBytes = 64 * 1024;
 
 export interface CursorOptions {
   /**
@@ -88,7 +88,7 @@ export class CursorLines implements StepRunner {
 
   async run(step: number, statement: Statement): Promise<void> {
     if (this.#isDropped && onlyReads(statement.sql)) return;
-    if (this.#heldBytes > HELD_BYTES) await this.#write('');
+    if (this.#heldBytes > heldBytes) await this.#write('');
     const { size } = this.#options;
     size.begin(statement.sql);
     this.#sql = statement.sql;
@@ -165,7 +165,7 @@ export class CursorLines implements StepRunner {
   async #write(piece: string): Promise<void> {
     this.#pieces.push(piece);
     this.#heldBytes += piece.length;
-    if (this.#heldBytes > HELD_BYTES && !this.#send()) {
+    if (this.#heldBytes > heldBytes && !this.#send()) {
       await untilDrained(this.#response, this.#hurried.signal);
     }
     await yieldIfSliceExpired(piece.length);

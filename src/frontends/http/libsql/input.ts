@@ -7,7 +7,7 @@ export type Fields = { readonly [field: string]: unknown };
 /**
  * The maximum number of requests in a pipeline or steps in a batch, as documented in docs/reference/http.md.
  */
-const MAX_ITEMS = 1_000_000;
+const maxItems = 1_000_000;
 
 /** @throws HttpError */
 export function fieldsOf(value: unknown, what: string): Fields {
@@ -19,8 +19,8 @@ export function fieldsOf(value: unknown, what: string): Fields {
 /** @throws HttpError */
 export function listOf(value: unknown, what: string): readonly unknown[] {
   if (!Array.isArray(value)) throw malformed(`${what} must be an array`);
-  if (value.length <= MAX_ITEMS) return value;
-  throw new HttpError(413, 'REQUEST_TOO_LARGE', `${what} has more than ${MAX_ITEMS} items`);
+  if (value.length <= maxItems) return value;
+  throw new HttpError(413, 'REQUEST_TOO_LARGE', `${what} has more than ${maxItems} items`);
 }
 
 /** @throws HttpError */

@@ -40,12 +40,12 @@ export interface PipelineOptions {
 }
 
 /** The memory overhead of one result, excluding its rows. */
-const RESULT_BYTES = 200;
+const resultBytes = 200;
 
 /** The header in which some drivers name themselves. */
 export const driverHeader = 'x-libsql-client-version';
 
-const CLOSED_BY_DRIVER =
+const closedByDriver =
   'the driver closes its connection after this statement, so the transaction was rolled back: start transactions with BEGIN, not SAVEPOINT';
 
 /**
@@ -80,7 +80,7 @@ export async function runPipeline(
   const actions: Action[] = [];
   const run = async (i: number): Promise<void> => {
     try {
-      options.size.keep(RESULT_BYTES);
+      options.size.keep(resultBytes);
       const action = actions[i] ?? syncOrInSlices(actionOf(requests[i], stream, options));
       actions[i] = action instanceof Promise ? await action : action;
       const response = await actions[i]();
@@ -142,7 +142,7 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
         session.abortIfRollbackUnnoticed();
         if (options.hidesClose && session.inTransaction) {
           await session.run('ROLLBACK', noParameters, noReader);
-          if (!runner.hasFailed) throw malformed(CLOSED_BY_DRIVER);
+          if (!runner.hasFailed) throw malformed(closedByDriver);
         }
         return enclosed('{"type":"batch","result":', runner.text(), '}');
       };
@@ -223,7 +223,7 @@ class BatchResult implements StepRunner {
   }
 
   async run(step: number, statement: Statement): Promise<void> {
-    this.#options.size.keep(RESULT_BYTES);
+    this.#options.size.keep(resultBytes);
     this.#results[step] = await resultOf(this.#session, statement, this.#options);
   }
 

@@ -4,7 +4,7 @@ import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
 import type { ResponseSize } from '../sql/answer-size.ts';
 import { stringText, valueText } from './values.ts';
 
-const SHORT_LENGTH = 256;
+const shortLength = 256;
 
 /** Encodes the columns of a result as JSON. */
 export function columnsText({ columns }: Rows): Text {
@@ -80,7 +80,7 @@ export class ResultText implements RowsReader {
   #add(piece: string): Promise<void> | undefined {
     // Count a long piece with `byteLength`, which has a useful side effect: it makes V8 flatten a
     // string that was concatenated from many small ones.
-    this.#size.add(piece.length < SHORT_LENGTH ? piece.length : Buffer.byteLength(piece));
+    this.#size.add(piece.length < shortLength ? piece.length : Buffer.byteLength(piece));
     const spooled = this.#size.spool(piece);
     if (spooled !== undefined) return spooled.then((text) => void this.#pieces.push(text));
     this.#pieces.push(piece);

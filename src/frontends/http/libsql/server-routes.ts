@@ -7,7 +7,7 @@ const noReplicas =
   'dqlited keeps no replicas in files (syncUrl): connect to its URL, or run the embedded server of dqlited/server in your program';
 
 /** The gRPC status for a method that the server doesn't implement. */
-const UNIMPLEMENTED = '12';
+const grpcUnimplemented = '12';
 
 /**
  * Returns the routes through which a libSQL server describes itself to clients and health probes.
@@ -57,7 +57,7 @@ function refuseSync(): never {
 
 /** Rejects older libSQL embedded replicas. They use gRPC-Web, which reports errors in headers. */
 function refuseReplica(exchange: Exchange): void {
-  exchange.response.setHeader('grpc-status', UNIMPLEMENTED);
+  exchange.response.setHeader('grpc-status', grpcUnimplemented);
   exchange.response.setHeader('grpc-message', noReplicas);
   exchange.send('', 'application/grpc-web+proto');
 }

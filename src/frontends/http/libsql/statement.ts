@@ -1,5 +1,5 @@
 import type { Value } from '../../../protocol/values.ts';
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type Bound, noNames } from '../../forwarding/bound-statement.ts';
 import { checkValueCount, sqlText } from '../body/values.ts';
 import { fieldsOf, listOf, textOf } from './input.ts';
@@ -35,6 +35,6 @@ export function* statementFrom(input: unknown, stored: StoredTexts): Work<Statem
     named ??= new Map();
     named.set(textOf(name, 'the name of an argument'), yield* valueFrom(value));
   }
-  yield STEP_WORK + sql.length;
+  yield stepWork + sql.length;
   return { sql, values, named: named ?? noNames, wantsRows: fields.want_rows !== false };
 }

@@ -4,7 +4,7 @@ import { HeldMemory, memoryUsedUp } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 
 /** The memory overhead of one entry, excluding its characters. */
-const ENTRY_BYTES = 100;
+const entryBytes = 100;
 
 const noTexts: ReadonlyMap<unknown, string> = new Map();
 
@@ -63,5 +63,5 @@ export class StoredTexts {
 }
 
 function memoryOf(id: unknown, sql: string): number {
-  return ENTRY_BYTES + String(id).length + Buffer.byteLength(sql);
+  return entryBytes + String(id).length + Buffer.byteLength(sql);
 }

@@ -11,7 +11,7 @@ import { driverHeader } from './pipeline.ts';
 import { expired } from './streams.ts';
 
 /** The timeout for connecting to the other server. */
-const CONNECT_MS = 3000;
+const connectMs = 3000;
 
 /**
  * Returns the address of the server that holds the stream for this baton, so that the request can
@@ -39,7 +39,7 @@ export async function forwardRequest(
   dial: Dial,
 ): Promise<void> {
   const { identity, request, response, sender, trip } = exchange;
-  const socket = await openSocket(address, AbortSignal.timeout(CONNECT_MS), dial).catch(() => {
+  const socket = await openSocket(address, AbortSignal.timeout(connectMs), dial).catch(() => {
     throw expired();
   });
   // Put the database in the path, because the other server won't see the host or header that may

@@ -15,20 +15,20 @@ import { StoredTexts } from './stored-texts.ts';
  * An idle stream releases its session after this long, since HTTP gives no sign that a client has
  * gone away. An explicit --idle-transaction-timeout can extend it.
  */
-const IDLE_TIMEOUT_MS = 10_000;
-const CHECK_MS = 500;
+const idleTimeoutMs = 10_000;
+const checkMs = 500;
 
 /**
  * The maximum number of idle streams that keep their session even though the session could be
  * rebuilt from the state in the stream's baton. Behind a load balancer, most such streams continue
  * on another server, so their sessions here are never reused.
  */
-const MAX_SPARE = 256;
+const maxSpare = 256;
 /**
  * The maximum number of already used batons to remember. The same limit applies to the saved states
  * of idle streams whose batons don't embed their state.
  */
-const MAX_REMEMBERED = 2000;
+const maxRemembered = 2000;
 
 interface Waiting {
   readonly stream: Stream;
@@ -154,8 +154,8 @@ export class Streams {
     this.#waiting.set(id, { stream, since: performance.now() });
     if (baton !== id) this.#spare.add(id);
     const [oldest = ''] = this.#spare;
-    if (this.#spare.size > MAX_SPARE) this.#release(oldest);
-    this.#timer ??= setInterval(() => this.#releaseSilent(), CHECK_MS).unref();
+    if (this.#spare.size > maxSpare) this.#release(oldest);
+    this.#timer ??= setInterval(() => this.#releaseSilent(), checkMs).unref();
     return baton;
   }
 
@@ -211,10 +211,10 @@ export class Streams {
 
   #idleTimeoutMs({ session }: Stream): number {
     const { idleTransactionTimeoutMs: timeoutMs, isIdleTimeoutExplicit } = this.#limits;
-    if (!isIdleTimeoutExplicit || session.portableState !== undefined) return IDLE_TIMEOUT_MS;
+    if (!isIdleTimeoutExplicit || session.portableState !== undefined) return idleTimeoutMs;
     if (timeoutMs === 0 && session.inTransaction) return Number.POSITIVE_INFINITY;
     // The leader enforces a shorter timeout, and the stream stays to report the rollback.
-    return Math.max(timeoutMs, IDLE_TIMEOUT_MS);
+    return Math.max(timeoutMs, idleTimeoutMs);
   }
 
   #releaseSilent(): void {
@@ -231,7 +231,7 @@ export class Streams {
 
 function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
   const [oldest = ''] = remembered.keys();
-  if (remembered.size > MAX_REMEMBERED) remembered.delete(oldest);
+  if (remembered.size > maxRemembered) remembered.delete(oldest);
 }
 
 /** Rolls back the stream's transaction and frees its memory. */
@@ -242,7 +242,7 @@ export function closeStream({ session, texts }: Stream): void {
 
 /** Returns the error for a request whose stream no longer exists. */
 export function expired(): HttpError {
-  const message = `the stream has ended: its client was silent for ${IDLE_TIMEOUT_MS / 1000} s (or for --idle-transaction-timeout, if that is set), or its server has ended; an open transaction was rolled back`;
+  const message = `the stream has ended: its client was silent for ${idleTimeoutMs / 1000} s (or for --idle-transaction-timeout, if that is set), or its server has ended; an open transaction was rolled back`;
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 

@@ -3,11 +3,11 @@ import {
   enclosed,
   encodedBytes,
   encodedText,
-  PIECE_LENGTH,
+  pieceLength,
   type Text,
 } from '../../../formats/long-text.ts';
 import type { Value } from '../../../protocol/values.ts';
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
 import { blobValue, integerValue, shown, textValue } from '../body/values.ts';
 import { malformed } from '../http-error.ts';
@@ -21,7 +21,7 @@ export function* valueFrom(input: unknown): Work<Value> {
   const fields = fieldsOf(input, 'a value');
   const value =
     fields.type === 'blob' ? yield* blobValue(textOf(fields.base64, 'a blob')) : scalarFrom(fields);
-  yield STEP_WORK + lengthOf(value);
+  yield stepWork + lengthOf(value);
   return value;
 }
 
@@ -64,7 +64,7 @@ export function valueText(value: Value): Text {
 
 /** Encodes a string as JSON, in chunks if it is long. */
 export function stringText(text: string): Text {
-  if (text.length <= PIECE_LENGTH) return JSON.stringify(text);
+  if (text.length <= pieceLength) return JSON.stringify(text);
   return enclosed(
     '"',
     encodedText(text, (piece) => JSON.stringify(piece).slice(1, -1)),

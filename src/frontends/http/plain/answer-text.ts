@@ -1,14 +1,14 @@
 import type { Writable } from 'node:stream';
-import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
+import { pieceLength, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
-import { STEP_WORK, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
 import type { ResponseSize } from '../sql/answer-size.ts';
 import { untilDrained } from '../until-read.ts';
 
 /** The fixed amount of work that each write counts as, in addition to the cost per character. */
-const WRITE_WORK = 8 * STEP_WORK;
+const writeWork = 8 * stepWork;
 
 /** The destination of a printed result. */
 export interface ResultTarget extends RowTarget {
@@ -67,12 +67,12 @@ export class HeldText implements ResultTarget {
   async write(text: string): Promise<void> {
     if (text === byteOrderMark && this.#tail !== '') return;
     this.#size.add(text.length);
-    if (text !== '' && this.#tail.length > PIECE_LENGTH) {
+    if (text !== '' && this.#tail.length > pieceLength) {
       this.#pieces.push((await this.#size.spool(this.#tail)) ?? Buffer.from(this.#tail));
       this.#tail = '';
     }
     this.#tail += text;
-    const pause = yieldIfSliceExpired(WRITE_WORK + text.length);
+    const pause = yieldIfSliceExpired(writeWork + text.length);
     if (pause !== undefined) await pause;
   }
 
@@ -98,7 +98,7 @@ export class HeldText implements ResultTarget {
  * Output is buffered up to this length. Until it is flushed, an error can still get a proper error
  * response.
  */
-const HELD_LENGTH = 64 * 1024;
+const heldLength = 64 * 1024;
 
 /** Streams a result to the client as it is produced. */
 export class SentText implements ResultTarget {
@@ -117,8 +117,8 @@ export class SentText implements ResultTarget {
 
   async write(text: string): Promise<void> {
     this.#held += text;
-    if (this.#held.length > HELD_LENGTH) await this.#flush();
-    const pause = yieldIfSliceExpired(WRITE_WORK + text.length);
+    if (this.#held.length > heldLength) await this.#flush();
+    const pause = yieldIfSliceExpired(writeWork + text.length);
     if (pause !== undefined) await pause;
   }
 

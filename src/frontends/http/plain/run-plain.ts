@@ -2,7 +2,7 @@ import { internalHint } from '../../../base/sql-hints.ts';
 import { transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
-import { inSlices, STEP_WORK, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
+import { inSlices, stepWork, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import { runBound } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
@@ -129,7 +129,7 @@ async function checkCommitted({ session, statements }: PlainRequest, first: numb
     const control = transactionControlOf(sql)?.action;
     if (control === 'begin' || control === 'rollback') writes = false;
     else if (control === undefined) writes ||= mayWrite(sql);
-    await yieldIfSliceExpired(STEP_WORK + sql.length);
+    await yieldIfSliceExpired(stepWork + sql.length);
   }
   if (writes) throw missingCommit();
 }

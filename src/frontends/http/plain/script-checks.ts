@@ -1,16 +1,16 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { mainKeyword } from '../../../base/sql-kinds.ts';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
 import { locationOf } from '../body/place.ts';
 import type { Script } from '../body/script.ts';
 import { HttpError, malformed } from '../http-error.ts';
 import { hasJoinedWhere, hidesSql, isPlainProse } from './swallowed-sql.ts';
 
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const SEMICOLON = 0x3b;
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
+const semicolon = 0x3b;
 
 /**
  * Rejects a script that would not reach SQLite the way it was written.
@@ -25,7 +25,7 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
     const { line } = yield* locationOf(bytes, zero);
     throw malformed(`line ${line} has a zero byte, at which SQLite would stop: send SQL as text`);
   }
-  const isOneLine = !bytes.includes(LINE_FEED);
+  const isOneLine = !bytes.includes(lineFeed);
   if (isOneLine && bytes.includes('--') && (yield* endsInSwallowedSql(script, headers))) {
     const cause =
       'the SQL has no line breaks, so its "--" comment hides all that follows. `curl -d @FILE` removes line breaks: use `curl --data-binary @FILE`, or end the comment with a line feed';
@@ -40,7 +40,7 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
  */
 function* checkTokens(bytes: Buffer): Work<void> {
   for (const lexer = new SqlLexer(bytes); lexer.nextOfAnyKind(); ) {
-    yield STEP_WORK + lexer.end - lexer.start;
+    yield stepWork + lexer.end - lexer.start;
     if (lexer.kind !== 'word' && lexer.kind !== 'name' && lexer.kind !== 'string') continue;
     const invalid = yield* firstInvalidByte(bytes.subarray(lexer.start, lexer.end));
     if (invalid !== undefined)
@@ -55,11 +55,11 @@ function* checkTokens(bytes: Buffer): Work<void> {
 function mayHaveLostLineEnds(bytes: Buffer, headers: IncomingHttpHeaders): boolean {
   const isForm = headers['content-type']?.startsWith('application/x-www-form-urlencoded') === true;
   const isCurl = headers['user-agent']?.startsWith('curl/') === true;
-  return isForm || isCurl || bytes.includes(CARRIAGE_RETURN);
+  return isForm || isCurl || bytes.includes(carriageReturn);
 }
 
 /** How much of a comment is searched for SQL that was commented out by accident. */
-const SEARCHED_BYTES = 16 * 1024;
+const searchedBytes = 16 * 1024;
 
 /**
  * Returns true if the script ends with a `--` comment that appears to contain later lines of SQL,
@@ -70,11 +70,11 @@ function* endsInSwallowedSql(script: Script, headers: IncomingHttpHeaders): Work
   const { bytes, count } = script;
   const end = script.endOf(count - 1);
   const lexer = new SqlLexer(bytes, end);
-  while (lexer.nextOfAnyKind() && lexer.end < bytes.length) yield STEP_WORK;
-  const comment = bytes.toString('latin1', lexer.start, lexer.start + SEARCHED_BYTES);
+  while (lexer.nextOfAnyKind() && lexer.end < bytes.length) yield stepWork;
+  const comment = bytes.toString('latin1', lexer.start, lexer.start + searchedBytes);
   if (!comment.startsWith('--')) return false;
   if (count === 0) return true;
-  const keyword = bytes[end - 1] === SEMICOLON ? '' : mainKeyword(bytes, script.startOf(count - 1));
+  const keyword = bytes[end - 1] === semicolon ? '' : mainKeyword(bytes, script.startOf(count - 1));
   // Without their last lines, these statements would change the wrong rows.
   const isDestructive = keyword === 'UPDATE' || keyword === 'DELETE';
   if (!mayHaveLostLineEnds(bytes, headers)) return isDestructive && hasJoinedWhere(comment);

@@ -1,7 +1,7 @@
 import { type Savepoints, savepointsAfter } from '../../../base/savepoints.ts';
 import { firstKeyword, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../../base/sql-pragmas.ts';
-import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Statements } from './statements.ts';
 
@@ -30,7 +30,7 @@ export function* planScript({ at, count, script }: Statements): Work<ScriptStep[
   for (let i = 0; i < count; i++) {
     const sql = script?.bytes ?? at(i).sql;
     const start = script?.startOf(i) ?? 0;
-    yield STEP_WORK + (script?.endOf(i) ?? sql.length) - start + savepoints.length;
+    yield stepWork + (script?.endOf(i) ?? sql.length) - start + savepoints.length;
     const control = transactionControlOf(sql, start);
     if (control !== undefined) {
       if (!('name' in control)) return undefined;

@@ -1,5 +1,5 @@
 import type { Value } from '../../../protocol/values.ts';
-import { STEP_WORK, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type Bound, memoryOf, noNames } from '../../forwarding/bound-statement.ts';
 import { parseJson } from '../body/json.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
@@ -109,7 +109,7 @@ function* fromJson(json: unknown, { memory }: Exchange): Work<Statements> {
     const statement = yield* statementFrom(fields, names);
     memory.take(memoryOf(statement));
     all.push(statement);
-    yield STEP_WORK + statement.sql.length;
+    yield stepWork + statement.sql.length;
   }
   return { count: all.length, script: undefined, isLibsql, at: (i) => all[i] as Bound };
 }
@@ -129,7 +129,7 @@ function* statementFrom(fields: Fields, names: FieldNames): Work<Bound> {
   for (const value of given) {
     const base64 = (value as { readonly base64?: unknown } | null)?.base64;
     values.push(typeof base64 === 'string' ? yield* blobValue(base64) : valueFrom(value));
-    yield STEP_WORK + (typeof value === 'string' ? value.length : 0);
+    yield stepWork + (typeof value === 'string' ? value.length : 0);
   }
   if (Array.isArray(args)) return { sql: sqlText(sql), values, named: noNames };
   const named = new Map(Object.keys(args).map((name, i) => [name, values[i] as Value]));

@@ -7,7 +7,7 @@ import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 
 /** A shorter piece would save too little memory by moving to disk. */
-const MIN_SPOOLED_LENGTH = 1024;
+const minSpooledLength = 1024;
 
 /**
  * Tracks the size of the buffered part of a response, and enforces both the response size limit and
@@ -65,7 +65,7 @@ export class ResponseSize {
    * Otherwise returns undefined.
    */
   spool(piece: string): Promise<Text> | undefined {
-    const overflow = piece.length < MIN_SPOOLED_LENGTH ? undefined : this.#memory.overflow;
+    const overflow = piece.length < minSpooledLength ? undefined : this.#memory.overflow;
     if (overflow === undefined) return undefined;
     const text = overflow.add(piece);
     return overflow.flush().then((freedBytes) => {

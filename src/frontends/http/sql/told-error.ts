@@ -31,11 +31,11 @@ const codes = new Map<string, string>(
  * The maximum length of an error message that is sent to a client. A limit is needed because
  * SQLite's messages quote tokens of any length, and a statement can be megabytes long.
  */
-const MAX_TOLD_LENGTH = 10_000;
+const maxMessageLength = 10_000;
 
 /** Truncates a string for use in an error response. */
 export function shortened(text: string): string {
-  return text.length <= MAX_TOLD_LENGTH ? text : `${text.slice(0, MAX_TOLD_LENGTH)}…`;
+  return text.length <= maxMessageLength ? text : `${text.slice(0, maxMessageLength)}…`;
 }
 
 /**

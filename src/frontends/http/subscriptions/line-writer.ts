@@ -11,9 +11,9 @@ import { acceptsEvents, errorJsonOf, eventStreamHeaders, jsonLinesHeaders } from
  * Longer lines are written in chunks, with backpressure. Otherwise TLS would copy the whole line
  * for each client.
  */
-const PIECE_BYTES = 64 * 1024;
+const pieceBytes = 64 * 1024;
 /** The fixed amount of work that each socket write counts as, in addition to the cost per byte. */
-const WRITE_WORK = 2048;
+const writeWork = 2048;
 
 /**
  * The long lines in flight, with the responses that are sending them. A line is accounted for once,
@@ -53,7 +53,7 @@ export class LineWriter {
     const [opening, closing] = this.frame(undefined);
     // The tail of the line may stay in the socket's buffer after this call. Copy it, so that it
     // doesn't keep all of `json` alive.
-    const endStart = json.length - (json.length % PIECE_BYTES);
+    const endStart = json.length - (json.length % pieceBytes);
     const end = (...pieces: Buffer[]): Buffer =>
       Buffer.concat([...pieces, json.subarray(endStart), Buffer.from(closing)]);
     if (endStart === 0) return this.#write(end(Buffer.from(opening)), ended);
@@ -67,7 +67,7 @@ export class LineWriter {
    * @throws HttpError if client memory is exhausted
    */
   async writeLines(lines: Buffer, ended: AbortSignal): Promise<void> {
-    if (lines.length <= PIECE_BYTES) return this.#write(lines, ended);
+    if (lines.length <= pieceBytes) return this.#write(lines, ended);
     const release = this.#hold(lines);
     try {
       await this.#writeInPieces('', lines, ended);
@@ -109,8 +109,8 @@ export class LineWriter {
   async #writeInPieces(opening: string, bytes: Buffer, ended: AbortSignal): Promise<void> {
     this.#isInsideLine = true;
     if (opening !== '') await this.#write(opening, ended);
-    for (let start = 0; start < bytes.length; start += PIECE_BYTES) {
-      await this.#write(bytes.subarray(start, start + PIECE_BYTES), ended);
+    for (let start = 0; start < bytes.length; start += pieceBytes) {
+      await this.#write(bytes.subarray(start, start + pieceBytes), ended);
     }
   }
 
@@ -122,7 +122,7 @@ export class LineWriter {
       await untilDrained(this.#response, ended);
       this.stalledSince = undefined;
     }
-    await yieldIfSliceExpired(WRITE_WORK + piece.length);
+    await yieldIfSliceExpired(writeWork + piece.length);
   }
 
   /** Charges a line to client memory, and returns a function that releases it. */

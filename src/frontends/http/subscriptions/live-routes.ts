@@ -24,7 +24,7 @@ export interface LiveRoutesDependencies {
  * The default, minimum and maximum heartbeat interval. The default is under a minute, because
  * proxies close connections that are idle for that long.
  */
-const HEARTBEAT_MS = { usual: 30_000, min: 100, max: 3_600_000 } as const;
+const heartbeatMs = { usual: 30_000, min: 100, max: 3_600_000 } as const;
 
 /**
  * Returns the routes for live queries. There is no route for the default database, because `POST
@@ -104,7 +104,7 @@ function formatOf({ query }: Exchange): { format: ResultFormat; takesPatches: bo
 
 function heartbeatOf({ query }: Exchange): number {
   const text = query.get('heartbeat');
-  const ms = text === null ? HEARTBEAT_MS.usual : parseTime(text);
-  if (ms !== undefined && ms >= HEARTBEAT_MS.min && ms <= HEARTBEAT_MS.max) return ms;
+  const ms = text === null ? heartbeatMs.usual : parseTime(text);
+  if (ms !== undefined && ms >= heartbeatMs.min && ms <= heartbeatMs.max) return ms;
   throw malformed('"heartbeat" is a time from 100ms to 1h, such as 2s');
 }

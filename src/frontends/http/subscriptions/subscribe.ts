@@ -56,7 +56,7 @@ export interface Stream {
 }
 
 /** How often an idle subscriber's permissions are rechecked. */
-const CHECK_MS = 1000;
+const checkMs = 1000;
 
 const memoryMessages: readonly string[] = [
   errorTable.clientMemoryFull.message,
@@ -89,7 +89,7 @@ export async function subscribe(
   const { memory, request, response } = exchange;
   const { socket } = request;
   const stream = new HttpSubscription(exchange, subscriptions, subject);
-  const timer = setInterval(() => stream.check(), CHECK_MS).unref();
+  const timer = setInterval(() => stream.check(), checkMs).unref();
   const leave = (): void => stream.end(undefined);
   const onCertificateEnd = (): void => stream.end(certificateEnded());
   subscribed.add(response);

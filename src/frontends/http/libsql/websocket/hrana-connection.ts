@@ -27,9 +27,9 @@ import { QueuedStream } from './queued-stream.ts';
  * The maximum number of streams per WebSocket, as documented in docs/reference/http.md. Each stream has at
  * most one cursor.
  */
-const MAX_STREAMS = 1024;
+const maxStreams = 1024;
 /** The memory overhead of a stream, excluding its session. */
-const STREAM_BYTES = 1024;
+const streamBytes = 1024;
 
 /** The parameters taken from the request that opened the WebSocket. */
 export interface HranaTarget {
@@ -204,10 +204,10 @@ export class HranaConnection implements MessageUser {
 
   #openStream(id: number, identity: Identity): void {
     if (this.#streams.has(id)) throw malformed(`the stream ${id} is already open`);
-    if (this.#streams.size >= MAX_STREAMS) {
-      throw new HttpError(400, 'TOO_MANY_STREAMS', `a WebSocket can have ${MAX_STREAMS} streams`);
+    if (this.#streams.size >= maxStreams) {
+      throw new HttpError(400, 'TOO_MANY_STREAMS', `a WebSocket can have ${maxStreams} streams`);
     }
-    this.#memory.take(STREAM_BYTES);
+    this.#memory.take(streamBytes);
     const { accepted, database } = this.#target;
     const session = new ClientSession(this.#deps.sessions, { database, identity });
     session.isEarlyHrana = this.#target.protocol !== 'hrana3';
@@ -222,7 +222,7 @@ export class HranaConnection implements MessageUser {
     this.#closing.add(stream);
     await stream.close();
     this.#closing.delete(stream);
-    this.#memory.free(STREAM_BYTES);
+    this.#memory.free(streamBytes);
   }
 
   async #openCursor(request: Fields, identity: Identity): Promise<void> {

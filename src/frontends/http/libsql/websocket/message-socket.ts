@@ -3,8 +3,8 @@ import type { WebSocket } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
-import { UPLOAD_BYTES } from '../../../../gateway/sessions/upload-queue.ts';
-import { STEP_WORK, yieldIfSliceExpired } from '../../../../runtime/slices/time-slice.ts';
+import { uploadBytes } from '../../../../gateway/sessions/upload-queue.ts';
+import { stepWork, yieldIfSliceExpired } from '../../../../runtime/slices/time-slice.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
 import type { Spool } from '../../spool.ts';
@@ -23,19 +23,19 @@ export const closeCode = {
 } as const;
 
 /** Reading is paused while this many messages are awaiting a response. */
-const MAX_PENDING = 1024;
+const maxPending = 1024;
 /** The memory overhead of a pending message, excluding its bytes. */
-const MESSAGE_BYTES = 1024;
+const messageBytes = 1024;
 /** A client must log in within `ms` of connecting, and may send at most `bytes` until then. */
-const LOGIN = { ms: 20_000, bytes: 128 * 1024 } as const;
+const loginLimits = { ms: 20_000, bytes: 128 * 1024 } as const;
 /**
  * The ping interval. It is well under a minute, because proxies close connections that are idle for
  * that long.
  */
-const PING_MS = 25_000;
+const pingMs = 25_000;
 /** The size of a client frame's header, including its mask. */
-const FRAME_HEAD_BYTES = 6;
-const MAX_REASON_BYTES = 123;
+const frameHeadBytes = 6;
+const maxReasonBytes = 123;
 
 /** The protocol layer that interprets the messages. */
 export interface MessageUser {
@@ -92,7 +92,7 @@ export class MessageSocket implements Upgraded {
     webSocket.on('message', (message: Buffer, isBinary) => this.#receive(message, isBinary));
     for (const control of ['ping', 'pong']) {
       webSocket.on(control, ({ length }: Buffer) => {
-        this.#arriving.free(FRAME_HEAD_BYTES + length);
+        this.#arriving.free(frameHeadBytes + length);
         this.#applyBackpressure();
       });
     }
@@ -122,9 +122,9 @@ export class MessageSocket implements Upgraded {
   tick(): void {
     if (!this.#isOpen) return;
     const now = performance.now();
-    if (!this.#user.isAdmitted && now - this.#openedAt > LOGIN.ms) {
+    if (!this.#user.isAdmitted && now - this.#openedAt > loginLimits.ms) {
       this.close(closeCode.policy, 'the client has not sent hello');
-    } else if (now - this.#pingedAt > PING_MS) {
+    } else if (now - this.#pingedAt > pingMs) {
       this.#pingedAt = now;
       this.#deps.webSocket.ping();
     }
@@ -147,7 +147,7 @@ export class MessageSocket implements Upgraded {
     if (!this.#isOpen) return;
     this.#end();
     const { webSocket } = this.#deps;
-    webSocket.close(code, reason.replace(/[^ -~]/g, '?').slice(0, MAX_REASON_BYTES));
+    webSocket.close(code, reason.replace(/[^ -~]/g, '?').slice(0, maxReasonBytes));
     webSocket.resume();
   }
 
@@ -166,10 +166,9 @@ export class MessageSocket implements Upgraded {
     this.#receivedBytes += bytes;
     try {
       this.#arriving.take(bytes);
-      if (this.#arriving.memory.heldBytes >= UPLOAD_BYTES && this.isAdmitted)
-        this.#awaitTurn(bytes);
+      if (this.#arriving.memory.heldBytes >= uploadBytes && this.isAdmitted) this.#awaitTurn(bytes);
       const isChecked = this.#user.isAdmitted || (this.#isOpen && this.#pending > 0);
-      if (isChecked || this.#receivedBytes <= LOGIN.bytes) return;
+      if (isChecked || this.#receivedBytes <= loginLimits.bytes) return;
     } catch (error) {
       this.fail(error);
     }
@@ -189,7 +188,7 @@ export class MessageSocket implements Upgraded {
     if (!this.#isOpen) return;
     const memory = this.newMemory();
     try {
-      memory.take(MESSAGE_BYTES + message.length);
+      memory.take(messageBytes + message.length);
     } catch (error) {
       this.fail(error);
       return;
@@ -203,7 +202,7 @@ export class MessageSocket implements Upgraded {
     this.#pending++;
     this.#applyBackpressure();
     const read = this.#reading
-      .then(() => yieldIfSliceExpired(STEP_WORK + message.length))
+      .then(() => yieldIfSliceExpired(stepWork + message.length))
       .then(() => (this.#isOpen ? this.#user.read(message, memory) : { response: '' }));
     this.#reading = read.then(
       () => this.#applyBackpressure(),
@@ -240,7 +239,7 @@ export class MessageSocket implements Upgraded {
       this.close(closeCode.goingAway, 'the server is stopping');
     if (!this.#isOpen) return;
     const { socket, webSocket } = this.#deps;
-    const isFull = this.#pending >= (this.#user.isAdmitted ? MAX_PENDING : 1);
+    const isFull = this.#pending >= (this.#user.isAdmitted ? maxPending : 1);
     // All streams share the socket, so a COMMIT may be stuck behind the message that is waiting.
     const awaitsTurn = this.#arriving.upload?.isWaiting === true && !this.#user.idlesWithLock;
     if (isFull || awaitsTurn || socket.writableNeedDrain) webSocket.pause();
