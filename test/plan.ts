@@ -55,7 +55,7 @@ const longFiles = [
   'gateway/bounded-work',
   'gateway/stopped-in-step',
   'gateway/moved-suites',
-  'gateway/same-answers',
+  'gateway/same-responses',
   'changes/live/cluster',
   'serializability/cluster',
   'serializability/real-clock',

@@ -7,7 +7,7 @@ import type { CollectorPace } from './log-collector.ts';
 import { numberOf, type TimelineName } from './names.ts';
 import { RepeatedWork } from './repeated-work.ts';
 import { SnapshotRequests } from './snapshot-requests.ts';
-import { TenurePlanner } from './tenure-plan.ts';
+import { TenurePlanner } from './tenure-planner.ts';
 import { Upkeep } from './upkeep.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import { type Applicant, type Proof, renewalMs, WriterLease } from './writer-lease.ts';
@@ -73,7 +73,7 @@ function restingProblem(address: string, remainingMs: number): string {
 
 /**
  * Keeps a cluster's archive up to date. Every server runs this class, but only the holder of the
- * lease writes (see writer-lease.ts). tenure-plan.ts chooses the timeline, and writing-tenure.ts
+ * lease writes (see writer-lease.ts). tenure-planner.ts chooses the timeline, and writing-tenure.ts
  * does the writing.
  */
 export class ArchiveWriter {

@@ -1,7 +1,7 @@
 import type { Index } from '../base/ids.ts';
 import { firstTimeline, precedes, type SnapshotName } from './names.ts';
 import { spanAfter, spansOf } from './periods.ts';
-import type { TenurePlan } from './tenure-plan.ts';
+import type { TenurePlan } from './tenure-planner.ts';
 import { listingsToConfirm } from './timeline.ts';
 
 /**

@@ -18,7 +18,7 @@ import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
 import type { ReplayedDatabase } from './replay.ts';
 import type { RestoreSpace } from './restore-space.ts';
-import { writeAll } from './whole-write.ts';
+import { writeAll } from './write-all.ts';
 
 const chunkBytes = 256 * pageBytes;
 /** Receives each page that a delta is based on. */

@@ -1,6 +1,6 @@
 import { UsageError } from '../base/errors.ts';
 import { Archive } from './archive.ts';
-import { type ArchiveLocation, openLocation, readKey } from './place.ts';
+import { type ArchiveLocation, openLocation, readKey } from './archive-location.ts';
 
 /** Lists the archives at a location, one per cluster. */
 export async function findArchives(location: ArchiveLocation): Promise<Archive[]> {

@@ -9,7 +9,7 @@ import { type Chain, chainAfter } from './chain.ts';
 import { JumpDetector } from './clock-jumps.ts';
 import type { LogSource } from './log-source.ts';
 import type { ClockJump, LogName } from './names.ts';
-import type { TenurePlan } from './tenure-plan.ts';
+import type { TenurePlan } from './tenure-planner.ts';
 import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
 
 /** A piece of the log that is ready for upload. */

@@ -9,7 +9,7 @@ import type { LogSource } from './log-source.ts';
 import { type SnapshotName, uploadTimeOf, writerName } from './names.ts';
 import { MissingObject } from './packing.ts';
 import { sleep } from './repeated-work.ts';
-import type { TenurePlan } from './tenure-plan.ts';
+import type { TenurePlan } from './tenure-planner.ts';
 
 export interface SnapshotUploadDependencies {
   readonly archive: Archive;

@@ -5,7 +5,7 @@ import { type CollectorPace, LogCollector, type PackedPiece } from './log-collec
 import type { SnapshotName } from './names.ts';
 import { PieceMerger } from './piece-merger.ts';
 import { SnapshotUpload, type UploadProgress } from './snapshot-upload.ts';
-import type { TenurePlan } from './tenure-plan.ts';
+import type { TenurePlan } from './tenure-planner.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 

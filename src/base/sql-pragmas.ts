@@ -23,7 +23,7 @@ export interface PragmaTraits {
   readonly setBefore?: 'transaction' | 'lock';
   /**
    * The forms that clients may not use. Those on temporary databases would bypass the emulation in
-   * connection-pragmas.ts, which sees only the main database.
+   * emulated-pragmas.ts, which sees only the main database.
    */
   readonly denied?: 'set' | 'setOnTemporary' | 'onTemporary';
 }

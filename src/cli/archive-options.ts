@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import type { ArchiveLocation } from '../archive/place.ts';
+import type { ArchiveLocation } from '../archive/archive-location.ts';
 import { backupSettings } from '../settings/backup-settings.ts';
 import { variableOf } from '../settings/options.ts';
 import { integer } from '../settings/setting-kinds.ts';

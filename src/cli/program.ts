@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { addAccessCommands } from './access.ts';
 import { addBackupCommands } from './commands/backup.ts';
 import { addCertCommands } from './commands/cert.ts';
-import { addCheckCommands } from './commands/check-disk.ts';
+import { addCheckCommands } from './commands/check.ts';
 import { addClusterCommands } from './commands/cluster.ts';
 import { addCompletionCommand } from './commands/completion.ts';
 import { addConvertCommand } from './commands/convert.ts';

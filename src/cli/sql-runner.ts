@@ -3,7 +3,7 @@ import { errorOfSignal, pause } from '../../packages/client/src/deadline.ts';
 import { type Effects, effectsOf, effectsOfText } from '../../packages/client/src/effects.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
-import { notExecuted, partlyExecuted, shouldRetry } from '../../packages/client/src/repeating.ts';
+import { notExecuted, partlyExecuted, shouldRetry } from '../../packages/client/src/retry.ts';
 import { SessionState } from '../../packages/client/src/session-state.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { rollBack } from '../../packages/client/src/transaction-probe.ts';

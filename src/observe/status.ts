@@ -1,5 +1,5 @@
 import type { RunningStatement } from '../gateway/ports/session-status.ts';
-import type { LongTurn } from '../runtime/process/turn-watch.ts';
+import type { LongTurn } from '../runtime/process/turn-monitor.ts';
 import type { TlsStatus } from '../security/tls/tls-status.ts';
 
 /** The state of a server, as shown by `dqlited status`. */

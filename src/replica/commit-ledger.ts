@@ -2,7 +2,7 @@ import type { Term } from '../base/ids.ts';
 import { ledgerDatabase } from '../protocol/internal-files.ts';
 import type { CommitId, CommitOutcome } from '../protocol/page-access.ts';
 import { emptyDatabasePage, storedCounterOf } from '../vfs/page-one.ts';
-import type { ReadPage } from '../vfs/table-cells.ts';
+import type { ReadPage } from '../vfs/table-reader.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { checkReserved, type InternalStore, writeInternal } from './internal-databases.ts';

@@ -2,7 +2,7 @@
 
 import { isInternalFile, leasesDatabase, leasesSchema } from '../protocol/internal-files.ts';
 import type { Claim } from '../protocol/leases.ts';
-import type { ReadPage } from '../vfs/table-cells.ts';
+import type { ReadPage } from '../vfs/table-reader.ts';
 import { pagesOfTextRows, readTextRows } from './text-table.ts';
 
 export interface StoredClaim extends Claim {

@@ -3,7 +3,7 @@
 
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { ledgerSchema } from '../protocol/internal-files.ts';
-import type { ReadPage } from '../vfs/table-cells.ts';
+import type { ReadPage } from '../vfs/table-reader.ts';
 import { firstPage, leafCell, parentsOf, rootPage, withCells } from './table-file.ts';
 
 /** States that the following commits of raw pages to a database come from one writer. */

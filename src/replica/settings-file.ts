@@ -2,7 +2,7 @@
 
 import { settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
 import { isInternalFile } from '../protocol/internal-files.ts';
-import type { ReadPage } from '../vfs/table-cells.ts';
+import type { ReadPage } from '../vfs/table-reader.ts';
 import { pagesOfTextRows, readTextRows } from './text-table.ts';
 
 /**

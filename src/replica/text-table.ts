@@ -2,7 +2,7 @@
 
 import type { RecordReader } from '../base/btree-format.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { type ReadPage, visitRecords } from '../vfs/table-cells.ts';
+import { type ReadPage, visitRecords } from '../vfs/table-reader.ts';
 import {
   type Child,
   firstPage,

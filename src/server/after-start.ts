@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
+import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 
 /** How long to wait for a leader before running the warm-up steps anyway. */
 const leaderlessMs = 5000;

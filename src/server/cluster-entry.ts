@@ -4,7 +4,7 @@ import {
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
 import { joinCluster } from '../cluster/members/join.ts';
-import type { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
+import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';

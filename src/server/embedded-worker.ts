@@ -17,7 +17,7 @@ import { type Config, type FlagTexts, loadConfig } from '../settings/config.ts';
 import { settingNames } from '../settings/options.ts';
 import { tlsFilesOf } from '../settings/tls-files.ts';
 import { foundTestCluster } from './found-test-cluster.ts';
-import { RestartingDaemon } from './renewing-daemon.ts';
+import { RestartingDaemon } from './restarting-daemon.ts';
 
 /** The log levels, in order of increasing severity. */
 const levels: readonly string[] = ['debug', 'info', 'warn', 'error'];

@@ -2,7 +2,7 @@ import type { ServerId } from '../base/ids.ts';
 import { withRoles } from '../cluster/forming/next-step.ts';
 import type { Config } from '../settings/config.ts';
 import { bootstrap, isFresh } from '../storage/directory/bootstrap.ts';
-import { createDirectory } from '../storage/disk/create-folder.ts';
+import { createDirectory } from '../storage/disk/create-directory.ts';
 import { openDiskFor } from '../storage/disk/open-disk.ts';
 
 /**

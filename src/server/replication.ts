@@ -1,9 +1,13 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
+import {
+  contradictionText,
+  markContradiction,
+  minLastTerm,
+} from '../cluster/members/divergence.ts';
 import { hasOtherVoters } from '../cluster/members/lost-state.ts';
-import { RaftStateTracker } from '../cluster/members/place-in-cluster.ts';
-import { contradictionText, markContradiction, minLastTerm } from '../cluster/members/renew.ts';
+import { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { findPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';

@@ -2,10 +2,10 @@ import type { Logger } from '../base/logger.ts';
 import { createLogger } from '../observe/logging.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
-import { ShutdownWatchdog } from '../runtime/process/ending.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
+import { ShutdownWatchdog } from '../runtime/process/shutdown-watchdog.ts';
 import {
   collectEarly,
   keepYoungHeapSmall,
@@ -18,7 +18,7 @@ import type { Config } from '../settings/config.ts';
 import { minMemoryLimitFor } from '../settings/memory-budget.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { garbageBytes } from './daemon-options.ts';
-import { RestartingDaemon } from './renewing-daemon.ts';
+import { RestartingDaemon } from './restarting-daemon.ts';
 
 /** The server's interface to the process that runs it. */
 export interface RunOptions {

@@ -26,8 +26,8 @@ import { system } from '../runtime/native/system.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import type { ProcessMeter } from '../runtime/process/process-sample.ts';
-import { watchTurns } from '../runtime/process/turn-watch.ts';
+import type { ProcessMeter } from '../runtime/process/process-meter.ts';
+import { watchTurns } from '../runtime/process/turn-monitor.ts';
 import type {
   InvitationMade,
   InvitationRequest,
@@ -35,12 +35,12 @@ import type {
 } from '../security/certificates/invitations.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
-import { requestSnapshot } from './backup-snapshot.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import { ClusterStatements } from './cluster-statements.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
+import { requestSnapshot } from './request-snapshot.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
 
@@ -202,7 +202,7 @@ export class ServerOperations implements Operations {
   /** Imports the metrics code lazily, to keep it from delaying startup. */
   async loadMetrics() {
     const { metricsText } = await import('../observe/metrics/metrics.ts');
-    const { ProcessMeter } = await import('../runtime/process/process-sample.ts');
+    const { ProcessMeter } = await import('../runtime/process/process-meter.ts');
     return { metricsText, ProcessMeter };
   }
 

@@ -1,9 +1,9 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
+import { readKey } from '../archive/archive-location.ts';
 import { bufferSizes } from '../archive/buffer-sizes.ts';
 import { encodeHeartbeat, type Heartbeat } from '../archive/heartbeat.ts';
-import { readKey } from '../archive/place.ts';
 import type { ArchiveThreadData } from '../archive/thread/archive-messages.ts';
 import { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { DatabaseDigests } from '../archive/thread/database-digests.ts';

@@ -20,11 +20,10 @@ import {
   limitError,
   outOfMemory,
 } from './connection-errors.ts';
-import { EmulatedPragmas, type EmulatedResult } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
-import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
+import { EmulatedPragmas, type EmulatedResult } from './emulated-pragmas.ts';
 import type {
   ConnectionState,
   Counts,
@@ -45,6 +44,7 @@ import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
 import { reservableTable } from './reservable-table.ts';
 import { SchemaLog } from './schema-log.ts';
 import { ServerStatement } from './server-statement.ts';
+import { SqliteStatement } from './sqlite-statement.ts';
 import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';

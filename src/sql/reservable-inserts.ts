@@ -4,7 +4,7 @@ import { insertOf } from './insert-syntax.ts';
 import { quotedName } from './own-sql.ts';
 import { foldCase } from './reservable-table.ts';
 import { isDeterministic } from './sqlite-failures.ts';
-import type { KeptStatements } from './thread/repetition.ts';
+import type { KeptStatements } from './thread/replay.ts';
 
 /** An INSERT that behaves the same if it is given unused rowids. */
 export interface ReservableInsert extends ExplicitInsert {

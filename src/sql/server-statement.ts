@@ -1,9 +1,9 @@
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import { outOfRange } from './connection-errors.ts';
-import type { EmulatedResult } from './connection-pragmas.ts';
-import { valueByValue } from './connection-statement.ts';
+import type { EmulatedResult } from './emulated-pragmas.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
+import { valueByValue } from './sqlite-statement.ts';
 
 /**
  * A statement that the server executes instead of SQLite: either a pragma with at most one row, or

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { findSupervisor } from '../runtime/native/sqlite-extension.ts';
 import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
 import type { LeaseBoard } from './lease-board.ts';
-import { MistakeMonitor } from './mistake-watch.ts';
+import { MistakeMonitor } from './mistake-monitor.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
 import { RunDirectory } from './run-directory.ts';
 import { ServiceNotifier } from './service-notifier.ts';

@@ -10,7 +10,7 @@ import { AppendNote } from './directory/append-note.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
 import { clearUnadmitted } from './directory/unadmitted.ts';
 import { Space } from './disk/space.ts';
-import { StallMonitor } from './disk/stall-watch.ts';
+import { StallMonitor } from './disk/stall-monitor.ts';
 import { DiskFullError } from './errors.ts';
 import { DeltaMarker, type DeltaRemoval } from './log/delta-marker.ts';
 import { EntryReader } from './log/entry-reader.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type ConnectOptions, connect, type Database } from '../../packages/client/src/index.ts';
 import type { ServerSettings } from '../embedded/index.ts';
-import { ClusterDirectory } from './data-folder.ts';
+import { ClusterDirectory } from './cluster-directory.ts';
 import { freePorts } from './free-ports.ts';
 import { TestServer } from './test-server.ts';
 

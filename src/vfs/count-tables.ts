@@ -1,5 +1,5 @@
 import type { RecordReader } from '../base/btree-format.ts';
-import { type ReadPage, visitRecords } from './table-cells.ts';
+import { type ReadPage, visitRecords } from './table-reader.ts';
 
 /** The root page of sqlite_schema. */
 const schemaRoot = 1;

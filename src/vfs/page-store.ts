@@ -1,5 +1,5 @@
 import type { ServerId } from '../base/ids.ts';
-import { ReplayedLog } from './backing/repeated-log.ts';
+import { ReplayedLog } from './backing/replayed-log.ts';
 import { BufferPool, type BufferPoolDependencies } from './pool/buffer-pool.ts';
 import { Freeing } from './versions/freeing.ts';
 import { PageNodes } from './versions/page-map.ts';

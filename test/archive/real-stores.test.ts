@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { openLocation } from '../../src/archive/place.ts';
+import { openLocation } from '../../src/archive/archive-location.ts';
 import { S3Requests } from '../../src/archive/s3-requests.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { ciOnly, textSetting } from '../support/settings.ts';

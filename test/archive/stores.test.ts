@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
+import { openLocation } from '../../src/archive/archive-location.ts';
 import type { ObjectStore } from '../../src/archive/object-store.ts';
-import { openLocation } from '../../src/archive/place.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { directoryPlace } from './restored.ts';
 import { S3Server, versitygw } from './s3-server.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { checkCheckpoint } from '../../src/storage/checkpoint/check-file.ts';
+import { checkCheckpoint } from '../../src/storage/checkpoint/check-checkpoint.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import type { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { isOn, pragmaTable } from '../../src/base/sql-pragmas.ts';
-import { presentedPragmas } from '../../src/sql/connection-pragmas.ts';
+import { presentedPragmas } from '../../src/sql/emulated-pragmas.ts';
 import { Harness } from './harness.ts';
 
 t.test(

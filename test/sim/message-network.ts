@@ -1,6 +1,6 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
-import { SnapshotInflow } from '../../src/cluster/peers/peer-snapshot-inflow.ts';
+import { SnapshotInflow } from '../../src/cluster/peers/snapshot-inflow.ts';
 import { describeMessage } from '../../src/raft/describe.ts';
 import { Driver } from '../../src/raft/driver.ts';
 import type { Outbound, Sender } from '../../src/raft/events.ts';

@@ -20,7 +20,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'a repeated read may find more rows than before': {
-    file: 'src/sql/thread/repetition.ts',
+    file: 'src/sql/thread/replay.ts',
     patches: [
       {
         find: 'if (seen.digest !== before.digest || seen.rowCount !== before.rowCount)',
@@ -72,7 +72,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'an error of a repeated statement is no conflict': {
-    file: 'src/sql/thread/repetition.ts',
+    file: 'src/sql/thread/replay.ts',
     patches: [
       {
         find: "  if (failure !== outcome.failure) throw differs('another error');\n",

@@ -27,7 +27,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['linearizability'],
   },
   'the gateway reads without a check that its server still leads': {
-    file: 'src/gateway/reads/answer-conditions.ts',
+    file: 'src/gateway/reads/response-conditions.ts',
     patches: [
       {
         find: '    if (this.proven) return;\n',
@@ -39,7 +39,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'a check of the leadership also confirms reads that came after it began': {
-    file: 'src/gateway/reads/shared-question.ts',
+    file: 'src/gateway/reads/shared-request.ts',
     patches: [
       {
         find: '    this.#next.add(wait);\n',

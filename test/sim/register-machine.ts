@@ -3,7 +3,7 @@ import type { Clock } from '../../src/base/clock.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
 import { FollowerReads } from '../../src/gateway/reads/follower-reads.ts';
-import { LeaderProof } from '../../src/gateway/reads/read-proof.ts';
+import { LeaderProof } from '../../src/gateway/reads/leader-proof.ts';
 import type { EntryName } from '../../src/protocol/log.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';

@@ -4,7 +4,7 @@ import type { Random } from '../../src/base/random.ts';
 import { RaftNode } from '../../src/cluster/consensus/raft-node.ts';
 import { introduction } from '../../src/cluster/peers/peer-dial.ts';
 import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
-import type { PeerQueries } from '../../src/cluster/peers/peer-questions.ts';
+import type { PeerQueries } from '../../src/cluster/peers/peer-queries.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';

@@ -7,7 +7,7 @@ import type { Loaded } from '../../src/raft/ports.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
 import { Space } from '../../src/storage/disk/space.ts';
-import { StallMonitor } from '../../src/storage/disk/stall-watch.ts';
+import { StallMonitor } from '../../src/storage/disk/stall-monitor.ts';
 import { Segments } from '../../src/storage/log/segments.ts';
 import { FaultyDisk } from '../sim/faulty-disk.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';

@@ -1,7 +1,7 @@
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import type { Effects } from './effects.ts';
-import { notExecuted } from './repeating.ts';
+import { notExecuted } from './retry.ts';
 
 /**
  * Applies a `PRAGMA busy_timeout` that was run on a `Database` to all of its connections. Setup

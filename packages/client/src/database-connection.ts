@@ -14,7 +14,7 @@ import { observe } from './diagnostics.ts';
 import { ClientError } from './errors.ts';
 import { batchesOf, type FirstRows, type RowBatch, whenEnded } from './first-rows.ts';
 import type { BoundSql } from './parameters.ts';
-import { notExecuted } from './repeating.ts';
+import { notExecuted } from './retry.ts';
 
 /** The connection is closed if the server does not acknowledge an interrupt within this time. */
 const interruptGraceMs = 5000;

@@ -3,7 +3,7 @@ import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
 import { eitherOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
-import { notExecuted, pauseAfter } from './repeating.ts';
+import { notExecuted, pauseAfter } from './retry.ts';
 
 /**
  * The timeout for opening a read-only connection to a randomly chosen server. It is short because,

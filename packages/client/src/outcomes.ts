@@ -2,7 +2,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import type { BoundSql } from './parameters.ts';
-import { notExecuted } from './repeating.ts';
+import { notExecuted } from './retry.ts';
 
 /**
  * The table that records the last write of each writer, which is a random id under which a client

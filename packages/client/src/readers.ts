@@ -3,7 +3,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import type { ServerList } from './leader.ts';
-import { SilenceMonitor } from './silence-watch.ts';
+import { SilenceMonitor } from './silence-monitor.ts';
 
 /** After a read-only connection fails, all reads go to the leader for this long. */
 const pauseMs = 1000;

@@ -5,7 +5,7 @@ import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import type { CallOptions } from './options.ts';
 import { type Call, Queries } from './queries.ts';
-import { isLeaderGone, partlyExecuted } from './repeating.ts';
+import { isLeaderGone, partlyExecuted } from './retry.ts';
 import type { Reading } from './values.ts';
 
 interface SessionSettings {

@@ -2,7 +2,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { type ClientError, InterruptedError, SqlError } from './errors.ts';
 import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
-import { isConflict, notExecuted } from './repeating.ts';
+import { isConflict, notExecuted } from './retry.ts';
 import type { Loan } from './sharing.ts';
 import { Transaction } from './transaction.ts';
 import { rollBack } from './transaction-probe.ts';

@@ -5,7 +5,7 @@ import type { Deadline } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 import { refuseLastingEffects } from './lasting-effects.ts';
-import { partlyExecuted } from './repeating.ts';
+import { partlyExecuted } from './retry.ts';
 import type { Loan, Sharing } from './sharing.ts';
 
 /**

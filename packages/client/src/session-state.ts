@@ -8,7 +8,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Limit } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
-import { isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
+import { isLeaderGone, notExecuted, partlyExecuted } from './retry.ts';
 import { fateOf, isAbort, rollBack } from './transaction-probe.ts';
 
 /**

@@ -5,7 +5,7 @@ import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
-import { notExecuted } from './repeating.ts';
+import { notExecuted } from './retry.ts';
 import type { Loan } from './sharing.ts';
 import { fateOf, isAbort } from './transaction-probe.ts';
 import type { Reading } from './values.ts';

@@ -1,10 +1,10 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { ArchiveLocation } from '../../archive/archive-location.ts';
 import { withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { numberOf } from '../../archive/names.ts';
 import { type Period, periodsOf } from '../../archive/periods.ts';
-import type { ArchiveLocation } from '../../archive/place.ts';
 import { GapError, type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';

@@ -1,8 +1,8 @@
 import type { MessagePort } from 'node:worker_threads';
+import type { ArchiveLocation } from '../../archive/archive-location.ts';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { BufferSizes } from '../../archive/buffer-sizes.ts';
 import type { Heartbeat } from '../../archive/heartbeat.ts';
-import type { ArchiveLocation } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { ArchiveContents } from '../../observe/status.ts';

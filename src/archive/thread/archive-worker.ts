@@ -1,11 +1,11 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Archive } from '../../archive/archive.ts';
+import { openLocation, readKey } from '../../archive/archive-location.ts';
 import { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { restorableRanges } from '../../archive/periods.ts';
-import { openLocation, readKey } from '../../archive/place.ts';
 import { reasonFor } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
-import { RemoteLog } from '../../cluster/raft-thread/log-feed.ts';
+import { RemoteLog } from '../../cluster/raft-thread/remote-log.ts';
 import { system } from '../../runtime/native/system.ts';
 import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import type { FeedDirectory, OpenFeed } from './folder.ts';
+import type { FeedDirectory, OpenFeed } from './feed-directory.ts';
 import { decodeRecords, type FeedRecord, sizeOf } from './record.ts';
 import type { Segment } from './segment.ts';
 

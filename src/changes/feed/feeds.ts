@@ -12,8 +12,8 @@ import { Backfill, type BackfillDependencies } from './backfill.ts';
 import { historyOf } from './cursor.ts';
 import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
 import { Feed } from './feed.ts';
+import { FeedDirectory, type OpenFeed } from './feed-directory.ts';
 import { FeedLog } from './feed-log.ts';
-import { FeedDirectory, type OpenFeed } from './folder.ts';
 import { FormatChoice } from './format-choice.ts';
 import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
 

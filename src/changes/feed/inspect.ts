@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { textOfName } from '../../protocol/kinds.ts';
 import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import type { Finding } from '../../storage/recovery/findings.ts';
-import { indexName, readIndex } from './folder-index.ts';
+import { indexName, readIndex } from './directory-index.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import { readRecords } from './segment.ts';
 

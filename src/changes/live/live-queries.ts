@@ -5,7 +5,7 @@ import { ClusterContact } from './cluster-contact.ts';
 import { LiveMemory } from './live-memory.ts';
 import { LiveQuery, type LiveQueryDependencies, type LiveSelect } from './live-query.ts';
 import { Pacer } from './pacer.ts';
-import { PageWatcher } from './page-watch.ts';
+import { PageWatcher } from './page-watcher.ts';
 import { QueryRunner, type QueryRunnerDependencies } from './query-runner.ts';
 import { type RunCounts, RunQueue } from './run-queue.ts';
 

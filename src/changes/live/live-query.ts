@@ -7,7 +7,7 @@ import { clockPage } from '../../vfs/versions/touched-pages.ts';
 import { type ClusterContact, staleAfterMs } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, maxShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
-import type { Mark, PageWatcher, ReadPages } from './page-watch.ts';
+import type { Mark, PageWatcher, ReadPages } from './page-watcher.ts';
 import type { QueryRunner, Select } from './query-runner.ts';
 import { type Recipient, ResultCache, type Update } from './result-cache.ts';
 import { type ResultFormat, ResultLine } from './result-line.ts';

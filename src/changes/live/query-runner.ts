@@ -11,7 +11,7 @@ import type { Shared } from '../../gateway/sessions/shared.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { openFlag } from '../../protocol/open-flags.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
-import type { ReadPages } from './page-watch.ts';
+import type { ReadPages } from './page-watcher.ts';
 
 /** A read-only statement and its parameters. */
 export interface Select {

@@ -66,7 +66,7 @@ function addInit(cert: Command, terminal: Terminal): void {
     )
     .action(async (servers: readonly (readonly string[])[], { dir }: DirectoryOptions) => {
       const { authorityKey, createDirectory, issue } = await import(
-        '../../security/certificates/folder.ts'
+        '../../security/certificates/certificate-directory.ts'
       );
       const authority = await createDirectory(dir);
       // Servers on different ports of the same host share a certificate.
@@ -112,7 +112,9 @@ function addIssue(cert: Command, terminal: Terminal): void {
     .argument('<name>', `the name of the user; with --server: ${hostForm}`)
     .option('--server', 'issue a server certificate')
     .action(async (name: string, { dir, server }: DirectoryOptions & { server?: boolean }) => {
-      const { issue, readValidAuthority } = await import('../../security/certificates/folder.ts');
+      const { issue, readValidAuthority } = await import(
+        '../../security/certificates/certificate-directory.ts'
+      );
       const holder = server ? serverOn(parseHosts(name)) : clientNamed(parseName(name));
       await print(terminal, `${await issue(dir, await readValidAuthority(dir), holder)}\n`);
     });
@@ -128,7 +130,7 @@ function addRenew(cert: Command, terminal: Terminal): void {
     )
     .action(async (given: readonly string[], { dir, join: token }: RenewOptions) => {
       const { directoriesOf, readValidAuthority } = await import(
-        '../../security/certificates/folder.ts'
+        '../../security/certificates/certificate-directory.ts'
       );
       const { renew, renewByToken } = await import('../../security/certificates/renew.ts');
       const tell = ({ validUntil }: CertificateDescription, directory: string) =>
@@ -180,7 +182,7 @@ function addShow(cert: Command, terminal: Terminal): void {
       async (given: readonly string[], { dir, json }: DirectoryOptions & { json?: boolean }) => {
         const { fileNames } = await import('../../security/certificates/files.ts');
         const { directoriesOf, readAuthority, readCertificates } = await import(
-          '../../security/certificates/folder.ts'
+          '../../security/certificates/certificate-directory.ts'
         );
         if (given.length === 0) await readAuthority(dir);
         const paths =

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { openLocation, readKey } from '../../archive/place.ts';
+import { openLocation, readKey } from '../../archive/archive-location.ts';
 import { checkStore } from '../../archive/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';

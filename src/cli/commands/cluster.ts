@@ -9,7 +9,7 @@ import type { Role } from '../../protocol/log.ts';
 import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
 import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
-import { type MemberDetails, memberTable } from '../output/cluster-output.ts';
+import { type MemberDetails, memberTable } from '../output/member-table.ts';
 import { fieldList } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { logsInStatus } from '../server-overview.ts';

@@ -97,7 +97,9 @@ async function authorityFor(address: string, directory: string) {
   const { fingerprintOf, splitCertificates } = await import(
     '../../security/certificates/description.ts'
   );
-  const { readValidAuthority } = await import('../../security/certificates/folder.ts');
+  const { readValidAuthority } = await import(
+    '../../security/certificates/certificate-directory.ts'
+  );
   const authority = await readValidAuthority(directory);
   const fingerprints = splitCertificates(authority.certificate).map(fingerprintOf);
   const endpoint = parseAddress(address);

@@ -14,8 +14,8 @@ import {
 } from '../archive-options.ts';
 import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
-import { parsePointInTime } from '../moment.ts';
 import { say, type Terminal } from '../output/terminal.ts';
+import { parsePointInTime } from '../point-in-time.ts';
 import { warnOfSchema } from '../schema-warnings.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
 import { importFile, importTimeoutMs } from './import.ts';

@@ -6,7 +6,7 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
-import { memberTable } from '../output/cluster-output.ts';
+import { memberTable } from '../output/member-table.ts';
 import { printDump } from './dump-command.ts';
 import { lineModes } from './line-modes.ts';
 import { Script } from './script.ts';

@@ -20,10 +20,10 @@ import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { Dial } from '../peers/peer-dial.ts';
 import type { PeerLimits } from '../peers/peer-limits.ts';
-import type { PeerQueries } from '../peers/peer-questions.ts';
+import type { PeerQueries } from '../peers/peer-queries.ts';
 import { type PeerStatus, Peers } from '../peers/peers.ts';
 import { AppendTimes } from './append-times.ts';
-import { Backlog } from './raft-backlog.ts';
+import { Backlog } from './backlog.ts';
 import { RaftCounter, type RaftCounts } from './raft-counts.ts';
 
 /** One server's Raft and peer settings. This is plain data, so it can be sent to another thread. */

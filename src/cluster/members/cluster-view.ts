@@ -12,7 +12,7 @@ import { type Config, electionTimeoutMs } from '../../settings/config.ts';
 import type { RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataAge } from './data-age.ts';
-import { logsOfMembers } from './follower-watch.ts';
+import { logsOfMembers } from './follower-monitor.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
 import { NewestEntryQueries } from './newest-entry.ts';
 

@@ -5,7 +5,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Config } from '../../settings/config.ts';
-import type { RaftStateTracker } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './raft-state-tracker.ts';
 import { handOverVote } from './role-handover.ts';
 
 /**

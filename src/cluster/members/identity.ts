@@ -14,9 +14,9 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+import { setWrongDataAside } from './divergence.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
 import { discardDamagedVote, requireAdmissionIfEmpty } from './lost-state.ts';
-import { setWrongDataAside } from './renew.ts';
 
 /**
  * The id of the server that bootstraps a cluster, unless --id is given. C dqlite servers use the

@@ -6,7 +6,7 @@ import type { Logger } from '../../base/logger.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
-import type { RaftStateTracker } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './raft-state-tracker.ts';
 
 const attemptTimeoutMs = 15_000;
 /**

@@ -9,9 +9,9 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
 import { DiskHealth } from './disk-health.ts';
 import { ExpiredLeader } from './expired-leader.ts';
-import { FollowerMonitor } from './follower-watch.ts';
+import { FollowerMonitor } from './follower-monitor.ts';
 import { MemberFormats } from './member-formats.ts';
-import type { RaftStateTracker } from './place-in-cluster.ts';
+import type { RaftStateTracker } from './raft-state-tracker.ts';
 import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
 

@@ -9,7 +9,7 @@ import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted
 import type { Disk } from '../../storage/disk/disk.ts';
 import { StorageError } from '../../storage/errors.ts';
 import { onlyCopyAdvice } from '../../storage/recovery/findings.ts';
-import { minLastTerm } from './renew.ts';
+import { minLastTerm } from './divergence.ts';
 
 /** Returns whether the last known members include a voter other than this server. */
 export async function hasOtherVoters(directory: DataDirectory, self: Identity): Promise<boolean> {

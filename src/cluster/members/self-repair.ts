@@ -10,7 +10,7 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { onlyCopyAdvice, rejoin } from '../../storage/recovery/findings.ts';
-import { markDamaged } from './renew.ts';
+import { markDamaged } from './divergence.ts';
 
 const askTimeoutMs = 3000;
 const retryMs = 250;

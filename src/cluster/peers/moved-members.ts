@@ -4,7 +4,7 @@ import type { Sender, Transition } from '../../raft/events.ts';
 import type { Server } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { type PeerQueries, queryWithTimeout } from './peer-questions.ts';
+import { type PeerQueries, queryWithTimeout } from './peer-queries.ts';
 
 export interface MovedMembersDependencies {
   readonly self: Sender;

@@ -7,7 +7,7 @@ import type { Configuration } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
 import type { MovedMembers } from './moved-members.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { type PeerQueries, queryWithTimeout } from './peer-questions.ts';
+import { type PeerQueries, queryWithTimeout } from './peer-queries.ts';
 
 /**
  * A new connection that claims to be from another server. Nothing after CONNECT has been parsed

@@ -17,7 +17,7 @@ import type { Sender } from '../../raft/events.ts';
 import type { ArrivingContent, RaftStore, TransportEvents } from '../../raft/ports.ts';
 import { type OwnPagesUse, SnapshotAssembly } from '../catch-up/snapshot-assembly.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { SnapshotInflow } from './peer-snapshot-inflow.ts';
+import { SnapshotInflow } from './snapshot-inflow.ts';
 
 /** The dependencies shared by all inbound peer connections. */
 export interface ConnectionDependencies {

@@ -9,7 +9,7 @@ import { TlsAcceptor } from '../../security/tls/tls-acceptor.ts';
 import { TlsDialer } from '../../security/tls/tls-dialer.ts';
 import { type Introduction, introductionIn } from './introduction.ts';
 import { type Dial, peerDial } from './peer-dial.ts';
-import { type PeerQueries, peerQueriesWith } from './peer-questions.ts';
+import { type PeerQueries, peerQueriesWith } from './peer-queries.ts';
 
 /**
  * The TLS settings for connections between servers. This is plain data, so it can be sent to

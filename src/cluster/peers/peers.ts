@@ -18,8 +18,8 @@ import { PeerConnection } from './peer-connection.ts';
 import { type Dial, introduction, peerDial } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { type LinkDependencies, type LinkState, PeerLink } from './peer-link.ts';
-import { type PeerQueries, peerQueriesWith } from './peer-questions.ts';
-import { WarningLimit } from './peer-warnings.ts';
+import { type PeerQueries, peerQueriesWith } from './peer-queries.ts';
+import { WarningLimit } from './warning-limit.ts';
 
 export interface PeersDependencies {
   /**

@@ -16,7 +16,7 @@ import { RaftConsensus } from '../consensus/raft-consensus.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTlsOptions } from '../peers/peer-tls.ts';
 import { MachineEnd } from './machine-end.ts';
-import { PageReply } from './page-answer.ts';
+import { PageReply } from './page-reply.ts';
 import { DescriptorSender } from './peer-handover.ts';
 import { lendSocket } from './peer-relay.ts';
 import { runRaftProgram } from './raft-program.ts';

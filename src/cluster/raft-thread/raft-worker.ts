@@ -15,7 +15,7 @@ import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-wa
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { killProcess, standardError } from '../../runtime/process/standard-streams.ts';
-import { watchTurns } from '../../runtime/process/turn-watch.ts';
+import { watchTurns } from '../../runtime/process/turn-monitor.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { packError } from '../../runtime/rpc/packed-error.ts';
 import type { Address, Remote } from '../../runtime/rpc/remote.ts';
@@ -28,14 +28,14 @@ import { openRaftStore } from '../consensus/raft-storage.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTls, PeerTlsEvents, PeerTlsOptions } from '../peers/peer-tls.ts';
 import { findPage } from '../scrub/lost-pages.ts';
-import { serveLog } from './log-feed.ts';
-import { MainThreadWatchdog } from './main-thread-watch.ts';
+import { MainThreadWatchdog } from './main-thread-watchdog.ts';
 import { NodeEnd } from './node-end.ts';
-import { PageReply } from './page-answer.ts';
+import { PageReply } from './page-reply.ts';
 import { DescriptorReceiver } from './peer-handover.ts';
 import { borrowSocket, type RelayedSocket } from './peer-relay.ts';
 import type { RaftProgramData } from './raft-program.ts';
 import { ReadRepair } from './read-repair.ts';
+import { serveLog } from './remote-log.ts';
 import {
   type MainThreadService,
   type RaftThreadData,

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../observe/trace-writer.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import type { LongTurn } from '../../runtime/process/turn-watch.ts';
+import type { LongTurn } from '../../runtime/process/turn-monitor.ts';
 import type { LentData } from '../../runtime/rpc/lent-data.ts';
 import type { PackedError } from '../../runtime/rpc/packed-error.ts';
 import { type Address, service } from '../../runtime/rpc/remote.ts';

@@ -12,12 +12,12 @@ import { Writer } from '../../protocol/words.ts';
 import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
 import { type Reading, releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import { TlsWriter } from '../../runtime/sockets/tls-writes.ts';
-import type { GroupMember, ResponseBatcher } from './answer-group.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
+import { type ClientProtocol, detectProtocol } from './detect-protocol.ts';
 import type { AcceptedHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import { type ClientProtocol, detectProtocol } from './spoken-protocol.ts';
+import type { GroupMember, ResponseBatcher } from './response-batcher.ts';
 
 /**
  * Takes over a connection from another server. `rest` holds the bytes that arrived after CONNECT.

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import { ResponseBatcher } from './answer-group.ts';
 import { ClientConnection, type ClientConnectionDependencies } from './client-connection.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import { OtherProtocols, type OtherProtocolsDependencies } from './other-protocols.ts';
+import { ResponseBatcher } from './response-batcher.ts';
 
 /** How often to poll for busy clients during shutdown. */
 const pollMs = 10;

@@ -3,9 +3,9 @@ import type { Audit } from '../../observe/audit.ts';
 import { releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
+import { detectProtocol } from './detect-protocol.ts';
 import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import { detectProtocol } from './spoken-protocol.ts';
 
 /**
  * Performs the TLS handshake. Implemented by `TlsAcceptor`, which uses the cluster's certificate,

@@ -3,13 +3,13 @@ import { networkOf } from '../../base/address.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Audit } from '../../observe/audit.ts';
 import type { Reading } from '../../runtime/sockets/reading.ts';
-import { type HandshakeSlot, HandshakeSlots } from '../../security/tls/handshake-places.ts';
+import { type HandshakeSlot, HandshakeSlots } from '../../security/tls/handshake-slots.ts';
 import { isFromServer, noCertificate } from '../../security/tls/peer-protocol.ts';
 import type { ServerTls } from '../../security/tls/server-tls.ts';
 import type { ClientOrigin } from './client-origin.ts';
+import type { ClientProtocol } from './detect-protocol.ts';
 import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
-import type { ClientProtocol } from './spoken-protocol.ts';
 
 export interface OtherProtocolsDependencies {
   /** Whether clients without a certificate can log in with a password or a token. */

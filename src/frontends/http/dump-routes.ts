@@ -10,9 +10,9 @@ import type { Exchange } from './exchange.ts';
 import { type LibsqlDependencies, mountUnderDatabases, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { ResponseSize } from './sql/answer-size.ts';
+import { ResponseSize } from './sql/response-size.ts';
 import { whileConnected } from './sql/while-connected.ts';
-import { untilDrained } from './until-read.ts';
+import { untilDrained } from './until-drained.ts';
 
 type DumpDependencies = LibsqlDependencies & DatabaseRoutesDependencies;
 

@@ -11,7 +11,7 @@ import type { RequestHead } from './request-head.ts';
 import type { RoundTrip } from './round-trip.ts';
 import type { SafeResponse } from './safe-response.ts';
 import type { Spool } from './spool.ts';
-import { untilDrained } from './until-read.ts';
+import { untilDrained } from './until-drained.ts';
 
 /** The path parameters of a request, keyed by their names in the route. */
 export type Names = { readonly [name: string]: string | undefined };

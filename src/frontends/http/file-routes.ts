@@ -13,7 +13,7 @@ import { HttpError, malformed } from './http-error.ts';
 import { checkedName } from './named-database.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { untilDrained } from './until-read.ts';
+import { untilDrained } from './until-drained.ts';
 
 export interface FileRoutesDependencies extends DatabaseRoutesDependencies {
   /** The value of --max-temporary-size. */

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { abortConnection, closingResponse } from './closing-response.ts';
 import type { HttpError } from './http-error.ts';
-import type { RequestMonitor } from './request-watch.ts';
+import type { RequestMonitor } from './request-monitor.ts';
 
 /**
  * The socket is no longer read once this many requests are waiting, though the rest of the current

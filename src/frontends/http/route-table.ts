@@ -30,7 +30,7 @@ import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
 import type { Route } from './route.ts';
 import type { Spool } from './spool.ts';
-import { responseTooLarge } from './sql/answer-size.ts';
+import { responseTooLarge } from './sql/response-size.ts';
 import { changesRoutes } from './subscriptions/changes-routes.ts';
 import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';

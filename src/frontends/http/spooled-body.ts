@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
 import { HttpError } from './http-error.ts';
 import { type Spool, SpoolFile } from './spool.ts';
-import { untilDrained } from './until-read.ts';
+import { untilDrained } from './until-drained.ts';
 
 type Callback = (error?: Error | null) => void;
 

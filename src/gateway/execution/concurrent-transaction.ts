@@ -6,7 +6,7 @@ import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
-import { replayStatement } from '../../sql/thread/repetition.ts';
+import { replayStatement } from '../../sql/thread/replay.ts';
 import type { Concurrent } from '../../vfs/files/main-file.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';

@@ -1,7 +1,7 @@
 import type { ReservableTable } from '../../sql/engine.ts';
 import { LostPageError } from '../../vfs/backing/page-source.ts';
-import type { ReadPage } from '../../vfs/table-cells.ts';
-import { largestRowid, maxRowid, sequenceOf } from '../../vfs/table-cells.ts';
+import type { ReadPage } from '../../vfs/table-reader.ts';
+import { largestRowid, maxRowid, sequenceOf } from '../../vfs/table-reader.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 
 /** Consecutive ids, including both ends. */

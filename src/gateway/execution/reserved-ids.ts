@@ -11,8 +11,8 @@ import {
 } from '../../sql/engine.ts';
 import { type ReservableInsert, ReservableInserts } from '../../sql/reservable-inserts.ts';
 import type { BoundText } from '../../sql/thread/messages.ts';
-import type { KeptStatements } from '../../sql/thread/repetition.ts';
-import { maxRowid } from '../../vfs/table-cells.ts';
+import type { KeptStatements } from '../../sql/thread/replay.ts';
+import { maxRowid } from '../../vfs/table-reader.ts';
 import { type OwnCall, type Reserved, textOf } from './attempt.ts';
 import type { IdHolder, IdRange, IdReservations } from './id-reservations.ts';
 

@@ -13,7 +13,7 @@ import type { Transaction } from './transaction.ts';
 /**
  * Records the inputs of each statement on the main thread and the results that the client saw. This
  * allows the statement, or its whole transaction, to be replayed, and lets
- * `sql/thread/repetition.ts` verify that the replay produces the same results.
+ * `sql/thread/replay.ts` verify that the replay produces the same results.
  */
 export class TransactionRecord {
   readonly #connection: Connection;

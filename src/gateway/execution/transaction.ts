@@ -10,7 +10,7 @@ import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { StatementResult } from './attempt.ts';
-import type { LostWritesMonitor } from './lost-writes-watch.ts';
+import type { LostWritesMonitor } from './lost-writes-monitor.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
 import type { ReservedIds } from './reserved-ids.ts';
 

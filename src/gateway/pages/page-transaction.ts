@@ -8,7 +8,7 @@ import {
 import type { ResponseOf } from '../../protocol/responses.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Database } from '../../vfs/versions/database.ts';
-import type { ResponseConditions } from '../reads/answer-conditions.ts';
+import type { ResponseConditions } from '../reads/response-conditions.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 import type { Commits } from '../writes/commits.ts';

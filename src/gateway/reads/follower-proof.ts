@@ -4,7 +4,7 @@ import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { Freshness } from '../ports/freshness.ts';
 import type { FollowerReads } from './follower-reads.ts';
-import type { ReadProof } from './read-proof.ts';
+import type { ReadProof } from './leader-proof.ts';
 
 export interface FollowerProofDependencies {
   readonly reads: FollowerReads;

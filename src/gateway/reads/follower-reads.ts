@@ -5,7 +5,7 @@ import { nowWithSuspensions } from '../../base/suspensions.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
-import { SharedRequest } from './shared-question.ts';
+import { SharedRequest } from './shared-request.ts';
 
 export interface FollowerReadsDependencies {
   readonly clock: Clock;

@@ -2,10 +2,10 @@ import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Counts } from '../../sql/engine.ts';
 import { EngineBroken } from '../../sql/engine.ts';
-import type { ResponseBuffer } from './answers.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenDatabase } from './open-database.ts';
 import type { RequestTrace } from './request-trace.ts';
+import type { ResponseBuffer } from './response-buffer.ts';
 import type { ReportedState } from './session-state.ts';
 import { stateOf } from './session-state.ts';
 

@@ -18,7 +18,6 @@ import type { Output } from '../ports/output.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
-import { ResponseBuffer } from './answers.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
@@ -27,9 +26,10 @@ import type { OpenOptions } from './open-options.ts';
 import { PhaseClock } from './phase-clock.ts';
 import { errorOf, Replies } from './replies.ts';
 import type { RequestTrace } from './request-trace.ts';
+import { ResponseBuffer } from './response-buffer.ts';
 import { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
-import { TransactionMonitor } from './transaction-watch.ts';
+import { TransactionMonitor } from './transaction-monitor.ts';
 import type { Upload } from './upload-queue.ts';
 
 /** The callbacks through which a session reports to its owner. */

@@ -16,8 +16,8 @@ import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
+import { LeaderProof, type ReadProof } from '../reads/leader-proof.ts';
 import { ReadConnectionBudget } from '../reads/read-connections.ts';
-import { LeaderProof, type ReadProof } from '../reads/read-proof.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
 import {
@@ -25,7 +25,7 @@ import {
   type StatementTable,
   statementsOf,
 } from '../statements/statement-statistics.ts';
-import { LeaderMonitor } from '../waiting/leader-watch.ts';
+import { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
 import type { ClientMemory } from './client-memory.ts';

@@ -1,5 +1,5 @@
 import type { Statement } from '../../sql/engine.ts';
-import type { KeptStatements } from '../../sql/thread/repetition.ts';
+import type { KeptStatements } from '../../sql/thread/replay.ts';
 import { cacheKey, StatementCache, type StatementCaches } from './statement-cache.ts';
 
 /**

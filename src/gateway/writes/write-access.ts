@@ -11,7 +11,7 @@ import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { SessionLimits } from '../ports/limits.ts';
-import type { LeaderMonitor } from '../waiting/leader-watch.ts';
+import type { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
 import type { WriteLock, WriteLocks } from './write-lock.ts';

@@ -1,9 +1,9 @@
 import { conditionTable } from '../condition-table.ts';
+import { databaseMetrics } from './database-metrics.ts';
 import { exposition, histogramValues } from './exposition.ts';
 import type { Metric } from './metric.ts';
-import { databaseMetrics } from './metrics-of-databases.ts';
-import { processMetrics } from './metrics-of-process.ts';
-import { raftMetrics } from './metrics-of-raft.ts';
+import { processMetrics } from './process-metrics.ts';
+import { raftMetrics } from './raft-metrics.ts';
 import type { Sample } from './sample.ts';
 
 const requestMetrics: readonly Metric[] = [

@@ -1,6 +1,6 @@
 import type { RaftNodeStatus } from '../../cluster/consensus/raft-node.ts';
 import type { RequestTimes } from '../../gateway/ports/request-times.ts';
-import type { ProcessSample } from '../../runtime/process/process-sample.ts';
+import type { ProcessSample } from '../../runtime/process/process-meter.ts';
 import type { Audit } from '../audit.ts';
 import type { Health } from '../health.ts';
 import type { DatabaseStatus, SubscriptionCounts } from '../operations.ts';

@@ -8,7 +8,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
-import { FileWatcher } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import { type AccessEntries, parseAccessFile } from './access-file.ts';
 import type { Lockout } from './lockout.ts';
 import { type LoginAttempt, PasswordChecks, type PasswordVerdict } from './password-checks.ts';

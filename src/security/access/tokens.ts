@@ -6,7 +6,7 @@ import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
-import { FileWatcher } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { AccessDependencies } from './access.ts';
 import { checkClaims, grantOf, InvalidClaim } from './token-claims.ts';
 import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';

@@ -2,9 +2,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { type Credentials, signCertificate } from './authority.ts';
+import { readCertificates } from './certificate-directory.ts';
 import type { CertificateDescription } from './description.ts';
 import { fileNames, replaceFile } from './files.ts';
-import { readCertificates } from './folder.ts';
 import { obtainCertificate } from './obtain.ts';
 import { parseToken } from './token.ts';
 

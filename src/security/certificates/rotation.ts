@@ -2,9 +2,14 @@ import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createAuthority } from './authority.ts';
+import {
+  authorityKey,
+  directoriesOf,
+  expiredSince,
+  readAuthority,
+} from './certificate-directory.ts';
 import { splitCertificates } from './description.ts';
 import { fileNames, replaceFile, writeKey } from './files.ts';
-import { authorityKey, directoriesOf, expiredSince, readAuthority } from './folder.ts';
 import { renew } from './renew.ts';
 
 /** The stage that a CA rotation has reached after a call to `rotateAuthority`. */

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { FileWatcher } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
 import { Handshaker } from './handshaker.ts';
 import type { ServerTlsOptions } from './server-tls.ts';

@@ -4,7 +4,7 @@ import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { FileWatcher } from '../../runtime/process/file-watch.ts';
+import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { TlsFiles } from '../../settings/tls-files.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {

@@ -1,6 +1,6 @@
 import type { SqliteBuild } from './build.ts';
 import { type CompileBudget, maxDepth } from './compile-budget.ts';
-import { unsupportedBuild } from './function-places.ts';
+import { unsupportedBuild } from './function-locations.ts';
 import { instantiate } from './small-modules.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 

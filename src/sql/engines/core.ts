@@ -21,7 +21,7 @@ import { CompileBudget } from './compile-budget.ts';
 import { hookCompiler } from './compile-hooks.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
-import type { PrivateLayout } from './function-places.ts';
+import type { PrivateLayout } from './function-locations.ts';
 import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
 import type { EngineLimits } from './limits.ts';
 import { PlaceholderModule } from './placeholder-module.ts';

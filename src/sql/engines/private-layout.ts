@@ -2,7 +2,7 @@ import { latin1At } from '../../vfs/files/linear-memory.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { scratchDatabase } from '../schema-queries.ts';
 import type { CoreConnection, SqliteCore } from './core.ts';
-import { findFunctions, type PrivateLayout, unsupportedBuild } from './function-places.ts';
+import { findFunctions, type PrivateLayout, unsupportedBuild } from './function-locations.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
 
 /** All instances of a build have the same layout, so only the first is probed. */

@@ -1,5 +1,5 @@
 import type { SqliteBuild } from './build.ts';
-import { type FunctionLocation, indexOfFunction } from './function-places.ts';
+import { type FunctionLocation, indexOfFunction } from './function-locations.ts';
 import { instantiate } from './small-modules.ts';
 
 /**

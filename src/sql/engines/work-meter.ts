@@ -1,7 +1,7 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 import { allocationsPerCheck } from './compile-budget.ts';
-import type { FunctionLocation } from './function-places.ts';
+import type { FunctionLocation } from './function-locations.ts';
 import type { EngineLimits } from './limits.ts';
 import { instantiate } from './small-modules.ts';
 

@@ -23,7 +23,7 @@ import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { ExecutionLog } from './executions.ts';
 import { KeptInsert } from './kept-insert.ts';
 import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './messages.ts';
-import { replayRows, replayStatement } from './repetition.ts';
+import { replayRows, replayStatement } from './replay.ts';
 import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
 
 /** The maximum number of row batches in flight to the client. */

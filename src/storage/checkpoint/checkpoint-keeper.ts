@@ -11,7 +11,7 @@ import type { Repaired, StoredPage } from '../scrub/damage.ts';
 import { leavingSpace, spaceGuard } from '../snapshot/snapshot-space.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { databasesIn } from './change-list.ts';
-import { changedLocations } from './changed-places.ts';
+import { changedLocations } from './changed-locations.ts';
 import { CheckpointData } from './checkpoint-data.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
 import { databasesInContent } from './content-changes.ts';

@@ -3,7 +3,7 @@ import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Founding } from '../../protocol/report.ts';
-import { createDirectory } from '../disk/create-folder.ts';
+import { createDirectory } from '../disk/create-directory.ts';
 import {
   hasServedTls,
   type Identity,

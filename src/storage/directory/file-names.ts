@@ -46,7 +46,7 @@ const snapshotPattern = /^snapshot-(\d+)-(\d+)-(\d+)(\.meta)?$/;
 export const checkpointName = 'checkpoint';
 
 /**
- * The subdirectory that holds the change feeds (see src/changes/feed/folder-index.ts). Recovery leaves it
+ * The subdirectory that holds the change feeds (see src/changes/feed/directory-index.ts). Recovery leaves it
  * alone.
  */
 export const changesDirectoryName = 'changes';

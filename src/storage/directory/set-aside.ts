@@ -1,7 +1,7 @@
 import { readdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
-import { createDirectory } from '../disk/create-folder.ts';
+import { createDirectory } from '../disk/create-directory.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
 import { deltaMarkerName } from '../log/delta-marker.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';

@@ -3,7 +3,7 @@ import type { Entry } from '../../raft/types.ts';
 import { crc } from '../disk/crc.ts';
 import { blockBytes, type Disk, type LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
-import type { StallMonitor } from '../disk/stall-watch.ts';
+import type { StallMonitor } from '../disk/stall-monitor.ts';
 import { DiskFullError } from '../errors.ts';
 import {
   batchBytes,

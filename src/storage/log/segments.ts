@@ -5,7 +5,7 @@ import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName } from '../directory/file-names.ts';
 import { blockBytes, type Disk, type ReadableFile, removeIfPresent } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
-import type { StallMonitor } from '../disk/stall-watch.ts';
+import type { StallMonitor } from '../disk/stall-monitor.ts';
 import { batchHeaderBytes, entryBytes } from './segment.ts';
 import { type ClosedSegment, closeSegmentFile, copySegmentUpTo } from './segment-files.ts';
 import { batchBytesLimit, type FinishedSegment, SegmentWriter } from './segment-writer.ts';

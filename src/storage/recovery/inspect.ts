@@ -4,7 +4,7 @@ import type { Index, ServerId, Term } from '../../base/ids.ts';
 import { decodeConfiguration } from '../../protocol/configuration.ts';
 import type { Configuration, EntryName } from '../../protocol/log.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { checkCheckpoint } from '../checkpoint/check-file.ts';
+import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
 import { type Identity, readIdentity } from '../directory/app-files.ts';
 import { readAppendNote } from '../directory/append-note.ts';
 import { readCommitNote } from '../directory/commit-note.ts';

@@ -1,7 +1,7 @@
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { isPart, sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
-import { type EntryLocation, partAt } from '../log/entry-place.ts';
+import { type EntryLocation, partAt } from '../log/entry-location.ts';
 
 /** Controls how much of the log's payload is kept in memory at startup. */
 export interface KeptData {

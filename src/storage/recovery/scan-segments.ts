@@ -3,7 +3,7 @@ import type { Index, Term } from '../../base/ids.ts';
 import type { ReleasedEntry } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName, parseFileName } from '../directory/file-names.ts';
-import { type EntryLocation, visitLocations } from '../log/entry-place.ts';
+import { type EntryLocation, visitLocations } from '../log/entry-location.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 import {
   closedSegments,

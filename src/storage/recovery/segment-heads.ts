@@ -5,7 +5,7 @@ import type { Entry, Index } from '../../raft/types.ts';
 import { decodePartHead } from '../../vfs/checkpoint/part-in-log.ts';
 import { sqlStateFormat } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { ReadableFile } from '../disk/disk.ts';
-import { type EntryLocation, partAt, visitLocations } from '../log/entry-place.ts';
+import { type EntryLocation, partAt, visitLocations } from '../log/entry-location.ts';
 import {
   batchCount,
   batchDataBytes,

@@ -2,7 +2,7 @@ import { cp, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseCursor } from '../../../src/changes/feed/cursor.ts';
-import { FeedDirectory } from '../../../src/changes/feed/folder.ts';
+import { FeedDirectory } from '../../../src/changes/feed/feed-directory.ts';
 import { batchOf } from '../../../src/changes/feed/lines.ts';
 import { selectEvents } from '../../../src/changes/feed/payload.ts';
 import { decodeRecords } from '../../../src/changes/feed/record.ts';

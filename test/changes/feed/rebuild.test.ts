@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { readIndex } from '../../../src/changes/feed/folder-index.ts';
+import { readIndex } from '../../../src/changes/feed/directory-index.ts';
 import { cNodeMissing } from '../../interop/c-node.ts';
 import { MixedCluster } from '../../mixed/mixed-cluster.ts';
 import { Listed, untilThreeVoters } from '../../multi-server/listed.ts';

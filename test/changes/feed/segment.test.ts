@@ -1,7 +1,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { FeedDirectory } from '../../../src/changes/feed/folder.ts';
+import { FeedDirectory } from '../../../src/changes/feed/feed-directory.ts';
 import { decodeRecords } from '../../../src/changes/feed/record.ts';
 import { fill, smallFileSystem } from '../../support/small-file-system.ts';
 

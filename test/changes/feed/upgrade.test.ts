@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { readIndex } from '../../../src/changes/feed/folder-index.ts';
+import { readIndex } from '../../../src/changes/feed/directory-index.ts';
 import { builtRelease } from '../../support/built-release.ts';
 import { errorLines } from '../../support/daemon.ts';
 import { TestCluster } from '../../support/test-cluster.ts';

@@ -8,8 +8,8 @@ import {
   JsonParser,
   NumberLiteral,
 } from '../../../src/frontends/http/body/json-parser.ts';
-import { locationOf } from '../../../src/frontends/http/body/place.ts';
 import { Script } from '../../../src/frontends/http/body/script.ts';
+import { locationOf } from '../../../src/frontends/http/body/text-location.ts';
 import { blobValue } from '../../../src/frontends/http/body/values.ts';
 import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
 import { mutated } from '../../support/mutations.ts';

@@ -4,7 +4,7 @@ import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 import { firstInvalidByte, notUtf8 } from './charset.ts';
 import { JsonParseError, JsonParser, jsonLimits } from './json-parser.ts';
-import { locationOf } from './place.ts';
+import { locationOf } from './text-location.ts';
 
 /**
  * Bodies up to this size go to `JSON.parse`, which is several times faster than `JsonParser` and

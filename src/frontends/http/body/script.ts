@@ -3,7 +3,7 @@ import { type StatementSpan, StatementSplitter } from '../../../base/sql-stateme
 import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
-import { locationOf } from './place.ts';
+import { locationOf } from './text-location.ts';
 
 const pieceBytes = 16 * 1024;
 /** The memory used by the offsets of one statement. */

@@ -1,7 +1,7 @@
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
-import type { ResponseSize } from '../sql/answer-size.ts';
+import type { ResponseSize } from '../sql/response-size.ts';
 import { stringText, valueText } from './values.ts';
 
 const shortLength = 256;

@@ -5,7 +5,7 @@ import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
 import { headersFor } from '../forwarded-client.ts';
 import { aborted, type HttpError } from '../http-error.ts';
-import { seenHeader } from '../sql/accepted-age.ts';
+import { seenHeader } from '../sql/freshness.ts';
 import { partsOfBaton } from './baton.ts';
 import { driverHeader } from './pipeline.ts';
 import { expired } from './streams.ts';

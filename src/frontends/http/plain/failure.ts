@@ -1,9 +1,9 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { partlyCommitted, TransactionLost } from '../../forwarding/outcomes.ts';
-import { locationOf } from '../body/place.ts';
+import { locationOf } from '../body/text-location.ts';
 import { HttpError } from '../http-error.ts';
-import { shortened, toClientError } from '../sql/told-error.ts';
+import { shortened, toClientError } from '../sql/client-error.ts';
 import type { Statements } from './statements.ts';
 
 /** The codes of transient errors, for which a retry may succeed. */

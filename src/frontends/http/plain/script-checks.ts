@@ -3,8 +3,8 @@ import { mainKeyword } from '../../../base/sql-kinds.ts';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
 import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
-import { locationOf } from '../body/place.ts';
 import type { Script } from '../body/script.ts';
+import { locationOf } from '../body/text-location.ts';
 import { HttpError, malformed } from '../http-error.ts';
 import { hasJoinedWhere, hidesSql, isPlainProse } from './swallowed-sql.ts';
 

@@ -4,7 +4,7 @@ import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
 import { HeldMemory } from '../held-memory.ts';
 import type { HttpError } from '../http-error.ts';
-import { untilDrained } from '../until-read.ts';
+import { untilDrained } from '../until-drained.ts';
 import { acceptsEvents, errorJsonOf, eventStreamHeaders, jsonLinesHeaders } from './line-format.ts';
 
 /**

@@ -3,7 +3,7 @@ import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
-import { ResponseSize } from '../../sql/answer-size.ts';
+import { ResponseSize } from '../../sql/response-size.ts';
 import type { Step } from '../batch.ts';
 import { CursorLines } from '../cursor.ts';
 import type { LibsqlDependencies } from '../libsql-routes.ts';

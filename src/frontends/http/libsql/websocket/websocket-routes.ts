@@ -1,7 +1,7 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { malformed } from '../../http-error.ts';
-import { freshnessOf } from '../../sql/accepted-age.ts';
+import { freshnessOf } from '../../sql/freshness.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
 import { type LibsqlDependencies, mountUnderDatabases } from '../libsql-routes.ts';
 import { HranaConnection } from './hrana-connection.ts';

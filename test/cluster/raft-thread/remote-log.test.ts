@@ -1,6 +1,6 @@
 import { MessageChannel } from 'node:worker_threads';
 import t from 'tap';
-import { RemoteLog, serveLog } from '../../../src/cluster/raft-thread/log-feed.ts';
+import { RemoteLog, serveLog } from '../../../src/cluster/raft-thread/remote-log.ts';
 
 t.test('an unreadable entry calls for a snapshot, unless one already covers it', async (t) => {
   const { port1, port2 } = new MessageChannel();

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { MainThreadWatchdog } from '../../../src/cluster/raft-thread/main-thread-watch.ts';
+import { MainThreadWatchdog } from '../../../src/cluster/raft-thread/main-thread-watchdog.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
 /**

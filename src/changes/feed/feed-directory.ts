@@ -1,9 +1,9 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { changesDirectoryName } from '../../storage/directory/file-names.ts';
-import { createDirectory } from '../../storage/disk/create-folder.ts';
+import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
-import { indexName, readIndex, type StoredFeed, writeIndex } from './folder-index.ts';
+import { indexName, readIndex, type StoredFeed, writeIndex } from './directory-index.ts';
 import { DamagedFeedError, type StoredFormat } from './record.ts';
 import { Segment, type SegmentDirectory, type SegmentState } from './segment.ts';
 
@@ -19,7 +19,7 @@ export interface OpenFeed extends StoredFeed {
 const queueCount = 3;
 
 /**
- * The directory that holds a server's feeds (see folder-index.ts). It does not exist until a
+ * The directory that holds a server's feeds (see directory-index.ts). It does not exist until a
  * database has had a feed.
  */
 export class FeedDirectory implements SegmentDirectory {

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import t from 'tap';
-import { type HandshakeSlot, HandshakeSlots } from '../../../src/security/tls/handshake-places.ts';
+import { type HandshakeSlot, HandshakeSlots } from '../../../src/security/tls/handshake-slots.ts';
 import { until } from '../../runtime/sockets/socket-pair.ts';
 
 /**

@@ -1,7 +1,11 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Instant } from '../../../src/base/ids.ts';
-import { type LongTurn, TurnMonitor, watchTurns } from '../../../src/runtime/process/turn-watch.ts';
+import {
+  type LongTurn,
+  TurnMonitor,
+  watchTurns,
+} from '../../../src/runtime/process/turn-monitor.ts';
 
 /** A thread that the test simulates. */
 class PlayedThread {

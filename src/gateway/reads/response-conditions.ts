@@ -1,7 +1,7 @@
 import type { Replica } from '../../replica/replica.ts';
 import type { Connection } from '../../sql/engine.ts';
 import type { Steps, Task } from '../waiting/task.ts';
-import type { ReadProof } from './read-proof.ts';
+import type { ReadProof } from './leader-proof.ts';
 
 export interface ResponseConditionsDependencies {
   readonly connection: Pick<Connection, 'takeDependency'>;

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { stallLimitMs } from '../../src/storage/disk/stall-watch.ts';
+import { stallLimitMs } from '../../src/storage/disk/stall-monitor.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, entry, storeOn } from './store-support.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { AppendTimes, DiskReport } from '../../admin/offline/disk-check.ts';
+import type { AppendTimes, DiskReport } from '../../admin/offline/check-directory.ts';
 import { toJson } from '../../base/json.ts';
 import { time } from '../../settings/setting-kinds.ts';
 import { fieldList, textTable } from '../output/table.ts';
@@ -45,7 +45,7 @@ Example:
   dqlited check disk /var/lib/dqlited --json`,
     );
   withJson(command).action(async (directory: string, options: CheckDiskOptions) => {
-    const { checkDirectory } = await import('../../admin/offline/disk-check.ts');
+    const { checkDirectory } = await import('../../admin/offline/check-directory.ts');
     const report = await checkDirectory(directory, options.seconds);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
   });

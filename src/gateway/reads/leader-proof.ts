@@ -1,6 +1,6 @@
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
-import { SharedRequest } from './shared-question.ts';
+import { SharedRequest } from './shared-request.ts';
 
 /** Decides when this server's data is fresh enough for its sessions to serve reads. */
 export interface ReadProof {

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
 
-const source = new URL('../../../src/runtime/process/ending.ts', import.meta.url).href;
+const source = new URL('../../../src/runtime/process/shutdown-watchdog.ts', import.meta.url).href;
 
 /** Runs a program with a `ShutdownWatchdog` whose log lines go to stdout. */
 function run(program: string) {

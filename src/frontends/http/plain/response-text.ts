@@ -4,8 +4,8 @@ import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
 import { stepWork, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Exchange } from '../exchange.ts';
-import type { ResponseSize } from '../sql/answer-size.ts';
-import { untilDrained } from '../until-read.ts';
+import type { ResponseSize } from '../sql/response-size.ts';
+import { untilDrained } from '../until-drained.ts';
 
 /** The fixed amount of work that each write counts as, in addition to the cost per character. */
 const writeWork = 8 * stepWork;

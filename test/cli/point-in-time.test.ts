@@ -1,5 +1,5 @@
 import t from 'tap';
-import { parsePointInTime } from '../../src/cli/moment.ts';
+import { parsePointInTime } from '../../src/cli/point-in-time.ts';
 
 // biome-ignore lint/style/noProcessEnv: the zone of the machine
 process.env.TZ = 'America/New_York';
