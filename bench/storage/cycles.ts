@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseFileName } from '../../src/storage/directory/file-names.ts';
+import { spreadOf } from '../report.ts';
 import { deviceWriteBytes, diskWriteBytes, filesBelow, watchDirectories } from '../shop/meters.ts';
 import type { ArchivedCluster, Inserts } from './cluster.ts';
 
@@ -43,6 +44,7 @@ export async function measureWrites(cluster: ArchivedCluster): Promise<Figures> 
     'device writes per commit and server':
       (after.device - before.device) / written.length / commits,
     'writes per commit, busiest process': Math.max(...written) / commits,
+    'writes per commit, median process': spreadOf(written).median / commits,
     'peak / data, paced': peakRatio,
   };
 }

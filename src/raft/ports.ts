@@ -89,8 +89,8 @@ export interface RaftStore {
   readonly space?: DiskSpace;
   /**
    * Writes a snapshot of the state machine and removes obsolete log files. `persist` may be called
-   * concurrently. Resolves to the number of bytes written, so that the next snapshot can be
-   * deferred after a large one.
+   * concurrently. Resolves to the snapshot's cost, usually the number of bytes written, so that the
+   * next one can be deferred after a large one.
    */
   writeSnapshot(snapshot: OwnSnapshot): Promise<number>;
   /**

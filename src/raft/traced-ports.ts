@@ -72,10 +72,10 @@ export function tracedStore(store: RaftStore, { disk, snapshots }: Trace, clock:
     },
     writeSnapshot: async (snapshot) => {
       const startedAt = clock.now();
-      const written = await store.writeSnapshot(snapshot);
-      const name = `${describeSnapshot(snapshot.meta)}, ${written} B`;
+      const cost = await store.writeSnapshot(snapshot);
+      const name = `${describeSnapshot(snapshot.meta)}, at a cost of ${cost} B`;
       snapshots?.(`wrote ${name}, after ${milliseconds(clock.now() - startedAt)}`);
-      return written;
+      return cost;
     },
     readEntries: (from, bytes) => store.readEntries(from, bytes),
     openSnapshot: (meta) => store.openSnapshot(meta),

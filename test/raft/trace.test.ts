@@ -174,7 +174,7 @@ t.test('the trace has each snapshot that is written, sent or received', async (t
   const to = { id: id(3), address: '10.0.0.3:9001', role: 'voter' } as const;
   await tracedTransport(transport, trace, clock).sendSnapshot(to, term(3), { meta, data });
   t.strictSame(lines, [
-    'snapshots wrote 10/2 (1 voter), 8 B, after 0.000 ms',
+    'snapshots wrote 10/2 (1 voter), at a cost of 8 B, after 0.000 ms',
     'snapshots receives 10/2 (1 voter)',
     'snapshots received 10/2 (1 voter), 8 B, after 0.000 ms',
     'peers to 3: installSnapshot term=3 10/2 (1 voter)',

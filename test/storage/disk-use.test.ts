@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
+import { weightOf } from '../../src/vfs/checkpoint/sql-state-format.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, page, Server } from './quick-server.ts';
@@ -12,14 +13,14 @@ import { append, entry, metaAt } from './store-support.ts';
 const delta = readFileSync(join(import.meta.dirname, '../fixtures/page-deltas/command.bin'));
 const pageCount = 500;
 
-/** Changes the first `count` pages, and asks for a snapshot. */
-async function change(server: Server, count: number): Promise<void> {
+/** Changes the first `count` pages, asks for a snapshot, and returns its cost. */
+async function change(server: Server, count: number, size = pageCount): Promise<number> {
   const pages = Array.from({ length: count }, (_, at) => ({
     number: at + 1,
-    content: page(at + 1, pageCount, server.index + 1),
+    content: page(at + 1, size, server.index + 1),
   }));
   await server.write(encodeFrames('db', pages));
-  await server.snapshot();
+  return server.snapshot();
 }
 
 /** Logs deltas without applying them. The store looks only at their sizes. */
@@ -78,3 +79,22 @@ t.test('an enlarged checkpoint shrinks before the next snapshot', async (t) => {
   t.ok((await lengthOfCheckpoint(server)) < 1.1, `${await lengthOfCheckpoint(server)}`);
   await server.stop();
 });
+
+t.test(
+  'a large checkpoint defers the next one for longer if the log is mostly deltas',
+  async (t) => {
+    const server = new Server(new MemoryDisk([directory]));
+    await server.start();
+    const size = 4200;
+    t.equal(await change(server, size, size), size * pageBytes);
+    await until(
+      async () => (await snapshotsOf(server)) !== '',
+      () => 'no snapshot is written',
+    );
+    const weight = weightOf(entry(1, 1, delta));
+    await logDeltas(server, Math.ceil((2 * size * pageBytes) / weight));
+    t.equal(await change(server, 10, size), 10 * pageBytes);
+    t.equal(await change(server, size, size), 16 * size * pageBytes);
+    await server.stop();
+  },
+);

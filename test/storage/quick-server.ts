@@ -168,10 +168,11 @@ export class Server {
     this.#apply([next]);
   }
 
-  async snapshot(): Promise<void> {
+  async snapshot(): Promise<number> {
     const data = this.machine.takeSnapshot();
-    await this.store.writeSnapshot({ meta: metaAt(this.index, 1), data });
+    const cost = await this.store.writeSnapshot({ meta: metaAt(this.index, 1), data });
     data.release();
+    return cost;
   }
 
   /** Installs a leader's snapshot of the databases that result from these commands. */

@@ -39,6 +39,13 @@ const deltaShareOfSnapshot = 8;
  */
 const postponement = { heldShare: 1 / 16, factor: 1.5, maxMs: 10_000 };
 
+/**
+ * Under scattered small writes, checkpoints cause more disk writes than the log of deltas does. One
+ * that writes at least `minBytes` therefore counts `factor` times its size. That defers the next one,
+ * usually until the log reaches its size limit, so that more changes share each written page.
+ */
+const costlyCheckpoint = { minBytes: 16 * 1024 ** 2, factor: 16 };
+
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
   readonly queue: WriteQueue;
@@ -129,8 +136,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Saves the state as an incremental checkpoint, a full snapshot or both. Resolves to the number
-   * of bytes written (see `RaftStore.writeSnapshot`).
+   * Saves the state as an incremental checkpoint, a full snapshot or both. Resolves to the cost
+   * in bytes (see `RaftStore.writeSnapshot`).
    */
   write(snapshot: OwnSnapshot): Promise<number> {
     this.#writes++;
@@ -151,8 +158,10 @@ export class SnapshotKeeper {
       await this.#writeWhole(snapshot);
       return data.sizeBytes;
     }
+    const { deltas, pages } = this.#appended;
     if (isWhole) this.#beginWhole(meta);
-    return changedBytes;
+    const isCostly = deltas > pages && changedBytes >= costlyCheckpoint.minBytes;
+    return changedBytes * (isCostly ? costlyCheckpoint.factor : 1);
   }
 
   /**
