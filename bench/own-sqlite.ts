@@ -21,7 +21,7 @@ import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
 const warmUpSeconds = 3;
-const roundSeconds = 1;
+const roundSeconds = 10;
 
 /** Runs for some seconds, and returns the operations per second. */
 type Workload = (seconds: number) => Promise<number>;

@@ -47,7 +47,7 @@ t.test('a log in one piece covers the time from its first transaction on', async
   ]);
 });
 
-const discarded = { open: () => ({ applyRemote() {} }) };
+const discarded = { open: () => ({ applyRemote() {} }), batch: (apply) => apply() };
 const lastMs = firstMs + minute;
 
 async function addPiece(timeline, index) {

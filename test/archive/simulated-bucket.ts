@@ -134,7 +134,7 @@ export class SimulatedBucket {
         const result = isDone && !isRefused ? work() : undefined;
         this.#clock.after(this.#random.int(1, slowMs), () => {
           if (!client.isAlive) return;
-          if (fails || isRefused) reject(new Error('the bucket does not answer'));
+          if (fails || isRefused) reject(new Error('the bucket is not responding'));
           else resolve(result as T);
         });
       });
