@@ -126,7 +126,12 @@ t.test('a moment in a gap is refused, with the moments that can be restored', as
   await timeline.writeLog(piece, await timeline.packLog({ entries: [barrier] }));
   const database = { applyRemote() {}, applyPart() {}, applyParts() {}, dropParts() {} };
   const restoreGap = () =>
-    restore(archive, { beforeMs: firstMs + 3 * minute }, { open: () => database }, hurriedClock);
+    restore(
+      archive,
+      { beforeMs: firstMs + 3 * minute },
+      { ...discarded, open: () => database },
+      hurriedClock,
+    );
   await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.001Z: choose an earlier time/);
 
   const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
