@@ -8,7 +8,7 @@ import { removeCheckpoint } from '../storage/checkpoint/remove-checkpoint.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
-import { StorageError } from '../storage/errors.ts';
+import { RestartNeededError, type StorageError } from '../storage/errors.ts';
 import { logAccess, logChecks } from '../storage/log/log-access.ts';
 import { PageStore } from '../vfs/page-store.ts';
 
@@ -83,11 +83,16 @@ export function createPageStore(
 
 /**
  * Forces the next start to verify the whole log, and returns the error with which the server should
- * exit.
+ * restart.
  */
 async function logIsDamaged(directory: string, cause: unknown): Promise<StorageError> {
-  const nextStep = 'Start the server again: it checks the whole log';
-  const error = new StorageError(directory, undefined, 'a page in the log is damaged', nextStep);
+  const nextStep = 'When the server starts again, it checks the whole log';
+  const error = new RestartNeededError(
+    directory,
+    undefined,
+    'a page in the log is damaged',
+    nextStep,
+  );
   error.cause = cause;
   // A server verifies its whole log at startup only if it has no checkpoint, so remove the
   // checkpoint. Ignore a failure to remove it: if there is no checkpoint, the whole log is verified

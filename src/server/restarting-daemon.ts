@@ -1,12 +1,19 @@
 import type { Socket } from 'node:net';
 import type { Status } from '../observe/status.ts';
+import { RestartNeededError } from '../storage/errors.ts';
 import { Daemon } from './daemon.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
+/** How long a daemon with damaged files gets to stop, before the whole process exits instead. */
+const stopAfterDamageMs = 30_000;
+/** Damage that recurs within this time points to a failing disk, which no restart will repair. */
+const minRepairIntervalMs = 10 * 60_000;
+
 /**
- * Wraps a `Daemon`, and restarts it when its history has diverged from the leader's. On restart the
- * daemon sets its files aside and receives a fresh copy of the data from the leader. The process
- * keeps running, so this needs no service manager and also works in an embedded server.
+ * Wraps a `Daemon`, and restarts it when it has a problem that only startup can solve. If its history
+ * has diverged from the leader's, it then sets its files aside and receives a fresh copy of the data.
+ * If a page is damaged, it verifies its files and uses the intact ones. The process keeps running, so
+ * this needs no service manager and also works in an embedded server.
  */
 export class RestartingDaemon {
   readonly #deps: DaemonDependencies;
@@ -15,6 +22,10 @@ export class RestartingDaemon {
   /** Settles when the most recent start has completed. */
   #started!: Promise<unknown>;
   #isStopping = false;
+  readonly #fatal: DaemonDependencies['fatal'];
+  /** Set while a daemon with damaged files is stopping. */
+  #repairDeadline: NodeJS.Timeout | undefined;
+  #repairedAt = Number.NEGATIVE_INFINITY;
 
   /** See `Daemon.start`. */
   static async start(deps: DaemonDependencies): Promise<RestartingDaemon> {
@@ -25,7 +36,12 @@ export class RestartingDaemon {
   }
 
   private constructor(deps: DaemonDependencies) {
-    this.#deps = { ...deps, onContradiction: () => this.#renew() };
+    this.#fatal = deps.fatal;
+    this.#deps = {
+      ...deps,
+      fatal: (error) => this.#fail(error),
+      onContradiction: () => this.#renew(),
+    };
   }
 
   get address(): string {
@@ -59,11 +75,28 @@ export class RestartingDaemon {
     this.#daemon = await Daemon.start(this.#deps);
   }
 
+  #fail(error: unknown): void {
+    const isRepairable = error instanceof RestartNeededError && !this.#isStopping;
+    if (isRepairable && this.#repairDeadline !== undefined) return;
+    if (!isRepairable || performance.now() - this.#repairedAt < minRepairIntervalMs) {
+      this.#fatal(error);
+      return;
+    }
+    this.#deps.logger.error({ err: error }, 'the server is restarting to repair its files');
+    this.#repairedAt = performance.now();
+    this.#repairDeadline = setTimeout(() => this.#fatal(error), stopAfterDamageMs);
+    this.#renew();
+  }
+
   #renew(): void {
     if (this.#isStopping) return;
     this.#started = this.#started
       .then(() => this.#daemon.stop())
+      .then(() => {
+        clearTimeout(this.#repairDeadline);
+        this.#repairDeadline = undefined;
+      })
       .then(() => this.#start())
-      .catch(this.#deps.fatal);
+      .catch(this.#fatal);
   }
 }

@@ -23,6 +23,9 @@ export class StorageError extends Error {
   }
 }
 
+/** Corruption that a running server cannot repair, but that its next startup will. */
+export class RestartNeededError extends StorageError {}
+
 /** Recognizes a `StorageError`, even one that has lost its class on the way from another thread. */
 export function isStorageError(error: unknown): error is Error {
   return error instanceof Error && error.name === 'StorageError';

@@ -56,18 +56,19 @@ t.test('a follower recovers from a damaged page that a delta needs as its base',
   await connection.exec('UPDATE marked SET n = 11');
   const expected = await connection.query(fingerprint);
   connection.close();
-  // The follower may exit before it is ready.
-  const isStarted = await cluster.start(follower).then(
-    () => true,
-    (error) => !t.match(error.message, /the checkpoint is damaged and was removed/),
-  );
+  await cluster.start(follower);
   await until(
-    () => !follower.process.running,
+    () => /the checkpoint is damaged and was removed/.test(follower.process.log()),
     () => 'the follower runs with a damaged base',
   );
-  if (isStarted) t.match(follower.process.log(), /the checkpoint is damaged and was removed/);
-
-  await cluster.start(follower);
+  await until(
+    () =>
+      cluster.untilApplied().then(
+        () => true,
+        () => false,
+      ),
+    () => `the follower has not restarted:\n${follower.process.log()}`,
+  );
   await cluster.untilApplied();
   t.notMatch((await readdir(follower.directory)).join(), /aside/, 'its own files were enough');
   await cluster.members.transfer(BigInt(follower.id), AbortSignal.timeout(30_000));

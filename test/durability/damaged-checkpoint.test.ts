@@ -1,6 +1,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { askControl } from '../../src/observe/control.ts';
 import { Blocks } from '../../src/storage/checkpoint/blocks.ts';
 import { checkpointBlockBytes, rootBlocks } from '../../src/storage/checkpoint/format.ts';
 import { loadGeneration } from '../../src/storage/checkpoint/load-generation.ts';
@@ -14,7 +15,7 @@ import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(120_000);
 
-t.test('a server with a damaged checkpoint ends, and its next start has all data', async (t) => {
+t.test('a server with a damaged checkpoint restarts by itself, and has all data', async (t) => {
   const directory = await temporaryDirectory(t);
   const port = await lastingPort();
   let server = await startDaemon({ directory, port, flags });
@@ -23,6 +24,7 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
   await fillUntilCheckpoint(connection, directory);
   const expected = await connection.query(fingerprint);
   connection.close();
+  const { term } = await askControl(directory, 'status', 5000);
   await server.kill();
   await damage(join(directory, 'checkpoint'));
 
@@ -31,13 +33,16 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
   t.match(server.log(), fromCheckpoint);
   // The server detects the corrupt page even though no query reads it.
   await until(
-    () => !server.running,
+    () => /the checkpoint is damaged and was removed/.test(server.log()),
     () => 'the server serves with a damaged page',
   );
-  t.match(server.log(), /the checkpoint is damaged and was removed/);
-
-  server = await startDaemon({ directory, port, flags });
-  t.notMatch(server.log(), fromCheckpoint);
+  await until(
+    async () => {
+      const status = await askControl(directory, 'status', 5000).catch(() => undefined);
+      return status?.ready === true && status.term > term + 1;
+    },
+    () => `the server has not restarted:\n${server.log()}`,
+  );
   connection = await SqlConnection.open(server.port, 'large');
   t.same(await connection.query(fingerprint), expected);
   connection.close();

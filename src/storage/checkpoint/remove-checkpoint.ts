@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { checkpointName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
-import { StorageError } from '../errors.ts';
+import { RestartNeededError, type StorageError } from '../errors.ts';
 
 /**
  * Durably removes the checkpoint. The next startup reads and verifies a snapshot and the log
@@ -18,8 +18,8 @@ export function removedCheckpoint(
   offset: number | undefined,
   cause: unknown,
 ): StorageError {
-  const nextStep = 'Start the server again: it reads a snapshot and the log instead';
-  const error = new StorageError(
+  const nextStep = 'When the server starts again, it reads a snapshot and the log instead';
+  const error = new RestartNeededError(
     path,
     offset,
     `the ${checkpointName} is damaged and was removed`,
