@@ -84,6 +84,9 @@ export interface DriverDependencies {
  */
 const ignoredIntervalMs = 10_000;
 
+/** How long to wait before a snapshot that could not be opened is offered to a follower again. */
+const reopenDelayMs = 1000;
+
 /**
  * Connects Raft to the disk, the network, the state machine and the clock. The driver feeds events
  * to Raft one at a time and executes the resulting effects, but makes no decisions of its own. It
@@ -440,17 +443,26 @@ export class Driver implements TransportEvents {
   async #shipSnapshot({ to, term, meta }: NonNullable<Effects['shipSnapshot']>): Promise<void> {
     const { logger, store, transport } = this.#deps;
     let whole = false;
+    let data: SnapshotData | undefined;
     try {
-      const data = await store.openSnapshot(meta);
-      try {
-        whole = await transport.sendSnapshot(to, term, { meta, data });
-      } finally {
-        data.release();
-      }
+      data = await store.openSnapshot(meta);
+      whole = await transport.sendSnapshot(to, term, { meta, data });
     } catch (error) {
       logger.error({ err: error, peer: to.id, index: meta.index }, 'snapshot could not be sent');
     }
+    if (data === undefined) await this.#replaceLostSnapshot(meta);
+    else data.release();
     this.#handle({ type: 'snapshotShipped', to: to.id, whole });
+  }
+
+  /**
+   * Requests a new snapshot in place of one that the store no longer has, for example because it was
+   * damaged. The delay lets a successor that is being written complete, and keeps the leader from
+   * retrying in a loop that never yields.
+   */
+  async #replaceLostSnapshot({ index }: SnapshotMeta): Promise<void> {
+    await new Promise<void>((resolve) => this.#deps.clock.after(reopenDelayMs, resolve));
+    if (this.#raft?.snapshot?.index === index) this.filesDamaged();
   }
 
   /**

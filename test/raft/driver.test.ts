@@ -21,6 +21,8 @@ class Bench {
   readonly driver: Driver;
   now = 0;
   snapshotFails = false;
+  losesNextSnapshot = false;
+  isSnapshotLost = false;
 
   constructor(roles: Record<number, Role>, options: Partial<RaftOptions> = {}) {
     const data = encodeConfiguration(members(roles));
@@ -38,10 +40,16 @@ class Bench {
       writeSnapshot: async ({ meta }) => {
         this.events.push(`write snapshot ${meta.index}`);
         if (this.snapshotFails) throw new Error('disk is full');
+        this.isSnapshotLost = this.losesNextSnapshot;
+        this.losesNextSnapshot = false;
         return 0;
       },
       readEntries: async () => [],
-      openSnapshot: async () => this.#snapshot(),
+      openSnapshot: async ({ index }) => {
+        this.events.push(`open snapshot ${index}`);
+        if (this.isSnapshotLost) throw new Error('the snapshot is gone');
+        return this.#snapshot();
+      },
       receiveSnapshot: async (meta) => ({ meta, data: this.#snapshot() }),
       close: async () => {},
     };
@@ -322,6 +330,37 @@ t.test('a snapshot is taken, written and released', async (t) => {
     bench.snapshots.map(({ released }) => released),
     [1],
   );
+});
+
+t.test('a snapshot that is lost is written again, and not retried meanwhile', async (t) => {
+  const options = { snapshotThreshold: 3, snapshotTrailing: 0 };
+  const bench = new Bench({ 1: 'voter', 2: 'standby' }, options);
+  const leadership = await bench.lead();
+  bench.losesNextSnapshot = true;
+  propose(bench, leadership, 1);
+  await bench.finish();
+  const rejectAsEmpty = async () => {
+    for (const rejected of ['3', '2', '1']) {
+      const fields = { term: String(leadership), rejected, last: '0' };
+      bench.driver.received({ id: id(2), address: 's2' }, messageOf('appendEntriesResult', fields));
+    }
+    await settled();
+  };
+  const snapshotEvents = () => bench.events.filter((event) => event.includes('snapshot'));
+  const run = async (ms) => {
+    for (const end = bench.now + ms; bench.now < end; bench.now += 50) {
+      for (const timer of bench.timers.filter(({ at, live }) => live && at <= bench.now)) {
+        timer.live = false;
+        timer.run();
+      }
+      await rejectAsEmpty();
+    }
+  };
+  await run(900);
+  t.same(snapshotEvents(), ['write snapshot 3', 'open snapshot 3']);
+  await run(2000);
+  t.match(snapshotEvents().join(), /open snapshot 3.*write snapshot 3.*open snapshot 3/);
+  t.notOk(bench.isSnapshotLost);
 });
 
 t.test('a few large entries cause a snapshot, like many small ones', async (t) => {
