@@ -79,6 +79,8 @@ t.test(
       }
       t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
       t.match(await first.type(notes('app_before')), /kept/);
+      await first.type(blocksOf('docs/operations/backup.md', 'Undo a DELETE')[0]);
+      t.match(await first.type(notes()), /kept/);
     });
 
     await t.test('all servers are lost, and come back from the archive', async (t) => {
