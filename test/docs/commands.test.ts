@@ -39,7 +39,10 @@ t.test(
   async (t) => {
     const hosts = await Host.at(t, 1, 2, 3);
     const [first, , third] = hosts;
-    const [certificates, onEach] = blocksOf('docs/operations/deploy.md', 'Without the package');
+    const [certificates, onEach, check] = blocksOf(
+      'docs/operations/deploy.md',
+      'Without the package',
+    );
     const start = onEach.match(/^dqlited start .*/m)?.[0] ?? '';
     await first.type(certificates);
     for (const host of hosts) {
@@ -53,6 +56,7 @@ t.test(
       await host.type(withOwnDirectory(onEach, host));
     }
     await allReady(hosts);
+    t.match(await first.type(check), /voter/);
     await first.type(firstNote);
 
     await t.test('a server that has lost its disk takes its place again', async (t) => {
