@@ -202,7 +202,7 @@ groups:
           severity: critical
         annotations:
           summary: A member of {{ $labels.job }} belongs to a different cluster
-          description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`. Run `dqlited status` on the old servers for instructions.
+          description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`, or when standalone servers are given the same --cluster. Run `dqlited status` on the servers for instructions.
 
       - alert: DqlitedDataSetAside
         expr: dqlited_condition{name="data_set_aside"} == 1

@@ -35,7 +35,7 @@ export async function reportsOfMembers(
       // Compare cluster names, because a matching id and address do not prove that a server still
       // belongs to this cluster. After `dqlited recover`, a server keeps its id and address but
       // belongs to a cluster with a new name.
-      if (report.cluster && self.cluster && report.cluster !== self.cluster) foreign.add(id);
+      if (isForeign(report, self)) foreign.add(id);
       // Accept the report only if the id matches. Otherwise a different server has taken over the
       // member's address, and the member is treated as unreachable.
       else if (report.id === id) reports.set(id, report);
@@ -49,6 +49,23 @@ export async function reportsOfMembers(
   };
   await Promise.all(servers.filter(({ id }) => id !== self.id).map(ask));
   return { reports, empty, expired, foreign };
+}
+
+/** Returns those of the addresses at which a server of a cluster other than `self`'s responds. */
+export async function foreignAddresses(
+  addresses: readonly string[],
+  self: Report,
+  dial: Dial,
+): Promise<string[]> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const reports = await Promise.all(
+    addresses.map((address) => reportOf(address, undefined, signal, dial).catch(() => undefined)),
+  );
+  return addresses.filter((_, at) => isForeign(reports[at], self));
+}
+
+function isForeign(report: Report | undefined, self: Report): boolean {
+  return Boolean(report?.cluster && self.cluster && report.cluster !== self.cluster);
 }
 
 /** Fetches the leader's list of members. Returns undefined if the leader does not respond. */

@@ -24,6 +24,8 @@ export interface OverviewDependencies {
   readonly expired?: ReadonlySet<bigint>;
   /** The members at whose address a server of another cluster responded. */
   readonly foreign?: ReadonlySet<bigint>;
+  /** The addresses in --cluster that are not members', and at which another cluster responded. */
+  readonly foreignListed?: readonly string[];
   /**
    * Whether this server's own certificate has expired, in which case its failure to reach the other
    * members says nothing about their health.
@@ -51,6 +53,7 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
     ...members.flatMap((member) => conditionsOf(member, deps)),
     ...conditionsOfUnlisted(deps),
     ...splitConditions(deps),
+    ...unjoinedConditions(deps),
     ...differingArchives(
       servers.flatMap(({ address, id }) => (reports.get(id)?.member?.writesArchive ? address : [])),
     ),
@@ -118,6 +121,14 @@ function splitConditions({ foreign, servers }: OverviewDependencies): Condition[
   const others = addresses.join(' and ');
   const cause = `a different cluster is running at ${others}, so clients may write to both`;
   const next = `if \`dqlited recover\` or \`restore\` was run on ${others}, stop the servers of this old cluster, move their data directories away and start them again; otherwise remove that member with \`dqlited cluster remove\``;
+  return [condition('cluster_split', { cause, next })];
+}
+
+function unjoinedConditions({ foreignListed = [] }: OverviewDependencies): Condition[] {
+  if (foreignListed.length === 0) return [];
+  const cause = `--cluster lists ${foreignListed.join(' and ')}, where a different cluster is running, so clients may write to both`;
+  const next =
+    'clusters cannot be merged: choose the server whose data you want to keep, stop the others, move their data directories away and start them again';
   return [condition('cluster_split', { cause, next })];
 }
 

@@ -40,6 +40,7 @@ export type Status = {
   readonly isWitness?: boolean;
   readonly term: number;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
+  /** Whether this server is the leader and accepts writes. For any server's readiness, see `Health`. */
   readonly ready: boolean;
   /** A one-sentence explanation of why this server has no leader. Undefined if it has one. */
   readonly noLeaderBecause: string | undefined;

@@ -1,4 +1,10 @@
-import { logsFromLeader, membersFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
+import { listedServers } from '../admin/listed-servers.ts';
+import {
+  foreignAddresses,
+  logsFromLeader,
+  membersFromLeader,
+  reportsOfMembers,
+} from '../admin/member-reports.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
@@ -184,11 +190,16 @@ export class ServerOperations implements Operations {
     const known =
       leader ?? [...responses.reports.values()].find((report) => report?.leader)?.leader;
     const logs = known === undefined ? [] : await logsFromLeader(known.address, dial);
+    // Servers that each ran alone before they were given the same list have no member in common.
+    const listed = servers.length === 1 ? (await listedServers(this.#deps.config)).entries : [];
+    const others = listed.filter((address) => address !== self.address);
+    const foreignListed = await foreignAddresses(others, self, dial);
     const { waitsBecause } = entry;
     return overviewOf({
       cluster: self.cluster,
       servers,
       ...responses,
+      foreignListed,
       logs,
       waitsBecause,
       isLockedOut: this.#isLockedOut(),

@@ -86,6 +86,19 @@ t.test('old servers that come back after a recovery', async (t) => {
   }
 });
 
+t.test('standalone servers that are later given the same list', async (t) => {
+  const clusters = [await TestCluster.of(t, 1), await TestCluster.of(t, 1)];
+  const nodes = clusters.map(({ nodes }) => nodes[0]);
+  const list = ['--cluster', nodes.map(({ address }) => address).join()];
+  for (const [at, node] of nodes.entries()) {
+    await node.process.kill();
+    await clusters[at].start(node, list);
+  }
+  for (const [node, other] of [nodes, nodes.toReversed()]) {
+    t.match(await shows(t, node, ['cluster_split']), `--cluster lists ${other.address}, where`);
+  }
+});
+
 t.test('a new server whose disk fills before it learns that it is a member', async (t) => {
   const place = await smallFileSystem(t, 40);
   if (place === undefined) return;
