@@ -9,7 +9,7 @@ const maxTerm = 2 ** 48;
  * was offline for a year while its cluster held an election every two seconds. A faulty server that
  * sends huge terms would need nine years to reach `maxTerm`.
  */
-const maxRise = 2 ** 24;
+export const maxTermRise = 2 ** 24;
 const riseMs = 16_000;
 
 /**
@@ -23,5 +23,5 @@ export function isCredible(core: Core, term: Term): boolean {
   if (own === 0) return term <= maxTerm;
   const { from, since } = core.termRise;
   if (from === 0 || core.now - since >= riseMs) core.termRise = { from: own, since: core.now };
-  return term <= Math.min(maxTerm, core.termRise.from + maxRise);
+  return term <= Math.min(maxTerm, core.termRise.from + maxTermRise);
 }

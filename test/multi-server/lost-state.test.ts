@@ -86,6 +86,17 @@ t.test('a cluster of three', async (t) => {
       flags: [],
       cause: () => truncateSync(join(third.directory, 'metadata1'), 7),
     },
+    'a term that damage has raised beyond belief': {
+      flags: [],
+      cause: () => {
+        const [[path, bytes]] = ['metadata1', 'metadata2']
+          .map((name) => join(third.directory, name))
+          .map((file) => [file, readFileSync(file)])
+          .sort(([, a], [, b]) => b.readUInt32LE(8) - a.readUInt32LE(8));
+        bytes[20] ^= 1;
+        writeFileSync(path, bytes);
+      },
+    },
     'a log that --auto-recovery cuts': {
       flags: ['--auto-recovery'],
       cause: () => {

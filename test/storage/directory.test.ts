@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
+import { inspectDataDirectory } from '../../src/admin/offline/inspection.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import type { ServerId } from '../../src/base/ids.ts';
 import { bootstrap, generatedServerId, isFresh } from '../../src/storage/directory/bootstrap.ts';
@@ -153,6 +154,28 @@ t.test('the files of a go-dqlite application', async (t) => {
       t.match(report.findings, [{ severity: 'error', what: /info.yaml cannot be parsed/ }]);
       await directory.close();
     }
+  });
+
+  t.test('are all checked by doctor, since a server reads them at startup', async (t) => {
+    for (const name of ['cluster.yaml', 'founding.json']) {
+      const bad = await realDirectory(t);
+      await writeFile(join(bad, name), '[');
+      t.match(await inspectDataDirectory(bad), {
+        startable: false,
+        findings: [{ what: `${name} cannot be parsed`, nextStep: /^correct it, or remove it$/ }],
+      });
+    }
+  });
+
+  t.test('are compared with the members in the log', async (t) => {
+    const path = await realDirectory(t);
+    await bootstrap(disk, path, { servers: [{ id: 6n, address: 'a:1', role: 'voter' }] });
+    const findingsWith = async (id) => {
+      await writeFile(join(path, 'info.yaml'), `ID: ${id}\nAddress: a:1\n`);
+      return (await inspectDirectory(disk, path)).findings.map(({ what }) => what);
+    };
+    t.same(await findingsWith(6), []);
+    t.same(await findingsWith(7), ['this server has id 7, but its log lists server 6 at a:1']);
   });
 
   t.test('may be missing when server-info of C dqlite exists', async (t) => {

@@ -27,7 +27,7 @@ Example:
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {
       throw new Failure(
-        `a server would refuse to start with ${report.directory}: see the errors. A member whose log, snapshot or vote is damaged fetches the data from its cluster instead`,
+        `a server would refuse to start with ${report.directory} on its own: see the errors. If its log, snapshot or vote is damaged and the other members have a leader, it fetches the data from them`,
       );
     }
   });

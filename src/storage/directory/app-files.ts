@@ -1,5 +1,5 @@
 import { readFile, rename, rm, stat, unlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
@@ -223,9 +223,9 @@ function parseYaml(path: string, text: string): unknown {
 }
 
 function misread(path: string): UsageError {
-  return new UsageError(
-    `${path} cannot be parsed: correct it, or remove it and give --id and --address`,
-  );
+  // The server writes the member list again from its log.
+  const more = basename(path) === clusterName ? '' : ' and give --id and --address';
+  return new UsageError(`${path} cannot be parsed: correct it, or remove it${more}`);
 }
 
 /** Reads a text file, or returns undefined if it does not exist. */

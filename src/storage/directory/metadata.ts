@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { ServerId, Term } from '../../base/ids.ts';
+import { maxTermRise } from '../../raft/terms.ts';
 import type { Vote } from '../../raft/types.ts';
 import { type Disk, readWhole, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
@@ -36,7 +37,7 @@ export const noMetadata: Metadata = {
 };
 
 /** Returns the name of the file that holds this version. */
-function metadataName(version: number): string {
+export function metadataName(version: number): string {
   return version % 2 === 1 ? 'metadata1' : 'metadata2';
 }
 
@@ -103,9 +104,17 @@ export async function loadMetadata(
   const one = await readVersion(disk, directory, names, 'metadata1');
   const two = await readVersion(disk, directory, names, 'metadata2');
   if (one && two) {
-    if (Math.abs(one.version - two.version) === 1) return one.version > two.version ? one : two;
-    const what = `versions ${one.version} and ${two.version} are not consecutive`;
-    throw lost(join(directory, 'metadata2'), what);
+    if (Math.abs(one.version - two.version) !== 1) {
+      const what = `versions ${one.version} and ${two.version} are not consecutive`;
+      throw lost(join(directory, 'metadata2'), what);
+    }
+    const [older, newer] = one.version < two.version ? [one, two] : [two, one];
+    // Raft never accepts such a rise, so the other servers would ignore this one forever.
+    if (older.vote.term > 0 && newer.vote.term > older.vote.term + maxTermRise) {
+      const what = `term ${newer.vote.term} cannot follow term ${older.vote.term}`;
+      throw lost(join(directory, metadataName(newer.version)), what);
+    }
+    return newer;
   }
   if (one && one.version > 1) {
     throw lost(

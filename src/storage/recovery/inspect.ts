@@ -78,16 +78,19 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
       },
     );
   }
+  const identity = await parsedOrFinding(readIdentity, directory, findings);
+  const configuration = newestConfiguration(found);
+  if (identity && configuration) checkIdentity(directory, identity, configuration.value, findings);
   return {
     directory,
     inUseBy: await directoryUser(directory),
-    identity: await identityOrFinding(directory, findings),
+    identity,
     term: metadata?.vote.term,
     votedFor: metadata?.vote.votedFor,
     firstIndex: firstIndex(log),
     lastIndex: (log.next - 1) as Index,
     lastTerm: log.lastTerm ?? found.snapshot?.term,
-    configuration: newestConfiguration(found),
+    configuration,
     segments: [...whole.log.segments].sort((a, b) => (a.name < b.name ? -1 : 1)),
     snapshots: found.snapshots,
     checkpoint: checkpoint && { index: checkpoint.index, term: checkpoint.term },
@@ -113,18 +116,38 @@ async function checkpointOrFinding(
   }
 }
 
-async function identityOrFinding(
+/** Reads one of the directory's text files, and adds an error to `findings` if it is malformed. */
+export async function parsedOrFinding<Content>(
+  read: (directory: string) => Promise<Content | undefined>,
   directory: string,
   findings: Finding[],
-): Promise<Identity | undefined> {
+): Promise<Content | undefined> {
   try {
-    return await readIdentity(directory);
+    return await read(directory);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     const [what = '', nextStep = ''] = error.message.split(': ');
     findings.push({ severity: 'error', path: directory, offset: undefined, what, nextStep });
     return undefined;
   }
+}
+
+/** info.yaml has no checksum, so damage to it shows only as a disagreement with the log. */
+function checkIdentity(
+  directory: string,
+  { address, id }: Identity,
+  { servers }: Configuration,
+  findings: Finding[],
+): void {
+  const listed = servers.find((server) => server.address === address);
+  if (listed === undefined || servers.some((server) => server.id === id)) return;
+  findings.push({
+    severity: 'warning',
+    path: directory,
+    offset: undefined,
+    what: `this server has id ${id}, but its log lists server ${listed.id} at ${address}`,
+    nextStep: 'Unless this server is still replacing that one, correct the ID in info.yaml',
+  });
 }
 
 function newestConfiguration({ log, snapshot }: Scan): DirectoryReport['configuration'] {

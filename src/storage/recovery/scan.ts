@@ -3,7 +3,7 @@ import type { Index } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import { parseFileName, type SnapshotId } from '../directory/file-names.ts';
-import { loadMetadata, type Metadata } from '../directory/metadata.ts';
+import { loadMetadata, type Metadata, metadataName } from '../directory/metadata.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { type Finding, type Repair, rejoin } from './findings.ts';
@@ -196,7 +196,7 @@ function checkTerm(
       : `term ${metadata.vote.term} is older than entries of term ${highest}`;
   findings.push({
     severity: 'error',
-    path: join(directory, 'metadata1'),
+    path: join(directory, metadataName(Math.max(metadata.version, 1))),
     offset: undefined,
     what: `term and vote are lost: ${what}`,
     nextStep: rejoin,
