@@ -39,6 +39,8 @@ export function nextRestart(overview: ClusterOverview, to?: string): NextRestart
     const on = leaderLast(members.filter(({ deltas }) => deltas?.isOn));
     if (on !== undefined) {
       const { next, reason, safe } = restartOf(overview, on);
+      // Both kinds of step are "not safe", so only the reason tells the operator to wait.
+      if (obstacleOf(overview, undefined) !== undefined) return { safe: false, next, reason };
       const first = `${to} cannot read page deltas: first restart ${on.address} on its current version with --page-deltas off`;
       return { safe: false, next, reason: safe ? first : `${first}; note that ${reason}` };
     }

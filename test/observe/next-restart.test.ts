@@ -202,6 +202,8 @@ t.test('a downgrade past page deltas waits until no server writes or stores them
   const clean = { deltas: { isOn: false, areStored: false } };
   const old = { version: '0.3.0' };
   t.match(advise('0.3.0', on, clean, on), /^false 3 .* --page-deltas off$/);
+  const restarting = { answers: false, version: undefined };
+  t.match(advise('0.3.0', on, restarting, on), /^false 3 10.0.0.2:9001 is not responding[^;]*$/);
   t.match(advise('0.3.0', off, clean, clean), /^false 2 10.0.0.1:9001 still stores page deltas/);
   t.match(advise('0.3.0', off, old, clean), /If 10.0.0.2:9001 writes the archive, stop it/);
   t.match(advise('0.3.0', clean, old, clean), /^true 3 restart .* with 0.3.0/);

@@ -15,9 +15,9 @@ import { rejoin } from '../recovery/findings.ts';
  *   u64 term
  *   u64 vote      the id of the server that this one voted for in this term, or 0
  *
- * They need no checksum, because 32 bytes always fall within one disk sector, which is written
- * atomically. Each file is created under a temporary name, so after a crash it is either complete
- * or absent.
+ * The format, which is C dqlite's, has no checksum. A write cannot be torn, because 32 bytes always
+ * fall within one disk sector, but later damage shows only if the values are implausible. Each file
+ * is created under a temporary name, so after a crash it is either complete or absent.
  */
 const metadataBytes = 32;
 
