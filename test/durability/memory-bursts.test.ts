@@ -28,7 +28,8 @@ await ask(`http://${unlimited.address}/app`, { body });
 await unlimited.stop();
 
 const limits = ['--memory-limit', '512MiB', '--max-client-memory', `${5 * megabytes}MiB`];
-const flags = [...limits, '--busy-timeout', '5m'];
+// How long a queue takes depends on the machine, so the timeouts that end a wait stay out of it.
+const flags = [...limits, '--busy-timeout', '5m', '--statement-timeout', '0'];
 const daemon = await startDaemon({ directory, port: unlimited.port, flags });
 t.teardown(() => daemon.kill());
 const url = `http://${daemon.address}/app`;

@@ -80,7 +80,9 @@ async function runApplication(app: Application, name: string, random: Random, hi
       history.count(kind);
       if (history.stored.has(id)) history.count(name);
     } catch (error) {
-      if (!definiteErrors.includes(error.code)) throw Object.assign(error, { log: app.stderr });
+      // VACUUM runs statements of its own, and passes on only the primary code of their errors.
+      const allowed = kind === 'vacuum' ? [...definiteErrors, 516 & 0xff] : definiteErrors;
+      if (!allowed.includes(error.code)) throw Object.assign(error, { log: app.stderr });
       history.count(`error ${error.code}`);
       await app.rollBack();
     }
