@@ -10,6 +10,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type DeltaGroup, type Page, pageBytes } from '../protocol/commands.ts';
+import { DeltaArena } from '../protocol/delta-arena.ts';
 import { type Checksum, expandDelta } from '../protocol/page-delta.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
@@ -23,8 +24,6 @@ import { writeAll } from './write-all.ts';
 const chunkBytes = 256 * pageBytes;
 /** Receives each page that a delta is based on. */
 const base = Buffer.alloc(pageBytes);
-/** Small commits keep changing the same few pages, so this many are collected before a write. */
-const maxPendingPages = 512;
 
 /**
  * A database that is restored into a file, so that its size is not limited by memory. The file
@@ -35,10 +34,12 @@ class DatabaseFile {
   readonly path: string;
   readonly #beforeResize: (addedPages: number) => void;
   readonly #checksum: Checksum;
+  /** Holds the pending pages. Files can share it, because only one at a time is kept open. */
+  readonly #arena: DeltaArena;
   #pageCount = 0;
   /** The descriptor, between `keepOpen` and `close`. */
   #file: number | undefined;
-  /** The pages from deltas that have not been written yet. */
+  /** The pages from deltas that are not written yet, since small commits keep changing the same few. */
   readonly #pending = new Map<number, Page>();
   /**
    * The incomplete multi-part transaction. Pages beyond the end of the database are written in
@@ -46,9 +47,15 @@ class DatabaseFile {
    */
   #arriving: { readonly held: PartsFile; pageCount: number } | undefined;
 
-  constructor(path: string, checksum: Checksum, beforeResize: (addedPages: number) => void) {
+  constructor(
+    path: string,
+    checksum: Checksum,
+    arena: DeltaArena,
+    beforeResize: (addedPages: number) => void,
+  ) {
     this.path = path;
     this.#checksum = checksum;
+    this.#arena = arena;
     this.#beforeResize = beforeResize;
     closeSync(openSync(path, 'wx', 0o600));
   }
@@ -97,14 +104,16 @@ class DatabaseFile {
    * @throws WireError if it does not match them. The file is then unchanged
    */
   applyDelta(groups: readonly DeltaGroup[]): void {
+    if (!this.#arena.fits(groups)) this.#flush();
+    if (this.#pending.size === 0) this.#arena.reset();
     const pages = this.#whileOpen((file) => {
       const baseOf = (number: number): Uint8Array | undefined =>
         this.#pending.get(number)?.content ??
         (readSync(file, base, 0, pageBytes, at(number)) === pageBytes ? base : undefined);
-      return expandDelta(groups, baseOf, this.#checksum);
+      return expandDelta(groups, baseOf, this.#checksum, this.#arena);
     });
     for (const page of this.#resizeFor(pages)) this.#pending.set(page.number, page);
-    if (this.#file === undefined || this.#pending.size >= maxPendingPages) this.#flush();
+    if (this.#file === undefined) this.#flush();
   }
 
   #flush(): void {
@@ -240,6 +249,7 @@ export class DatabaseFiles {
   readonly #files = new Map<string, DatabaseFile>();
   readonly #skipped = new Map<string, SkippedDatabase>();
   readonly #checksum = fastestCrc(loadNativeAddon().addon);
+  readonly #arena = new DeltaArena();
   #usedBytes = 0;
   /** Set during `batch`, which keeps only the most recently used file open. */
   #batch: { file?: DatabaseFile } | undefined;
@@ -296,7 +306,7 @@ export class DatabaseFiles {
     // Number the files, because database names may contain characters that are invalid in file
     // names.
     const path = join(this.#directory, String(this.#files.size + 1));
-    const file = new DatabaseFile(path, this.#checksum, (addedPages) => {
+    const file = new DatabaseFile(path, this.#checksum, this.#arena, (addedPages) => {
       const totalBytes = this.#usedBytes + addedPages * pageBytes;
       if (addedPages > 0) this.space?.require(totalBytes, this.#usedBytes);
       this.#usedBytes = totalBytes;

@@ -127,7 +127,7 @@ const deltaGroups: Kind<readonly DeltaGroup[]> = {
     })),
 };
 
-function pageCountOf(groups: readonly DeltaGroup[]): number {
+export function pageCountOf(groups: readonly DeltaGroup[]): number {
   return groups.reduce((sum, { pages }) => sum + pages.length, 0);
 }
 

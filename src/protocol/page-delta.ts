@@ -1,5 +1,6 @@
 import { WireError } from '../base/errors.ts';
 import { type DeltaGroup, maxGroupPages, type Page, pageBytes } from './commands.ts';
+import type { DeltaArena } from './delta-arena.ts';
 import { decodeLz4Block } from './lz4-block.ts';
 
 /** Computes the log's CRC-32 of `bytes`, continuing from `previous`. */
@@ -80,29 +81,33 @@ function encodeGroup(changed: readonly ChangedPage[], codec: DeltaCodec): DeltaG
  * therefore yields the right pages or none.
  * @param baseOf returns a page as it was before the entry, or undefined if it was never written.
  * The result need only stay valid until the next call
+ * @param arena where to put the pages, instead of in new memory
  * @throws WrongBaseError, or WireError if the delta is malformed
  */
 export function expandDelta(
   groups: readonly DeltaGroup[],
   baseOf: (number: number) => Uint8Array | undefined,
   checksum: Checksum,
+  arena?: DeltaArena,
 ): Page[] {
   const expanded: Page[] = [];
   for (const group of groups) {
     const { block, pages } = group;
-    const based = pages.filter(({ hasBase }) => hasBase);
-    const window = windows.subarray(0, (based.length + pages.length) * pageBytes);
-    for (const [at, { number }] of based.entries()) {
-      window.set(baseOf(number) ?? zeros, at * pageBytes);
+    let baseBytes = 0;
+    for (const { hasBase, number } of pages) {
+      if (!hasBase) continue;
+      windows.set(baseOf(number) ?? zeros, baseBytes);
+      baseBytes += pageBytes;
     }
-    decodeLz4Block(block, window, based.length * pageBytes);
-    const result = window.subarray(based.length * pageBytes);
+    const window = windows.subarray(0, baseBytes + pages.length * pageBytes);
+    decodeLz4Block(block, window, baseBytes);
+    const result = window.subarray(baseBytes);
     if (checksumOf(pages, result, checksum) !== group.checksum) throw new WrongBaseError(group);
-    const copy = Buffer.allocUnsafeSlow(result.length);
+    const copy = arena?.take(result.length) ?? Buffer.allocUnsafeSlow(result.length);
     copy.set(result);
-    for (const [at, { number }] of pages.entries()) {
+    pages.forEach(({ number }, at) => {
       expanded.push({ number, content: copy.subarray(at * pageBytes, (at + 1) * pageBytes) });
-    }
+    });
   }
   return expanded;
 }

@@ -11,6 +11,9 @@ import { OwnEntries, type OwnEntriesDependencies } from './own-entries.ts';
 import { type Completed, RemoteEntries } from './remote-entries.ts';
 import type { Replica } from './replica.ts';
 
+/** At startup, one batch can be the whole log, and only its first reads show whether the disk is slow. */
+const readAheadEntries = 64;
+
 export interface ApplierDependencies extends Omit<OwnEntriesDependencies, 'onCompleted'> {
   readonly catalog: Catalog;
   readonly commits: CommitStream;
@@ -69,10 +72,12 @@ export class Applier {
   apply(entries: readonly Applied[]): ReadonlySet<Replica> {
     const touched = new Set<Replica>();
     this.#touched = touched;
-    this.#remote.readAhead(entries);
     // Apply all entries before resuming any client that is waiting for a commit, because a resumed
     // client may immediately run more SQL and propose a new transaction.
-    for (const applied of entries) {
+    for (const [at, applied] of entries.entries()) {
+      if (at % readAheadEntries === 0) {
+        this.#remote.readAhead(entries.slice(at, at + readAheadEntries));
+      }
       try {
         this.#applyOne(applied);
       } catch (error) {

@@ -3,6 +3,7 @@ import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
 import { type CommandOf, decodeCommand, expandedBytesOf } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
+import { DeltaArena } from '../protocol/delta-arena.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type DeltaCodec, expandDelta } from '../protocol/page-delta.ts';
 import { describeEntryId } from '../raft/describe.ts';
@@ -52,6 +53,8 @@ export class RemoteEntries {
   /** The database that received the most recent part of a transaction. */
   #arriving: Replica | undefined;
   #gathered: Gathered | undefined;
+  /** Holds the pages of the deltas in `#gathered`. Applying them copies them. */
+  readonly #arena = new DeltaArena();
 
   constructor(deps: RemoteEntriesDependencies) {
     this.#deps = deps;
@@ -80,10 +83,12 @@ export class RemoteEntries {
     );
   }
 
-  /** Turns a delta into the whole pages that the leader wrote. It changes nothing. */
+  /** Turns a delta into the whole pages that the leader wrote. */
   #expand({ groups, name, time }: CommandOf<'delta'>): CommandOf<'frames'> {
     const { catalog, deltaCodec } = this.#deps;
     if (deltaCodec === undefined) throw new WireError('deltas are not supported here');
+    if (!this.#arena.fits(groups)) this.finish();
+    if (this.#gathered === undefined) this.#arena.reset();
     const replica = catalog.replicas.get(name);
     const merged = this.#gathered?.replica === replica ? this.#gathered?.changes : undefined;
     const baseOf = (number: number): Uint8Array | undefined => {
@@ -94,18 +99,18 @@ export class RemoteEntries {
       // The page is about to be replaced, so it is not worth caching.
       return slot === 0 ? undefined : database.store.memory.readUncached(slot);
     };
-    const pages = expandDelta(groups, baseOf, deltaCodec.checksum);
+    const pages = expandDelta(groups, baseOf, deltaCodec.checksum, this.#arena);
     return { kind: 'frames', name, time, truncate: 0, commit: true, pages };
   }
 
   /**
-   * On a slow disk, starts reading the bases of these entries in the background. `take` still waits
-   * for each base in turn, but the reads overlap.
+   * Starts reading the bases of these entries in the background, unless the kernel has them cached.
+   * `take` still waits for each base in turn, but the reads overlap.
    */
   readAhead(entries: readonly Applied[]): void {
     const { catalog, store } = this.#deps;
     const { memory } = store;
-    if (memory.checkpoint?.isQuick !== false || memory.residentPages >= memory.livePages) return;
+    if (memory.checkpoint?.isCold !== true || memory.residentPages >= memory.livePages) return;
     const slots = new Set<number>();
     for (const { entry, ticket } of entries) {
       const command = ticket === undefined ? deltaIn(entry) : undefined;

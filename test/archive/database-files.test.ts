@@ -4,6 +4,7 @@ import t from 'tap';
 import { DatabaseFiles } from '../../src/archive/database-files.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { type Page, pageBytes } from '../../src/protocol/commands.ts';
+import { deltaArenaBytes } from '../../src/protocol/delta-arena.ts';
 import { encodeDelta } from '../../src/protocol/page-delta.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { page } from '../storage/quick-server.ts';
@@ -49,4 +50,25 @@ t.test('deferred writes of deltas keep their order with all other changes', asyn
     }
   }
   t.same([files.existing.size, wrong], [2, 0]);
+});
+
+t.test('deltas may be larger than the memory that they are expanded in', async (t) => {
+  const files = new DatabaseFiles(join(await temporaryDirectory(t), 'files'));
+  const pageCount = (3 * deltaArenaBytes) / pageBytes;
+  const pages = Array.from({ length: pageCount }, (_, at) => ({
+    number: at + 1,
+    content: page(at + 1, pageCount, at),
+    base: undefined,
+  }));
+  const apply = (name, changed) =>
+    files.open(name).applyDelta(encodeDelta([changed], deltaCodec()));
+  files.batch(() => {
+    for (const one of pages) apply('many small', [one]);
+    apply('one large', pages);
+  });
+  const expected = Buffer.concat(pages.map(({ content }) => content));
+  t.same(
+    [...files.existing.values()].map(({ path }) => readFileSync(path).equals(expected)),
+    [true, true],
+  );
 });

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { decodeCommand, pageBytes } from '../../src/protocol/commands.ts';
+import { deltaArenaBytes } from '../../src/protocol/delta-arena.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
@@ -90,6 +91,20 @@ t.test('deltas on uncommitted versions survive shrinking, holes and deletion', (
     t.equal(follower.machine.stopped, undefined);
     t.ok(follower.image.equals(leader.image));
   }
+  t.end();
+});
+
+t.test('a batch of deltas may be larger than the memory that they are expanded in', (t) => {
+  const [leader, follower] = [new Server(true), new Server(false)];
+  const pageCount = deltaArenaBytes / pageBytes;
+  for (let step = 0; step < 2 * pageCount; step++) {
+    leader.write([2, 3 + (step % (pageCount - 2))], pageCount);
+    leader.consensus.commit();
+  }
+  t.match(leader.kinds, /^frames( delta)+$/);
+  follower.apply(leader.consensus.proposed);
+  t.equal(follower.machine.stopped, undefined);
+  t.ok(follower.image.equals(leader.image));
   t.end();
 });
 

@@ -11,6 +11,11 @@ const slowMs = { now: 0.5, later: 5 } as const;
  * main thread avoid synchronous reads from it.
  */
 const rememberedMs = 1000;
+/**
+ * A file is cold after `reads` synchronous reads in a row that each take at least `ms`. A single slow
+ * read usually means only that the thread was preempted.
+ */
+const cold = { ms: 0.1, reads: 3 } as const;
 
 /** A file that tracks whether its disk is currently fast. */
 export interface TimedFile extends ReadableFile {
@@ -19,6 +24,8 @@ export interface TimedFile extends ReadableFile {
    * can afford to block on one.
    */
   isQuick(): boolean;
+  /** Returns whether recent reads kept missing the kernel's page cache. */
+  isCold(): boolean;
 }
 
 /** Wraps a file to measure the latency of its page reads. */
@@ -27,16 +34,22 @@ export function timed<File extends ReadableFile>(
   { now }: Pick<Clock, 'now'>,
 ): File & TimedFile {
   let slowUntil = 0;
+  let coldUntil = 0;
+  let misses = 0;
   const took = (ms: number, limitMs: number): void => {
     if (ms >= limitMs) slowUntil = now() + rememberedMs;
   };
   return {
     ...file,
     isQuick: () => now() >= slowUntil,
+    isCold: () => now() < coldUntil,
     readNow: (target, offset) => {
       const beganAt = now();
       const read = file.readNow(target, offset);
-      took(now() - beganAt, slowMs.now);
+      const ms = now() - beganAt;
+      took(ms, slowMs.now);
+      misses = ms >= cold.ms ? misses + 1 : 0;
+      if (misses >= cold.reads) coldUntil = now() + rememberedMs;
       return read;
     },
     // Asynchronous reads have a higher threshold, because other work in the process can delay them

@@ -25,6 +25,8 @@ export interface PageFile {
    * Undefined if the disk's speed is unknown.
    */
   readonly isQuick?: () => boolean;
+  /** Returns true if reads keep missing the kernel's page cache. */
+  readonly isCold?: () => boolean;
   checksum(page: Uint8Array): number;
   readonly sizeBytes?: number;
   /** The file descriptor through which any thread of this process can read the file. */
@@ -110,6 +112,11 @@ export class CheckpointSource implements PageSource {
   /** Whether the disk is fast enough for the main thread to block on reading a single page. */
   get isQuick(): boolean {
     return this.#file.isQuick?.() === true;
+  }
+
+  /** Whether reads keep missing the kernel's page cache, so that prefetching pays off. */
+  get isCold(): boolean {
+    return this.#file.isCold?.() === true;
   }
 
   /** True if some pages are not in memory. */
