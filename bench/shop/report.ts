@@ -32,7 +32,9 @@ export function shopTable(samples: readonly Sample[]): string {
       if (rounds.flat().length === 0) return [];
       const [own = [], ...theirs] = rounds;
       const medians = rounds.map((figures) => number(spreadOf(figures).median));
-      const ratios = theirs.map((figures) => (figure === 'snapshots' ? '' : ratio(own, figures)));
+      const ratios = theirs.map((figures) =>
+        figure === 'snapshots' ? '' : pairedRatio(own, figures),
+      );
       return [[cell, title, ...medians, ...ratios]];
     }),
   );
@@ -43,7 +45,8 @@ export function shopTable(samples: readonly Sample[]): string {
   return table([head, ...rows]) + errors.join('');
 }
 
-function ratio(above: readonly number[], below: readonly number[]): string {
+/** Formats the median and the range of the ratios of paired rounds. */
+export function pairedRatio(above: readonly number[], below: readonly number[]): string {
   if (above.length === 0 || above.length !== below.length) return '';
   const { max, median, min } = spreadOf(above.map((one, round) => one / (below[round] ?? 0)));
   return above.length === 1 ? number(median) : `${number(median)} (${number(min)}-${number(max)})`;

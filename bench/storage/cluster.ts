@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { askControl } from '../../src/observe/control.ts';
-import { program } from '../../test/support/daemon.ts';
 import { type ServerCommand, startServer } from '../../test/support/server-process.ts';
 import { SqlConnection } from '../../test/support/sql-connection.ts';
 import type { RunningCluster } from '../contestant.ts';
@@ -43,13 +42,13 @@ export class ArchivedCluster {
   #cluster: RunningCluster | undefined;
 
   /** @param checkout runs the dqlited of this built checkout */
-  constructor(name: string, setup: Setup, checkout?: string) {
+  constructor(name: string, setup: Setup, checkout: string) {
     this.name = name;
     this.#setup = setup;
     this.#base = mkdtempSync(join(setup.directory, `${name}-`));
     this.archive = mkdtempSync(join(this.#base, 'archive-'));
     this.#system = dqlitedSystem(name, checkout);
-    this.#program = checkout === undefined ? program : join(checkout, 'bin/dqlited');
+    this.#program = join(checkout, 'bin/dqlited');
   }
 
   get running(): RunningCluster {

@@ -1,4 +1,3 @@
-import { spreadOf } from '../report.ts';
 import type { ArchivedCluster } from './cluster.ts';
 import { type Figures, importShop, untilArchiveRests } from './cycles.ts';
 
@@ -7,11 +6,11 @@ const missedCommits = 5000;
 /** The default of --snapshot-threshold. The rounds spread their kills over this interval. */
 const checkpointCommits = 4096;
 
-/** Times catch-up, restart and restore in alternating rounds, and returns each cluster's medians. */
+/** Times catch-up, restart and restore in alternating rounds, and returns each cluster's rounds. */
 export async function measureRecovery(
   clusters: readonly ArchivedCluster[],
   rounds: number,
-): Promise<Figures[]> {
+): Promise<Figures[][]> {
   for (const cluster of clusters) await importShop(cluster);
   const samples = new Map(clusters.map((cluster) => [cluster, [] as Figures[]]));
   for (let round = 0; round < rounds; round++) {
@@ -21,14 +20,7 @@ export async function measureRecovery(
       samples.get(cluster)?.push(figures);
     }
   }
-  return [...samples.values()].map((all) =>
-    Object.fromEntries(
-      Object.keys(all[0] ?? {}).map((title) => [
-        title,
-        spreadOf(all.map((figures) => figures[title] ?? Number.NaN)).median,
-      ]),
-    ),
-  );
+  return [...samples.values()];
 }
 
 /** @param phase how far into the interval between two checkpoints the follower is killed */

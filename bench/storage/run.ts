@@ -1,17 +1,18 @@
 /** What the shop database costs in disk and archive, and in time to recover. See bench/README.md. */
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { builtRelease } from '../../test/support/built-release.ts';
-import { program } from '../../test/support/daemon.ts';
 import { buildLoad } from '../load.ts';
+import { spreadOf } from '../report.ts';
 import { shopFile, shopSize } from '../shop/database.ts';
+import { pairedRatio } from '../shop/report.ts';
 import { number, table } from '../table.ts';
 import { ArchivedCluster, type Setup } from './cluster.ts';
 import { type Figures, measureArchive, measurePeak, measureWrites } from './cycles.ts';
 import { measureRecovery } from './recovery.ts';
 
+const root = join(import.meta.dirname, '../..');
 const parts = ['peak', 'writes', 'archive', 'recovery'] as const;
 
 interface Options {
@@ -26,7 +27,7 @@ interface Options {
 const options = new Command('node --import=tsx bench/storage/run.ts')
   .addOption(new Option('--parts <names...>', 'what to measure').choices(parts).default([...parts]))
   .option('--before <commit>', 'also run the dqlited of this commit')
-  .option('--rounds <n>', 'the cycles of `peak`, and the rounds of `recovery`', Number, 3)
+  .option('--rounds <n>', 'the cycles of `peak`, and the rounds of `recovery`', Number, 5)
   .option('--connections <n>', 'the clients of `archive`', Number, 64)
   .option('--orders <n>', 'the initial number of orders', Number, 1_000_000)
   .option('--directory <dir>', 'where to create the files', join(import.meta.dirname, '../results'))
@@ -36,9 +37,12 @@ const options = new Command('node --import=tsx bench/storage/run.ts')
 // A smaller import leads to no snapshot, so no cycle would begin.
 if (!(options.orders >= 700_000)) throw new Error('--orders must be at least 700000');
 buildLoad();
-// Compile the program now, so that no server's start includes that.
-execFileSync(program, ['--version']);
-const checkouts: [string, string | undefined][] = [['dqlited', undefined]];
+const { setUpOrExit } = await import(join(root, 'scripts/setup.mjs'));
+const { installedProgram } = await import(join(root, 'scripts/installed-program.mjs'));
+await setUpOrExit();
+// A checkout checks its build on every start, which would count toward the times.
+const installed = join(installedProgram(root), '../..');
+const checkouts: [name: string, directory: string][] = [['dqlited', installed]];
 if (options.before !== undefined) {
   checkouts.push(['before', join(builtRelease(options.before, { withAddon: true }), '../..')]);
 }
@@ -48,14 +52,18 @@ const size = shopSize(options.orders, Math.ceil(options.orders / 10));
 const file = shopFile(parent, size);
 const setup: Setup = { directory: mkdtempSync(join(parent, 'storage-')), file, size };
 try {
-  for (const part of options.parts) print(await measure(part));
+  for (const part of options.parts) await measure(part);
 } finally {
   rmSync(setup.directory, { recursive: true, force: true });
 }
 
-async function measure(part: Options['parts'][number]): Promise<Figures[]> {
+async function measure(part: Options['parts'][number]): Promise<void> {
   if (part === 'recovery') {
-    return withClusters(checkouts, (clusters) => measureRecovery(clusters, options.rounds));
+    const all: typeof checkouts = [...checkouts, ['control', installed]];
+    return print(
+      all,
+      await withClusters(all, (clusters) => measureRecovery(clusters, options.rounds)),
+    );
   }
   const measureOne = {
     peak: (cluster: ArchivedCluster) => measurePeak(cluster, options.rounds),
@@ -63,17 +71,17 @@ async function measure(part: Options['parts'][number]): Promise<Figures[]> {
     archive: (cluster: ArchivedCluster) => measureArchive(cluster, options.connections),
   }[part];
   // One cluster at a time, because the device's count would include the other.
-  const columns: Figures[] = [];
+  const columns: Figures[][] = [];
   for (const checkout of checkouts) {
-    columns.push(...(await withClusters([checkout], (all) => Promise.all(all.map(measureOne)))));
+    columns.push(await withClusters([checkout], (all) => Promise.all(all.map(measureOne))));
   }
-  return columns;
+  print(checkouts, columns);
 }
 
-async function withClusters(
+async function withClusters<Result>(
   which: typeof checkouts,
-  use: (clusters: readonly ArchivedCluster[]) => Promise<Figures[]>,
-): Promise<Figures[]> {
+  use: (clusters: readonly ArchivedCluster[]) => Promise<Result>,
+): Promise<Result> {
   const clusters = which.map(([name, checkout]) => new ArchivedCluster(name, setup, checkout));
   try {
     for (const cluster of clusters) await cluster.start();
@@ -83,12 +91,14 @@ async function withClusters(
   }
 }
 
-function print(columns: readonly Figures[]): void {
-  const names = checkouts.map(([name]) => name);
-  const rows = Object.keys(columns[0] ?? {}).map((title) => {
-    const values = columns.map((figures) => figures[title] ?? Number.NaN);
-    const [ours = Number.NaN, ...others] = values;
-    return [title, ...[...values, ...others.map((other) => ours / other)].map(number)];
+/** @param columns the rounds of each checkout */
+function print(which: typeof checkouts, columns: readonly Figures[][]): void {
+  const names = which.map(([name]) => name);
+  const rows = Object.keys(columns[0]?.[0] ?? {}).map((title) => {
+    const values = columns.map((rounds) => rounds.map((figures) => figures[title] ?? Number.NaN));
+    const [ours = [], ...others] = values;
+    const medians = values.map((rounds) => number(spreadOf(rounds).median));
+    return [title, ...medians, ...others.map((other) => pairedRatio(ours, other))];
   });
   const head = ['', ...names, ...names.slice(1).map((name) => `dqlited / ${name}`)];
   process.stdout.write(`${table([head, ...rows])}\n`);
