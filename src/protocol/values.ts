@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { WireError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
 import { blob, countedText, float64, int64, type Kind, text, uint64 } from './kinds.ts';
@@ -72,7 +73,12 @@ type PayloadOf<N extends ValueType> =
 export type Value =
   | { readonly type: 'null' }
   | {
-      [N in Exclude<ValueType, 'null'>]: { readonly type: N; readonly value: PayloadOf<N> };
+      [N in Exclude<ValueType, 'null'>]: {
+        readonly type: N;
+        readonly value: PayloadOf<N>;
+        /** The bytes of received text that is not valid UTF-8, which `value` cannot preserve. */
+        readonly rawText?: Uint8Array;
+      };
     }[Exclude<ValueType, 'null'>];
 
 const typeOfCode: readonly (ValueType | undefined)[] = byCode();
@@ -103,7 +109,13 @@ export function writeValue(to: Writer, value: Value): void {
 export function readValue(from: Reader, code: number): Value {
   const type = typeOfCode[code];
   if (type === undefined) throw new WireError(`unknown value type ${code}`);
+  const { remaining } = from;
   const value = valueTable[type].payload.read(from, 0);
+  if (typeof value === 'string' && value.includes('\ufffd')) {
+    from.untake(remaining - from.remaining);
+    const bytes = type === 'textWithNul' ? blob.read(from, 0) : from.takeText();
+    if (!isUtf8(bytes)) return { type, value, rawText: Buffer.from(bytes) } as Value;
+  }
   return type === 'null' ? { type } : ({ type, value } as Value);
 }
 

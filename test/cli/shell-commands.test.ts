@@ -76,7 +76,8 @@ t.test('modes and headers print what sqlite3 prints', async (t) => {
 t.test('.mode insert copies values to another database with their types', async (t) => {
   const table = 'CREATE TABLE t (x, b BOOLEAN, d DATETIME);';
   const values = `x'01' x'' '007' '' 1.0 0.1+0.2 -9e999 1e21 5e-324 9007199254740993 2 NULL
-    '2026-01-02' 'a'||char(13,10)||'b' 'a'||char(13)||'b' 'a'||char(0)||'b'`.split(/\s+/);
+    '2026-01-02' 'a'||char(13,10)||'b' 'a'||char(13)||'b' 'a'||char(0)||'b'
+    'caf'||x'e9' 'a'||x'00ff' char(65533)`.split(/\s+/);
   const fill = `${table} INSERT INTO t VALUES ${values.map((v) => `(${v}, ${v}, ${v})`)};`;
   await sql(['original'], fill);
   const inserts = await sql(['original', '.mode insert t', 'SELECT * FROM t']);

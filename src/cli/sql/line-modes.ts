@@ -27,10 +27,10 @@ function literal(value: Value): Text {
   if (value.type === 'float' && !Number.isFinite(value.value))
     return value.value > 0 ? '9e999' : '-9e999';
   if (typeof value.value !== 'string') return textOf(value);
-  if (value.type === 'textWithNul') {
+  if (value.type === 'textWithNul' || value.rawText !== undefined) {
     return enclosed(
       'CAST(',
-      textOf({ type: 'blob', value: Buffer.from(value.value) }),
+      textOf({ type: 'blob', value: value.rawText ?? Buffer.from(value.value) }),
       ' AS TEXT)',
     );
   }
