@@ -39,6 +39,8 @@ export interface Loaded {
    * count the pages.
    */
   readonly isCompared: boolean;
+  /** Whether the database already had a schema. */
+  readonly hasReplaced: boolean;
 }
 
 /** The number of requests that may be in flight before the client waits for a response. */
@@ -60,12 +62,12 @@ export async function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded
       cookie = await schemaCookieOf(database, leader.signal).catch(ignoreCorruption);
       upload = new Upload(connection, file.pageCount, digest, to);
       await upload.sendAll(file.pages());
-      return { content: digest.content, isCompared: upload.isCompared };
+      return { content: digest.content, isCompared: upload.isCompared, hasReplaced: cookie !== 0n };
     });
   } catch (error) {
     if (upload?.isComplete !== true || !isUncertain(error)) throw error;
     if (!(await didLoadCommit(to, cookie, digest.content, error as Error))) throw error;
-    return { content: digest.content, isCompared: true };
+    return { content: digest.content, isCompared: true, hasReplaced: cookie !== 0n };
   }
 }
 

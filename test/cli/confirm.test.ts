@@ -85,6 +85,14 @@ for (const [name, args, { answer = 'y', create, exists }] of [
   });
 }
 
+t.test('a script, which is not asked, is told that it has replaced a database', async (t) => {
+  const load = async () => (await script('import', 'twice', other, '--skip-check')).err;
+  t.equal(await load(), 'loaded 8192 bytes into twice\n');
+  t.equal(await load(), 'loaded 8192 bytes into twice, replacing its previous contents\n');
+  await script('database', 'drop', 'twice', '--yes');
+  t.equal(await load(), 'loaded 8192 bytes into twice\n');
+});
+
 t.test('there is no question if nothing would be lost', async (t) => {
   for (const args of [
     ['import', 'new', other, '--skip-check'],

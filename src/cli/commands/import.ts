@@ -140,12 +140,13 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const { isCompared } = await leader.withRetries(
+    const { hasReplaced, isCompared } = await leader.withRetries(
       announcingRetries(terminal, () =>
         loadFile(file, { leader, database, onProgress }).finally(() => bar.end()),
       ),
     );
-    say(terminal, `loaded ${bytes} bytes into ${database}`);
+    const replacing = hasReplaced ? ', replacing its previous contents' : '';
+    say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
   };
   if (skipCheck) return upload(await uncheckedFile(path));
