@@ -3,9 +3,11 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { program } from '../support/daemon.ts';
+import { movedSockets } from '../support/moved-sockets.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/ports.ts';
 import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
 
 const execute = promisify(execFile);
 
@@ -35,6 +37,10 @@ t.test(`three servers run and stop on Node.js ${process.version}`, async (t) => 
   }
   for (const node of cluster.nodes) {
     t.strictSame((await cluster.status(node)).fallbacks, [], 'every private interface works');
+    await until(
+      () => movedSockets(node.process.processId, Number(node.address.split(':')[1])) > 0,
+      () => `the Raft thread of server ${node.id} reads a peer's connection itself`,
+    );
   }
 
   for (const { process } of cluster.nodes) t.equal(await process.stop(), 0);
