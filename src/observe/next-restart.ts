@@ -53,6 +53,9 @@ export function nextRestart(overview: ClusterOverview, to?: string): NextRestart
       const reason = `${storing.address} still stores page deltas, and removes them once its data directory and the archive, if any, have new snapshots: check again in a moment${hint ?? ''}`;
       return { safe: false, next: { id: next.id, address: next.address }, reason };
     }
+    const restart = restartOf(overview, next, to);
+    const keep = `keep the newer program, because ${to} cannot restore archived page deltas`;
+    return restart.safe ? { ...restart, reason: `${restart.reason}; ${keep}` } : restart;
   }
   return restartOf(overview, next, to);
 }

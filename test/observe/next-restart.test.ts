@@ -206,7 +206,10 @@ t.test('a downgrade past page deltas waits until no server writes or stores them
   t.match(advise('0.3.0', on, restarting, on), /^false 3 10.0.0.2:9001 is not responding[^;]*$/);
   t.match(advise('0.3.0', off, clean, clean), /^false 2 10.0.0.1:9001 still stores page deltas/);
   t.match(advise('0.3.0', off, old, clean), /If 10.0.0.2:9001 writes the archive, stop it/);
-  t.match(advise('0.3.0', clean, old, clean), /^true 3 restart .* with 0.3.0/);
+  t.match(
+    advise('0.3.0', clean, old, clean),
+    /^true 3 restart .* with 0.3.0.*keep the newer program/,
+  );
   t.match(advise('0.3.0', clean, old, old), /^true 1 /);
   t.equal(advise('0.3.0', old, old, old), 'true undefined all servers run 0.3.0');
   t.match(advise('0.5.0', on, on, on), /^true 2 /);
