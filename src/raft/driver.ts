@@ -74,6 +74,8 @@ export interface DriverDependencies {
   readonly fatal: (error: unknown) => void;
   /** Called with the latest committed entry once it is both applied and durable on this server. */
   readonly onApplied?: ((entry: EntryName) => void) | undefined;
+  /** Wraps a snapshot that is sent to a follower, so that any damage found in it gets repaired. */
+  readonly watchSnapshot?: ((data: SnapshotData) => SnapshotData) | undefined;
   /** Called for each event before its effects are executed. Used for tracing. */
   readonly onStep?: ((event: Event, effects: Effects) => void) | undefined;
 }
@@ -441,12 +443,12 @@ export class Driver implements TransportEvents {
   }
 
   async #shipSnapshot({ to, term, meta }: NonNullable<Effects['shipSnapshot']>): Promise<void> {
-    const { logger, store, transport } = this.#deps;
+    const { logger, store, transport, watchSnapshot } = this.#deps;
     let whole = false;
     let data: SnapshotData | undefined;
     try {
       data = await store.openSnapshot(meta);
-      whole = await transport.sendSnapshot(to, term, { meta, data });
+      whole = await transport.sendSnapshot(to, term, { meta, data: watchSnapshot?.(data) ?? data });
     } catch (error) {
       logger.error({ err: error, peer: to.id, index: meta.index }, 'snapshot could not be sent');
     }

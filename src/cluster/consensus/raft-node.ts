@@ -45,7 +45,10 @@ export interface RaftNodeOptions {
 }
 
 export interface RaftNodeDependencies
-  extends Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
+  extends Pick<
+    DriverDependencies,
+    'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'watchSnapshot' | 'fatal'
+  > {
   readonly store: RaftStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -124,7 +127,7 @@ export class RaftNode {
       ...(dial === undefined ? {} : { dial }),
       ...(queries === undefined ? {} : { queries }),
     });
-    const { machine, onSettle, onLease, onApplied, fatal } = deps;
+    const { machine, onSettle, onLease, onApplied, watchSnapshot, fatal } = deps;
     this.driver = new Driver({
       machine,
       clock,
@@ -133,6 +136,7 @@ export class RaftNode {
       onSettle,
       onLease,
       onApplied,
+      watchSnapshot,
       fatal,
       options: options.raft,
       format: sqlStateFormat,

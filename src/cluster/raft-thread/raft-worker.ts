@@ -100,6 +100,7 @@ class RaftWorker implements RaftThreadService {
     const raft = { ...data.node.raft, committedBefore };
     const { addon } = loadNativeAddon();
     const sharedMemory = new SharedMemoryAccount((bytes) => addon?.adjustExternalMemory(bytes));
+    const readRepair = this.#readRepair();
     const end = new NodeEnd({
       channel,
       lease: new SharedLease(nodeClock, data.lease),
@@ -111,6 +112,7 @@ class RaftWorker implements RaftThreadService {
           {
             ...deps,
             onApplied: (entry) => this.#applied(entry),
+            watchSnapshot: (snapshot) => readRepair.watch(snapshot),
             store,
             clock: nodeClock,
             random: randomFromSystem(),
@@ -126,7 +128,7 @@ class RaftWorker implements RaftThreadService {
     channel.serve(services.node, end);
     channel.serve(services.raftThread, this);
     this.#logPort = data.log;
-    if (data.log !== undefined) serveLog(data.log, this.#node.driver, store, this.#readRepair());
+    if (data.log !== undefined) serveLog(data.log, this.#node.driver, store, readRepair);
     const { mainThreadLimitMs: limitMs } = data;
     if (limitMs === undefined) return;
     this.#watch = new MainThreadWatchdog({

@@ -6,7 +6,7 @@ import { parseFileName } from '../../storage/directory/file-names.ts';
 import { StorageError } from '../../storage/errors.ts';
 import { type Damage, DamagedPageError } from '../../storage/scrub/damage.ts';
 
-/** The reader retries every second, but a replacement may take long, or fail on a full disk. */
+/** Readers retry within a second, but a replacement may take long, or fail on a full disk. */
 const repeatMs = 10_000;
 
 export interface ReadRepairDependencies {
@@ -18,7 +18,10 @@ export interface ReadRepairDependencies {
   readonly logger: Logger;
 }
 
-/** Repairs the local files that the archive fails to read, without waiting for the next scrub. */
+/**
+ * Repairs the local files that cannot be read for the archive or for a follower, without waiting for
+ * the next scrub.
+ */
 export class ReadRepair {
   readonly #deps: ReadRepairDependencies;
   #lastMessage: string | undefined;
@@ -37,7 +40,7 @@ export class ReadRepair {
     if (error.message !== this.#lastMessage || clock.now() >= this.#repeatAt) {
       this.#lastMessage = error.message;
       this.#repeatAt = clock.now() + repeatMs;
-      logger.warn({ what }, 'replacing a local file that cannot be read for the archive');
+      logger.warn({ what }, 'replacing a local file that cannot be read');
       const damage = damageOf(error);
       if (damage === undefined) replaceSnapshot();
       else await repair(damage);

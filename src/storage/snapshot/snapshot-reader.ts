@@ -80,7 +80,9 @@ export class SnapshotReader {
   }
 
   /**
-   * Streams the contents from the beginning. May be called repeatedly.
+   * Streams the contents from the beginning. May be called repeatedly. The last chunk is withheld
+   * until the checksum has been verified, because a consumer that knows the size, such as a follower,
+   * accepts the contents as soon as it has them all.
    *
    * @throws StorageError at the first corruption
    */
@@ -104,18 +106,21 @@ export class SnapshotReader {
     const checksumBytes = header.blockChecksums ? 4 : 0;
     let offset = header.sizeBytes;
     let word = (await this.#read(offset, 4)).readUInt32LE(0);
+    let block: Buffer | undefined;
     while (word !== 0) {
+      if (block !== undefined) yield block;
       const length = blockLength(word);
       if (length > header.maxBlockBytes) throw this.#damaged(offset, 'a block is too long');
       // Also read the 4-byte length field of the next block, so that each block takes only one
       // read.
       const bytes = await this.#read(offset + 4, length + checksumBytes + 4);
       const checksum = header.blockChecksums ? bytes.readUInt32LE(length) : undefined;
-      yield this.#decode(decoder, offset, word, bytes.subarray(0, length), checksum);
+      block = this.#decode(decoder, offset, word, bytes.subarray(0, length), checksum);
       offset += 4 + length + checksumBytes;
       word = bytes.readUInt32LE(length + checksumBytes);
     }
     await this.#checkEnd(header, decoder, offset + 4);
+    if (block !== undefined) yield block;
   }
 
   #decode(
