@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import { WireError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
 import { blob, countedText, float64, int64, type Kind, text, uint64 } from './kinds.ts';
@@ -114,7 +113,8 @@ export function readValue(from: Reader, code: number): Value {
   if (typeof value === 'string' && value.includes('\ufffd')) {
     from.untake(remaining - from.remaining);
     const bytes = type === 'textWithNul' ? blob.read(from, 0) : from.takeText();
-    if (!isUtf8(bytes)) return { type, value, rawText: Buffer.from(bytes) } as Value;
+    if (!Buffer.from(value).equals(bytes))
+      return { type, value, rawText: Buffer.from(bytes) } as Value;
   }
   return type === 'null' ? { type } : ({ type, value } as Value);
 }
