@@ -86,6 +86,15 @@ t.test('a cluster of three', async (t) => {
       flags: [],
       cause: () => truncateSync(join(third.directory, 'metadata1'), 7),
     },
+    'a damaged vote, and a member list from before the last promotion': {
+      flags: [],
+      cause: () => {
+        truncateSync(join(third.directory, 'metadata1'), 7);
+        const listed = ({ address, id }, at) =>
+          `- ID: ${id}\n  Address: ${address}\n  Role: ${at === 1 ? 2 : 0}\n`;
+        writeFileSync(join(third.directory, 'cluster.yaml'), cluster.nodes.map(listed).join(''));
+      },
+    },
     'a term that damage has raised beyond belief': {
       flags: [],
       cause: () => {

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import type { Dial } from '../../../packages/client/src/socket.ts';
-import { Cluster } from '../../admin/cluster.ts';
+import { Cluster, type Member } from '../../admin/cluster.ts';
 import type { Logger } from '../../base/logger.ts';
 import { majority } from '../../raft/quorum.ts';
 import type { Config } from '../../settings/config.ts';
@@ -14,6 +14,8 @@ import { markDamaged } from './divergence.ts';
 
 const askTimeoutMs = 3000;
 const retryMs = 250;
+/** Long enough for the others to elect a leader, if this server was theirs. */
+const electionWaitMs = 10_000;
 
 export interface SelfRepairDependencies {
   readonly config: Pick<Config, 'cluster' | 'join'>;
@@ -37,8 +39,6 @@ export async function prepareSelfRepair(
   const { config, directory, disk, identity, logger } = deps;
   const [why = ''] = damage.message.split(`. ${rejoin}`);
   const members = (await directory.cluster()) ?? [];
-  const voters = members.filter(({ role }) => role === 'voter');
-  const otherVoters = voters.filter(({ id }) => id !== identity.id);
   const known = [
     ...members.map(({ address }) => address),
     ...(config.join ?? config.cluster ?? []),
@@ -46,9 +46,12 @@ export async function prepareSelfRepair(
   const others = [...new Set(known)].filter((address) => address !== identity.address);
   // A server that is still catching up may know only an early member list.
   const isDispensable =
-    otherVoters.length >= majority(voters.length) ||
+    hasQuorumWithout(identity, members) ||
     (others.length > 0 && (await isUnadmitted(disk, directory.path)));
-  if (!isDispensable || !(await isListedByLeader(deps, others, why))) {
+  const mayRepair = isDispensable
+    ? await isListedByLeader(deps, others, why)
+    : await hasBecomeDispensable(deps, others);
+  if (!mayRepair) {
     damage.message = damage.message.replace(rejoin, onlyCopyAdvice);
     throw damage;
   }
@@ -58,6 +61,34 @@ export async function prepareSelfRepair(
     { damage: why },
     'setting the damaged files aside, and fetching the data from the leader',
   );
+}
+
+function hasQuorumWithout({ id }: Identity, members: readonly Member[]): boolean {
+  const voters = members.filter(({ role }) => role === 'voter');
+  return voters.filter((voter) => voter.id !== id).length >= majority(voters.length);
+}
+
+/**
+ * Returns whether the others have a leader and a quorum after all. The stored member list does not
+ * show the voters that were added as this server stopped, or since.
+ */
+async function hasBecomeDispensable(
+  { dial, identity }: SelfRepairDependencies,
+  servers: readonly string[],
+): Promise<boolean> {
+  if (servers.length === 0) return false;
+  try {
+    const { members } = await new Cluster(servers, dial).members(
+      AbortSignal.timeout(electionWaitMs),
+    );
+    const isListed = members.some(
+      ({ address, id }) => id === identity.id && address === identity.address,
+    );
+    return isListed && hasQuorumWithout(identity, members);
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return false;
+  }
 }
 
 /** Waits until `servers` have a leader, and returns whether it lists this server as a member. */
