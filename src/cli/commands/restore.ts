@@ -125,6 +125,7 @@ async function restoreAll(
     say(terminal, 'like any new server, it needs certificates (--tls-dir), or --insecure');
   }
   say(terminal, `other servers can join it with an empty --data-dir and --join ${address}`);
+  say(terminal, 'add your usual settings, such as --backup-to: the archive does not hold them');
 }
 
 /** Restores a database into the running cluster, alongside the live ones. */
