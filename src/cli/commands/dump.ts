@@ -10,6 +10,7 @@ import { listDatabases } from '../../admin/database-list.ts';
 import { asStandaloneFile, DumpConnection, type DumpedImage } from '../../admin/dump.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { placeSqliteFile, targetOf } from '../../admin/offline/whole-file.ts';
+import { readBarrier } from '../../admin/read-barrier.ts';
 import { errorTable, Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { address as anyAddress } from '../../settings/setting-kinds.ts';
@@ -25,6 +26,8 @@ interface DumpOptions extends ServersOptions, ConfirmOptions {
 }
 
 const timeoutMs = 600_000;
+/** How long the `--from` server has to catch up. Its data is dumped anyway, as it may be the last copy. */
+const catchUpMs = 5000;
 /**
  * The maximum length of a dump's file name without its extension. File systems allow 255 bytes, of
  * which 11 are reserved for `.db-journal`, the suffix of the journal file that SQLite may create
@@ -49,6 +52,7 @@ export function addDumpCommand(program: Command, terminal: Terminal): void {
       `
 Any SQLite program can open the file. Its pages are verified against the server's, and an existing file is left
 untouched if the command fails. With --all, a failure in one database does not stop the others, but the exit code is 1.
+--from works even without a quorum, and warns if the server cannot confirm that it has every acknowledged write.
 
 Examples:
   dqlited dump app backup.db && sqlite3 backup.db "PRAGMA integrity_check"
@@ -62,6 +66,7 @@ Examples:
         if (options.all !== true) await dumpOne(terminal, source, database, file);
         else if (file === undefined) await dumpAll(terminal, source, database ?? '.');
         else throw new UsageError('--all takes only the name of a directory');
+        source.warnIfStale();
       } finally {
         source.close();
       }
@@ -155,6 +160,7 @@ class DumpSource {
   #leader: LeaderAccess;
   #connection: DumpConnection | undefined;
   #hasWarned = false;
+  #isCurrent: boolean | undefined;
 
   constructor(terminal: Terminal, options: DumpOptions) {
     this.#terminal = terminal;
@@ -171,13 +177,31 @@ class DumpSource {
     this.#leader = leaderOf(this.#options);
   }
 
-  list(): ReturnType<typeof listDatabases> {
+  async list(): ReturnType<typeof listDatabases> {
     const { dial, signal } = this.#leader;
-    return this.#use(({ address }) => listDatabases(address, signal, dial));
+    await this.#catchUp();
+    const databases = await this.#use(({ address }) => listDatabases(address, signal, dial));
+    if (databases.length > 0 || this.#isCurrent !== false) return databases;
+    throw new Failure(`${this.#from} has no databases, and cannot confirm that it is up to date`);
+  }
+
+  /** Tells the user if what was dumped may be out of date. */
+  warnIfStale(): void {
+    if (this.#isCurrent !== false) return;
+    const doubt = `${this.#from} cannot confirm that it is up to date`;
+    say(this.#terminal, `warning: ${doubt}, so the dump may lack acknowledged writes`);
+  }
+
+  async #catchUp(): Promise<void> {
+    if (this.#from === undefined) return;
+    const { dial, timeout } = this.#options;
+    const waitMs = Math.min(catchUpMs, Math.ceil(timeout / 4));
+    this.#isCurrent ??= await readBarrier(this.#from, dial, waitMs);
   }
 
   /** Calls `work` with a snapshot of the database, and retries if the leader is lost meanwhile. */
-  read<T>(name: string, work: (image: DumpedImage) => Promise<T>): Promise<T> {
+  async read<T>(name: string, work: (image: DumpedImage) => Promise<T>): Promise<T> {
+    await this.#catchUp();
     return this.#use(async (connection) => {
       const image = await connection.image(name);
       if (!image.isCompared && !this.#hasWarned) {
@@ -188,7 +212,8 @@ class DumpSource {
     }).catch((error: unknown) => {
       const isMissing =
         error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire;
-      throw isMissing ? new Failure(`there is no database "${textOfName(name)}"`) : error;
+      const where = this.#isCurrent === false ? ` on ${this.#from}, which may be out of date` : '';
+      throw isMissing ? new Failure(`there is no database "${textOfName(name)}"${where}`) : error;
     });
   }
 
