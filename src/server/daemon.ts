@@ -136,7 +136,7 @@ export class Daemon {
       slowStatements,
     });
     const { memoryQueue: queue } = gateway.shared;
-    this.#memoryGuard = guardMemory(deps, { queue, store, sql });
+    this.#memoryGuard = guardMemory(deps, { queue, raft, store, sql });
     this.#duties = new LeaderDuties({
       config,
       self: identity.id,

@@ -1,3 +1,4 @@
+import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import type { MemoryQueue } from '../gateway/waiting/memory-queue.ts';
 import { rateLimited } from '../observe/warnings.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
@@ -14,6 +15,7 @@ import type { StartedSql } from './start-sql.ts';
 /** The modules that can release memory or stop allocating it. */
 interface GuardedModules {
   readonly queue: MemoryQueue;
+  readonly raft: Pick<RaftThread, 'reclaim'>;
   readonly store: PageStore;
   readonly sql: StartedSql;
 }
@@ -24,7 +26,7 @@ interface GuardedModules {
  */
 export function guardMemory(
   deps: DaemonDependencies,
-  { queue, store, sql: { headroom, threads } }: GuardedModules,
+  { queue, raft, store, sql: { headroom, threads } }: GuardedModules,
 ): MemoryGuard | undefined {
   const { config, isEmbedded, logger } = deps;
   const budget = memoryBudget(config);
@@ -37,10 +39,12 @@ export function guardMemory(
     clock: nodeClock,
     limitBytes,
     residentBytes: () => system.residentBytes(),
-    reclaim: async () => {
+    reclaim: async (isAwaited) => {
       threads.retireIdle();
       store.memory.frames.dropSpares();
-      await collectGarbage();
+      // By itself, the Raft thread collects only after it has been idle for longer than a statement
+      // waits. The call fails only if that thread has ended.
+      await Promise.all([collectGarbage(), isAwaited && raft.reclaim().catch(() => {})]);
       loadNativeAddon().addon?.releaseFreeMemory();
     },
     hasDemand: () => headroom !== undefined && takeDemand(headroom),

@@ -178,6 +178,11 @@ export class RaftThread {
     return this.#thread.call('repair', damage, page);
   }
 
+  /** Frees the thread's cached log entries and its garbage, which includes pages that it has seen. */
+  reclaim(): Promise<void> {
+    return this.#thread.call('reclaim');
+  }
+
   /** Sets the minimum level of the log messages that the thread forwards. */
   setLogLevel(level: string): void {
     this.#thread.tell('setLogLevel', level);

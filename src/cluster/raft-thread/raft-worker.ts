@@ -9,7 +9,7 @@ import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
-import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
+import { collectGarbage, collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-warnings.ts';
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
@@ -248,6 +248,11 @@ class RaftWorker implements RaftThreadService {
   /** Tells Raft that this server is mostly idle, so that the log can free its cached entries. */
   rest(): void {
     this.#node.driver.rest();
+  }
+
+  async reclaim(): Promise<void> {
+    this.rest();
+    await collectGarbage();
   }
 
   /**

@@ -99,6 +99,7 @@ export interface RaftThreadService {
    */
   rescue(checksum: number, response: SharedArrayBuffer): Promise<void>;
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired>;
+  reclaim(): Promise<void>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
   removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval>;

@@ -46,8 +46,11 @@ export interface MemoryGuardDependencies {
   readonly clock: Clock;
   readonly limitBytes: number;
   readonly residentBytes: () => number;
-  /** Frees garbage, idle threads and spare buffers. */
-  readonly reclaim: () => Promise<void>;
+  /**
+   * Frees garbage, idle threads and spare buffers.
+   * @param isAwaited whether a statement will fail unless memory is freed
+   */
+  readonly reclaim: (isAwaited?: boolean) => Promise<void>;
   /** Returns true if a statement waits for more memory than is left, however little is in use. */
   readonly hasDemand?: () => boolean;
   /**
@@ -109,7 +112,8 @@ export class MemoryGuard {
     // and should not spend all its time on garbage collection.
     const pauseMs = share >= memoryMarks.throttle ? reclaimPauseMs.urgent : reclaimPauseMs.usual;
     const isDue = clock.now() - this.#reclaimedAt >= pauseMs;
-    if (isDue && (hasDemand?.() || share >= memoryMarks.reclaim)) void this.#reclaim();
+    const isAwaited = isDue && hasDemand?.() === true;
+    if (isAwaited || (isDue && share >= memoryMarks.reclaim)) void this.#reclaim(isAwaited);
     if (queue === undefined) return;
     if (share < memoryMarks.throttle) {
       this.#throttlingSince = undefined;
@@ -121,9 +125,9 @@ export class MemoryGuard {
     queue.hold(share < memoryMarks.stop ? 1 : 0);
   }
 
-  async #reclaim(): Promise<void> {
+  async #reclaim(isAwaited: boolean): Promise<void> {
     this.#reclaimedAt = Number.POSITIVE_INFINITY;
-    await this.#deps.reclaim();
+    await this.#deps.reclaim(isAwaited);
     this.#reclaimedAt = this.#deps.clock.now();
   }
 }

@@ -10,13 +10,17 @@ t.test('near the limit requests slow down, then stop and fail, and then continue
   const outcomes: string[] = [];
   let resident = 50;
   let reclaims = 0;
+  let awaitedReclaims = 0;
   let hasDemand = false;
   const guard = new MemoryGuard({
     clock,
     queue,
     limitBytes: 100,
     residentBytes: () => resident,
-    reclaim: async () => void reclaims++,
+    reclaim: async (isAwaited) => {
+      reclaims++;
+      if (isAwaited) awaitedReclaims++;
+    },
     hasDemand: () => hasDemand,
     onThrottle: () => {},
   });
@@ -54,6 +58,7 @@ t.test('near the limit requests slow down, then stop and fail, and then continue
   hasDemand = true;
   await runAt(50);
   t.equal(reclaims, 1, 'a statement that waits for memory has it reclaimed below the mark');
+  t.equal(awaitedReclaims, 1, 'and no earlier reclaim was for a statement');
 });
 
 t.test('only small steps of a small heap may pass the throttle mark', async (t) => {
