@@ -92,17 +92,18 @@ t.test('a follower has the settings of each entry, also within one batch', async
   client.send(change('app', 'changes', 'off'), change('app', 'transactions', 'concurrent'));
   await harness.settle();
   const follower = new Harness({ following: true });
+  const batch = harness.consensus.proposed.map((one) => follower.consensus.entry(one, undefined));
   const seen = [];
   // The state machine pulls each entry only after it has applied the previous one, so this
   // generator sees the settings after every entry.
   function* entries() {
-    for (const command of harness.consensus.proposed) {
-      yield follower.consensus.entry(command, undefined);
+    for (const pair of batch.entries()) {
+      yield pair;
       const { changes, transactions } = follower.machine.settings.of('app');
       seen.push(`${transactions} ${changes}`);
     }
   }
-  follower.machine.apply(entries());
+  follower.machine.apply(Object.assign([...batch], { entries }));
   t.strictSame(seen, ['locking false', 'locking true', 'locking false', 'concurrent false']);
 });
 
