@@ -18,7 +18,9 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     // Reject the message, and respond with round 0 (none) instead of echoing its round number.
     // Round numbers restart in each term, so if the sender has since been reelected, it could
     // mistake the old number for one from its new term.
-    respond(core, from, message.prevIndex, core.log.lastIndex, 0, message);
+    // On the wire, a rejection of index 0 is an acceptance, so it must not vouch for any entry.
+    const lastIndex = message.prevIndex === 0 ? message.prevIndex : core.log.lastIndex;
+    respond(core, from, message.prevIndex, lastIndex, 0, message);
     return;
   }
   if (!mayFollow(core, from, message)) return;

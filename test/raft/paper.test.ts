@@ -79,6 +79,11 @@ t.test('a request with an old term is refused, and the response has the current 
     'the answer has no round, because the round belongs to an old leadership',
   );
   t.match(
+    cluster.run('receive 2 appendEntries from=1 term=1 prev=0 prevTerm=0 round=7'),
+    /send 1 <- appendEntriesResult term=2 accepted last=0 round=0/,
+    'index 0 cannot be rejected, so the response to a reelected leader acknowledges nothing',
+  );
+  t.match(
     cluster.run('receive 2 requestVote from=3 term=1 last=9 lastTerm=9 disrupt=yes'),
     /send 3 <- requestVoteResult term=2 refused/,
   );
