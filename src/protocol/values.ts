@@ -110,7 +110,7 @@ export function readValue(from: Reader, code: number): Value {
   if (type === undefined) throw new WireError(`unknown value type ${code}`);
   const { remaining } = from;
   const value = valueTable[type].payload.read(from, 0);
-  if (typeof value === 'string' && value.includes('\ufffd')) {
+  if (typeof value === 'string' && from.keepsRawText && value.includes('\ufffd')) {
     from.untake(remaining - from.remaining);
     const bytes = type === 'textWithNul' ? blob.read(from, 0) : from.takeText();
     if (!Buffer.from(value).equals(bytes))

@@ -65,6 +65,10 @@ class DelegatingReader extends Reader {
     this.#decode = decode;
   }
 
+  override get keepsRawText(): boolean {
+    return false;
+  }
+
   override decodeText(bytes: Buffer): string {
     return this.#decode(bytes);
   }

@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import { piecesOf } from '../../formats/long-text.ts';
 import { stepWork, type Work } from './time-slice.ts';
 
@@ -14,6 +15,9 @@ export function characterStart(bytes: Buffer, offset: number): number {
 
 /** An interruptible `bytes.toString()`. */
 export function* stringOf(bytes: Buffer): Work<string> {
+  // V8 copies a concatenated string when it is first read, which briefly doubles its memory. ASCII
+  // needs no decoding, so a single copy takes no longer than that.
+  if (bytes.length > pieceBytes && (yield* isAllAscii(bytes))) return bytes.toString('latin1');
   let text = '';
   for (let start = 0; start < bytes.length; ) {
     const end = characterStart(bytes, start + pieceBytes);
@@ -22,6 +26,14 @@ export function* stringOf(bytes: Buffer): Work<string> {
     start = end;
   }
   return text;
+}
+
+function* isAllAscii(bytes: Buffer): Work<boolean> {
+  for (let start = 0; start < bytes.length; start += pieceBytes) {
+    if (!isAscii(bytes.subarray(start, start + pieceBytes))) return false;
+    yield pieceBytes;
+  }
+  return true;
 }
 
 /** An interruptible `Buffer.from(text)`. */
