@@ -1,5 +1,6 @@
 import { openAsBlob, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '../test/support/until.ts';
 import { type Contestant, startTogether, threeMembers } from './contestant.ts';
 import { buildGo } from './load.ts';
 
@@ -37,6 +38,11 @@ export function rqlite(): Contestant {
       return startTogether(commands, load);
     },
     async importFile(cluster, file) {
+      // A new cluster has a leader before it accepts requests.
+      await until(
+        async () => (await fetch(`http://${await cluster.leader()}/readyz`)).ok,
+        () => 'rqlite is ready',
+      );
       const response = await fetch(`http://${await cluster.leader()}/db/load`, {
         method: 'POST',
         headers: { 'Content-Type': 'application/octet-stream' },
