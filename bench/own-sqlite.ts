@@ -1,9 +1,10 @@
 /**
  * Compares Python's sqlite3 under `dqlited run` with a local file for reads, and with the TypeScript
  * client for inserts. Each baseline runs twice per round, and its second run is the control. With
- * --exclusive, it measures reads under a lease instead.
+ * --exclusive, it measures reads under a lease instead. With --before, the baseline is the dqlited
+ * of that commit.
  *
- * Usage: node --import=tsx bench/own-sqlite.ts [--rounds N] [--exclusive]
+ * Usage: node --import=tsx bench/own-sqlite.ts [--rounds N] [--exclusive | --before COMMIT]
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,6 +14,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
+import { builtRelease } from '../test/support/built-release.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { FaultyProxy } from '../test/support/faulty-proxy.ts';
 import { ourKind } from './kinds.ts';
@@ -22,12 +24,17 @@ import { ThreeServers } from './three-servers.ts';
 
 const warmUpSeconds = 3;
 const roundSeconds = 10;
+const noDelays = { syncDelayMs: 0, networkDelayMs: 0 };
 
 /** Runs for some seconds, and returns the operations per second. */
 type Workload = (seconds: number) => Promise<number>;
 
 const { values } = parseArgs({
-  options: { rounds: { type: 'string', default: '5' }, exclusive: { type: 'boolean' } },
+  options: {
+    rounds: { type: 'string', default: '5' },
+    exclusive: { type: 'boolean' },
+    before: { type: 'string' },
+  },
 });
 
 function summary(samples: readonly number[], digits: number): string {
@@ -55,11 +62,12 @@ function startApplication(
   servers: readonly string[],
   database: string,
   flags: readonly string[] = [],
+  dqlited: string = program,
 ) {
   const command = ['python3', join(import.meta.dirname, 'own-sqlite.py')];
   const map = ['--map', `mapped.db=${database}`];
   const child = spawn(
-    program,
+    dqlited,
     ['run', '--servers', servers.join(), ...map, ...flags, '--', ...command],
     {
       cwd: directoryUntilExit(),
@@ -128,10 +136,30 @@ async function measure(servers: string[]): Promise<void> {
   }
 }
 
-const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
+async function measureAgainst(commit: string, servers: string[]): Promise<void> {
+  const oldProgram = builtRelease(commit, { withAddon: true });
+  const kind = ourKind({ checkout: join(oldProgram, '../..') });
+  const oldSurroundings = await surroundingsFor(noDelays, tmpdir());
+  const oldCluster = await ThreeServers.start(kind, oldSurroundings);
+  const now = startApplication(servers, 'app');
+  const before = startApplication(oldCluster.addresses, 'app', [], oldProgram);
+  try {
+    for (const workload of ['read', 'insert']) {
+      const words = `${workload} mapped`;
+      await compare(`${workload}s, beside ${commit}`, now.inPython(words), before.inPython(words));
+    }
+  } finally {
+    await Promise.all([now.stop(), before.stop()]);
+    await oldCluster.stop();
+    await oldSurroundings.close();
+  }
+}
+
+const surroundings = await surroundingsFor(noDelays, tmpdir());
 const cluster = await ThreeServers.start(ourKind({}), surroundings);
 try {
-  if (!values.exclusive) await measure(cluster.addresses);
+  if (values.before !== undefined) await measureAgainst(values.before, cluster.addresses);
+  else if (!values.exclusive) await measure(cluster.addresses);
   else for (const roundTripMs of [0, 5]) await measureExclusive(cluster.addresses, roundTripMs);
 } finally {
   await cluster.stop();

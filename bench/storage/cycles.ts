@@ -49,11 +49,46 @@ export async function measureWrites(cluster: ArchivedCluster): Promise<Figures> 
   };
 }
 
-/** Measures the growth of the archive, and the restore that has the most log to replay. */
-export async function measureArchive(
+/**
+ * Measures the growth of each archive, and then times the restores with the least and the most log
+ * to replay, in alternating rounds. Returns each cluster's rounds, followed by those of a control
+ * that restores from the first archive again.
+ */
+export async function measureArchives(
+  clusters: readonly ArchivedCluster[],
+  { connections, rounds }: { readonly connections: number; readonly rounds: number },
+): Promise<Figures[][]> {
+  const cycles: ArchiveCycle[] = [];
+  for (const cluster of clusters) cycles.push(await runArchiveCycle(cluster, connections));
+  const columns = [...cycles, ...cycles.slice(0, 1)].map((cycle) => ({
+    ...cycle,
+    samples: [] as Figures[],
+  }));
+  for (let round = 0; round < rounds; round++) {
+    const order = round % 2 === 0 ? columns : columns.toReversed();
+    for (const { cluster, costs, samples, snapshotMs } of order) {
+      const times = {
+        'shortest restore, ms': Math.round(await cluster.timeRestore(new Date(snapshotMs + 1))),
+        'longest restore, ms': Math.round(await cluster.timeRestore(new Date(snapshotMs - 1))),
+      };
+      process.stderr.write(`${cluster.name}: ${JSON.stringify(times)}\n`);
+      samples.push({ ...costs, ...times });
+    }
+  }
+  return columns.map(({ samples }) => samples);
+}
+
+interface ArchiveCycle {
+  readonly cluster: ArchivedCluster;
+  readonly costs: Figures;
+  /** The time of the snapshot that ended the cycle. */
+  readonly snapshotMs: number;
+}
+
+async function runArchiveCycle(
   cluster: ArchivedCluster,
   connections: number,
-): Promise<Figures> {
+): Promise<ArchiveCycle> {
   await importShop(cluster);
   const before = archiveBytes(cluster);
   const count = archivedSnapshots(cluster).length;
@@ -63,14 +98,13 @@ export async function measureArchive(
   const newest = archivedSnapshots(cluster).sort().at(-1) ?? '';
   const time = /-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)([\d.]+Z)/;
   const [, year, month, day, hour, minute, second] = time.exec(newest) ?? [];
-  const takenMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}`);
-  return {
+  const snapshotMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}`);
+  const costs = {
     'commits per archived snapshot': commits,
     'archive per commit, with snapshots': (archiveBytes(cluster) - before) / commits,
     'peak / data, archive cycle': peakRatio,
-    'shortest restore, ms': await cluster.timeRestore(new Date(takenMs + 1)),
-    'longest restore, ms': await cluster.timeRestore(new Date(takenMs - 1)),
   };
+  return { cluster, costs, snapshotMs };
 }
 
 /** Imports the database, and waits for the snapshots that begin the first cycle. */

@@ -9,7 +9,7 @@ import { shopFile, shopSize } from '../shop/database.ts';
 import { pairedRatio } from '../shop/report.ts';
 import { number, table } from '../table.ts';
 import { ArchivedCluster, type Setup } from './cluster.ts';
-import { type Figures, measureArchive, measurePeak, measureWrites } from './cycles.ts';
+import { type Figures, measureArchives, measurePeak, measureWrites } from './cycles.ts';
 import { measureRecovery } from './recovery.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -27,7 +27,12 @@ interface Options {
 const options = new Command('node --import=tsx bench/storage/run.ts')
   .addOption(new Option('--parts <names...>', 'what to measure').choices(parts).default([...parts]))
   .option('--before <commit>', 'also run the dqlited of this commit')
-  .option('--rounds <n>', 'the cycles of `peak`, and the rounds of `recovery`', Number, 5)
+  .option(
+    '--rounds <n>',
+    'the cycles of `peak`, and the rounds of `archive` and `recovery`',
+    Number,
+    5,
+  )
   .option('--connections <n>', 'the clients of `archive`', Number, 64)
   .option('--orders <n>', 'the initial number of orders', Number, 1_000_000)
   .option('--directory <dir>', 'where to create the files', join(import.meta.dirname, '../results'))
@@ -58,8 +63,14 @@ try {
 }
 
 async function measure(part: Options['parts'][number]): Promise<void> {
+  const all: typeof checkouts = [...checkouts, ['control', installed]];
+  if (part === 'archive') {
+    return print(
+      all,
+      await withClusters(checkouts, (clusters) => measureArchives(clusters, options)),
+    );
+  }
   if (part === 'recovery') {
-    const all: typeof checkouts = [...checkouts, ['control', installed]];
     return print(
       all,
       await withClusters(all, (clusters) => measureRecovery(clusters, options.rounds)),
@@ -68,12 +79,11 @@ async function measure(part: Options['parts'][number]): Promise<void> {
   const measureOne = {
     peak: (cluster: ArchivedCluster) => measurePeak(cluster, options.rounds),
     writes: measureWrites,
-    archive: (cluster: ArchivedCluster) => measureArchive(cluster, options.connections),
   }[part];
   // One cluster at a time, because the device's count would include the other.
   const columns: Figures[][] = [];
   for (const checkout of checkouts) {
-    columns.push(await withClusters([checkout], (all) => Promise.all(all.map(measureOne))));
+    columns.push(await withClusters([checkout], (one) => Promise.all(one.map(measureOne))));
   }
   print(checkouts, columns);
 }
