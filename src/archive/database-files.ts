@@ -13,8 +13,10 @@ import { type DeltaGroup, type Page, pageBytes } from '../protocol/commands.ts';
 import { DeltaArena } from '../protocol/delta-arena.ts';
 import { type Checksum, expandDelta } from '../protocol/page-delta.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { availableMemoryBytes } from '../runtime/process/memory.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
+import { DirtyPages, type PageSink } from './dirty-pages.ts';
 import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
 import type { ReplayedDatabase } from './replay.ts';
@@ -22,6 +24,9 @@ import type { RestoreSpace } from './restore-space.ts';
 import { writeAll } from './write-all.ts';
 
 const chunkBytes = 256 * pageBytes;
+/** A restore may run beside a server, so its cache takes only a small share of the memory. */
+const cacheShare = 1 / 16;
+const maxCacheBytes = 256 * 1024 ** 2;
 /** Receives each page that a delta is based on. */
 const base = Buffer.alloc(pageBytes);
 
@@ -34,13 +39,13 @@ class DatabaseFile {
   readonly path: string;
   readonly #beforeResize: (addedPages: number) => void;
   readonly #checksum: Checksum;
-  /** Holds the pending pages. Files can share it, because only one at a time is kept open. */
+  /** Holds the pages of the delta that is being applied. */
   readonly #arena: DeltaArena;
+  readonly #dirty: DirtyPages;
+  readonly #sink: PageSink = { write: (pages) => this.#write(pages) };
   #pageCount = 0;
   /** The descriptor, between `keepOpen` and `close`. */
   #file: number | undefined;
-  /** The pages from deltas that are not written yet, since small commits keep changing the same few. */
-  readonly #pending = new Map<number, Page>();
   /**
    * The incomplete multi-part transaction. Pages beyond the end of the database are written in
    * place, up to `pageCount`, because truncation undoes that. The others wait in `held`.
@@ -51,11 +56,13 @@ class DatabaseFile {
     path: string,
     checksum: Checksum,
     arena: DeltaArena,
+    dirty: DirtyPages,
     beforeResize: (addedPages: number) => void,
   ) {
     this.path = path;
     this.#checksum = checksum;
     this.#arena = arena;
+    this.#dirty = dirty;
     this.#beforeResize = beforeResize;
     closeSync(openSync(path, 'wx', 0o600));
   }
@@ -65,31 +72,27 @@ class DatabaseFile {
     return this.#pageCount;
   }
 
-  /** Keeps the file open, and lets writes be deferred, until `close`. */
+  /** Keeps the file open until `close`. */
   keepOpen(): void {
     this.#file ??= openSync(this.path, 'r+');
   }
 
   close(): void {
     const file = this.#file;
-    try {
-      this.#flush();
-    } finally {
-      this.#file = undefined;
-      if (file !== undefined) closeSync(file);
-    }
+    this.#file = undefined;
+    if (file !== undefined) closeSync(file);
   }
 
   /** Applies the pages of a transaction. `Database.applyRemote` is the in-memory equivalent. */
   applyRemote(pages: readonly Page[]): void {
-    this.#flush();
+    for (const { number } of pages) this.#dirty.discard(this.#sink, number);
     this.#write(this.#resizeFor(pages));
   }
 
   /** Gives the file its size after a transaction, and returns the pages that lie within it. */
   #resizeFor(pages: readonly Page[]): readonly Page[] {
     const pageCount = isDeletion(pages) ? 0 : this.#pageCountAfter(pages);
-    if (pageCount < this.#pageCount) this.#flush();
+    if (pageCount < this.#pageCount) this.#dirty.flush();
     if (pageCount !== this.#pageCount) {
       this.#beforeResize(pageCount - this.#pageCount);
       // Truncated pages must read as zeros if the database grows again.
@@ -104,23 +107,18 @@ class DatabaseFile {
    * @throws WireError if it does not match them. The file is then unchanged
    */
   applyDelta(groups: readonly DeltaGroup[]): void {
-    if (!this.#arena.fits(groups)) this.#flush();
-    if (this.#pending.size === 0) this.#arena.reset();
+    this.#arena.reset();
     const pages = this.#whileOpen((file) => {
       const baseOf = (number: number): Uint8Array | undefined =>
-        this.#pending.get(number)?.content ??
+        this.#dirty.get(this.#sink, number) ??
         (readSync(file, base, 0, pageBytes, at(number)) === pageBytes ? base : undefined);
       return expandDelta(groups, baseOf, this.#checksum, this.#arena);
     });
-    for (const page of this.#resizeFor(pages)) this.#pending.set(page.number, page);
-    if (this.#file === undefined) this.#flush();
-  }
-
-  #flush(): void {
-    if (this.#pending.size === 0) return;
-    const pages = [...this.#pending.values()].sort((a, b) => a.number - b.number);
-    this.#pending.clear();
-    this.#write(pages);
+    const end = this.#pageCount;
+    const kept = this.#resizeFor(pages);
+    for (const page of kept) if (page.number <= end) this.#dirty.set(this.#sink, page);
+    // New pages are written at once, because the check for disk space counts them as allocated.
+    if (this.#pageCount > end) this.#write(kept.filter(({ number }) => number > end));
   }
 
   /** Stores one part of a transaction. The database is unchanged until `applyParts`. */
@@ -182,6 +180,7 @@ class DatabaseFile {
   /** Deletes the file, to free its space once it has been copied. */
   remove(): void {
     this.dropParts();
+    this.#dirty.discardAll(this.#sink);
     rmSync(this.path);
   }
 
@@ -239,6 +238,8 @@ export interface DatabaseFilesOptions {
   readonly only?: string | undefined;
   /** Consulted before any file grows. */
   readonly space?: RestoreSpace;
+  /** The memory for changed pages that are not written yet. */
+  readonly cacheBytes?: number;
 }
 
 /** A set of named databases, stored as files in one directory. */
@@ -250,19 +251,27 @@ export class DatabaseFiles {
   readonly #skipped = new Map<string, SkippedDatabase>();
   readonly #checksum = fastestCrc(loadNativeAddon().addon);
   readonly #arena = new DeltaArena();
+  readonly #dirty: DirtyPages;
   #usedBytes = 0;
   /** Set during `batch`, which keeps only the most recently used file open. */
   #batch: { file?: DatabaseFile } | undefined;
 
-  constructor(directory: string, { only, space }: DatabaseFilesOptions = {}) {
+  constructor(directory: string, { cacheBytes, only, space }: DatabaseFilesOptions = {}) {
     this.only = only;
     this.space = space;
     this.#directory = directory;
+    this.#dirty = new DirtyPages(
+      cacheBytes ?? Math.min(maxCacheBytes, cacheShare * availableMemoryBytes()),
+    );
     mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
-  /** The databases that have not been deleted, keyed by name (decoded as Latin-1). */
+  /**
+   * The databases that have not been deleted, keyed by name (decoded as Latin-1). Readers have no
+   * other way to reach a file, so this is where the cache is flushed.
+   */
   get existing(): Map<string, DatabaseFile> {
+    this.#dirty.flush();
     return new Map([...this.#files].filter(([, { pageCount }]) => pageCount > 0));
   }
 
@@ -306,7 +315,7 @@ export class DatabaseFiles {
     // Number the files, because database names may contain characters that are invalid in file
     // names.
     const path = join(this.#directory, String(this.#files.size + 1));
-    const file = new DatabaseFile(path, this.#checksum, this.#arena, (addedPages) => {
+    const file = new DatabaseFile(path, this.#checksum, this.#arena, this.#dirty, (addedPages) => {
       const totalBytes = this.#usedBytes + addedPages * pageBytes;
       if (addedPages > 0) this.space?.require(totalBytes, this.#usedBytes);
       this.#usedBytes = totalBytes;

@@ -27,7 +27,7 @@ export interface Databases {
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
-  /** Runs `apply`, whose changes need not reach the disk until it returns. */
+  /** Runs `apply`, and may keep a file open until it returns. */
   batch(apply: () => void): void;
   /** Discards all databases, so that the restore can start over. */
   clear(): void;

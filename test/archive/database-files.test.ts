@@ -10,8 +10,14 @@ import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { page } from '../storage/quick-server.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
-t.test('deferred writes of deltas keep their order with all other changes', async (t) => {
-  const files = new DatabaseFiles(join(await temporaryDirectory(t), 'files'));
+for (const pages of [1, 3, 8, 1000]) {
+  t.test(`deferred writes keep their order with other changes, with ${pages} pages of cache`, (t) =>
+    compareWithModel(t, pages * pageBytes),
+  );
+}
+
+async function compareWithModel(t, cacheBytes) {
+  const files = new DatabaseFiles(join(await temporaryDirectory(t), 'files'), { cacheBytes });
   const random = seededRandom(1);
   const models = new Map<string, Buffer[]>();
   const unwritten = Buffer.alloc(pageBytes);
@@ -41,16 +47,22 @@ t.test('deferred writes of deltas keep their order with all other changes', asyn
   };
 
   let wrong = 0;
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < 300; round++) {
+    if (round % 50 === 2) {
+      files.clear();
+      models.clear();
+    }
     files.batch(() => {
       for (let step = 0; step < 12; step++) commit(random.int(0, 5) === 0 ? 'a' : 'b');
     });
+    // Looking at the files flushes the cache, which must also work across batches.
+    if (round % 3 !== 2) continue;
     for (const [name, { path }] of files.existing) {
       if (!readFileSync(path).equals(Buffer.concat(models.get(name) ?? []))) wrong++;
     }
   }
   t.same([files.existing.size, wrong], [2, 0]);
-});
+}
 
 t.test('deltas may be larger than the memory that they are expanded in', async (t) => {
   const files = new DatabaseFiles(join(await temporaryDirectory(t), 'files'));
