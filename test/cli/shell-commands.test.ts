@@ -209,6 +209,14 @@ t.test(
   },
 );
 
+t.test('an argument may be a statement of one word, as in the sqlite3 shell', async (t) => {
+  const args = ['BEGIN', 'CREATE TABLE t (x)', 'commit', 'BEGIN', 'INSERT INTO t VALUES (1)'];
+  args.push('ROLLBACK', 'VACUUM', '.mode list', 'SELECT count(*) FROM t');
+  const out = execFileSync('sqlite3', [':memory:', ...args], { encoding: 'utf8' });
+  t.match(await sql(['words', ...args]), { code: 0, out: new RegExp(`^${out}$`) });
+  t.match(await sql(['words', 'EXPLAIN', 'DROP TABLE t']), { code: 2, err: /in quotes/ });
+});
+
 t.test('a script succeeds only when its writes are committed', async (t) => {
   await sql(['ends', 'CREATE TABLE t (a)']);
   for (const open of [

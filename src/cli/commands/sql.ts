@@ -109,8 +109,14 @@ const lostBytes =
  * the arguments are either the words of a single dot command or a usage error.
  */
 function areScripts(words: readonly string[]): boolean {
-  return words.length === 1 || words.every((word) => isStatement(word) || isShellCommand(word));
+  // Without a quoted statement beside it, a keyword may be unquoted SQL or a dot command's argument.
+  const rest = words.some(isStatement)
+    ? words.filter((word) => !oneWordStatement.test(word))
+    : words;
+  return words.length === 1 || rest.every((word) => isStatement(word) || isShellCommand(word));
 }
+
+const oneWordStatement = /^(BEGIN|COMMIT|END|ROLLBACK|VACUUM|ANALYZE|REINDEX)$/i;
 
 const firstWords = new Set(
   `SELECT WITH VALUES PRAGMA EXPLAIN INSERT UPDATE DELETE REPLACE CREATE DROP ALTER BEGIN COMMIT END ROLLBACK SAVEPOINT RELEASE
