@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 const listening = '0A';
 
 /**
- * Counts the connections to a server's port that another event loop than the listener's is reading.
- * It asks the kernel, so the result does not depend on what the server reports about itself.
+ * Counts the connections to a server's port that are not read by the listener's event loop.
+ * The count comes from the kernel, so it does not depend on what the server reports about itself.
  */
 export function movedSockets(processId: number, port: number): number {
   const sockets = readFileSync('/proc/net/tcp', 'utf8')
