@@ -32,6 +32,17 @@ t.test('statement statistics on three servers', async (t) => {
     CREATE TABLE counter AS SELECT 0 AS n`);
   const scan = 'SELECT id FROM orders WHERE printf(?, customer) = ?';
 
+  await t.test('a client that disconnects after its last row has not failed', async (t) => {
+    const calls = 40;
+    for (let call = 0; call < calls; call++) {
+      const brief = await connect({ servers: [leader.address], database: 'shop' });
+      await brief.query(scan, ['%d', '7']).all();
+      await brief.close();
+    }
+    const found = (await report('shop')).statements.find(({ sql }) => sql === scan);
+    t.has(found, { calls, errors: 0, fullScanSteps: calls * (rowCount - 1) });
+  });
+
   await t.test('the counts equal what the clients sent', async (t) => {
     t.equal((await dqlited(['statements', 'shop', '--reset', ...remote])).code, 0);
     t.strictSame(await report(), { statements: [], count: 0, totalMs: 0, unanswered: [] });

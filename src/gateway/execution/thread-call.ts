@@ -198,10 +198,14 @@ export class ThreadCall {
       for (;;) {
         const message = yield* this.next();
         if (message.type !== 'rows') return message;
+        // The last rows end the request for the client, so they must end it for the session too.
+        // Any wait after them could fail a statement that the client has seen succeed.
+        const end = message.isLast ? yield* this.next() : undefined;
         tally.rowsSent += message.rowCount;
         if (!conditions.mayRespond) yield* conditions.untilMet();
         onRows?.(message.bytes, message.rowCount);
         requester.responses.send(message.bytes);
+        if (end?.type === 'done') return end;
         yield* requester.sendSlice('interrupted');
         if (requester.input.interrupted) return undefined;
         this.running.more();

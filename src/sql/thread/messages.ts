@@ -137,6 +137,8 @@ interface Rows {
   readonly id: number;
   readonly bytes: Uint8Array;
   readonly rowCount: number;
+  /** True if the batch completes the result, so that `Done` or `Failed` follows at once. */
+  readonly isLast: boolean;
 }
 
 /** The state of a thread after a job. */

@@ -69,7 +69,9 @@ export function sendSlice(
     // were complete.
     writer.truncate(complete);
     running.ahead++;
-    if (complete > 0) post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount });
+    if (complete > 0) {
+      post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount, isLast: end === 'done' });
+    }
   }
   return end;
 }
@@ -86,7 +88,7 @@ export function sendWhole(running: RunningStatement, post: (message: FromSqlThre
     rowCount += rows.rowCount;
     rows.end(end);
   }
-  post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount });
+  post({ type: 'rows', id: job.id, bytes: takeRows(writer), rowCount, isLast: true });
 }
 
 /** Returns the buffered rows in memory that nothing else on this thread uses. */
