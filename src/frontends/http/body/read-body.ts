@@ -16,8 +16,9 @@ export interface BodyLimit {
 export type HoldsLock = (start: Buffer) => boolean;
 
 /**
- * If the declared length exceeds this, chunks are copied into one buffer as they arrive, so the
- * body is never in memory twice.
+ * Once this much of a body with a declared length has arrived, chunks are copied into one buffer, so
+ * the body is never in memory twice. A request that awaits its turn has not come this far. It must
+ * not have the buffer yet, because the allocator may hand out memory that is already resident.
  */
 const longBodyBytes = 256 * 1024;
 /**
@@ -39,8 +40,7 @@ export function readBody(
   const announced = Number(request.headers['content-length']);
   if (request.destroyed) return Promise.reject(incomplete());
   return new Promise((resolve, reject) => {
-    // Allocating up front is cheap, because the kernel commits pages only when they are written.
-    let whole = announced > longBodyBytes ? Buffer.allocUnsafeSlow(announced) : undefined;
+    let whole: Buffer | undefined;
     let pieces: Buffer[] = [];
     let length = 0;
     const fail = (error: unknown): void => {
@@ -72,6 +72,10 @@ export function readBody(
       else piece.copy(whole, length);
       length += piece.length;
       if ((announced || length) >= uploadBytes) awaitTurn(piece);
+      if (whole === undefined && length > longBodyBytes && announced > length) {
+        whole = Buffer.allocUnsafeSlow(announced);
+        whole.set(Buffer.concat(pieces.splice(0)));
+      }
     });
     request.once('end', () => {
       memory.onEviction = undefined;
