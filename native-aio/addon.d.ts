@@ -102,6 +102,19 @@ export declare function isOpenOnce(descriptor: number): boolean;
 export declare function releaseFreeMemory(): void;
 
 /**
+ * Returns a buffer's memory to the operating system now, although other threads may still hold
+ * references that keep V8 from freeing it. The buffer stays valid, but its contents are lost.
+ */
+export declare function discardMemory(bytes: Uint8Array): void;
+
+/**
+ * Makes the C allocator return blocks of at least `bytes` to the operating system when they are freed.
+ * By default, glibc raises its thresholds as large blocks come and go, until each thread's arena may
+ * retain 64 MiB that even `releaseFreeMemory` cannot release.
+ */
+export declare function limitRetainedMemory(bytes: number): void;
+
+/**
  * Reads many TCP sockets on the creating thread's event loop, with a single JavaScript callback for all
  * sockets that have new data.
  *

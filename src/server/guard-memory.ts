@@ -12,6 +12,9 @@ import type { PageStore } from '../vfs/page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { StartedSql } from './start-sql.ts';
 
+/** How much of the page cache, in slabs of 1 MiB, yields at a time to a statement that needs memory. */
+const slabsPerShrink = 64;
+
 /** The modules that can release memory or stop allocating it. */
 interface GuardedModules {
   readonly queue: MemoryQueue;
@@ -35,17 +38,24 @@ export function guardMemory(
   const from = config.memoryLimit === undefined ? 'cgroup' : '--memory-limit';
   logger.info({ limitBytes, from, cacheBytes }, 'sized for a memory limit');
   if (isEmbedded === true) return undefined;
+  const { addon } = loadNativeAddon();
   const guard = new MemoryGuard({
     clock: nodeClock,
     limitBytes,
     residentBytes: () => system.residentBytes(),
     reclaim: async (isAwaited) => {
-      threads.retireIdle();
+      void threads.retireIdle();
+      // The waiting thread refers to every slab, so garbage collection could not free any of them.
+      if (isAwaited && addon !== undefined) {
+        store.memory.shrink(slabsPerShrink, (slab) => addon.discardMemory(new Uint8Array(slab)));
+      }
       store.memory.frames.dropSpares();
       // By itself, the Raft thread collects only after it has been idle for longer than a statement
       // waits. The call fails only if that thread has ended.
       await Promise.all([collectGarbage(), isAwaited && raft.reclaim().catch(() => {})]);
-      loadNativeAddon().addon?.releaseFreeMemory();
+      // The thread that produced a large row has finished by now, but its heap still has a copy.
+      await threads.retireIdle();
+      addon?.releaseFreeMemory();
     },
     hasDemand: () => headroom !== undefined && takeDemand(headroom),
     queue: enforcedMemoryLimit(deps) === undefined ? undefined : queue,

@@ -38,6 +38,9 @@ const watchdogPeriods = 2;
  */
 const closingMs = 40_000;
 
+/** On a small server, larger blocks go back to the OS when freed. Page slabs and log entries are smaller. */
+const maxRetainedBytes = 4 * 1024 ** 2;
+
 /**
  * Runs a server until SIGTERM or SIGINT. An unexpected error is logged and exits the process with
  * code 1. The service manager should then restart the server, which recovers the surviving writes
@@ -57,6 +60,7 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
     // Keeping the young generation small costs throughput, so do it only if a memory limit was set
     // explicitly.
     if (config.memoryLimit !== undefined) keepYoungHeapSmallWithThreads();
+    loadNativeAddon().addon?.limitRetainedMemory(maxRetainedBytes);
     collectEarly(maxGarbageBytes, releaseFreeMemory);
   }
   lowerThreadsOfV8();

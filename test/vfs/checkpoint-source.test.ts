@@ -81,6 +81,27 @@ t.test('a page is read when it is used for the first time, or in the background'
   t.equal(reads.now, 2);
 });
 
+t.test('a pool that shrinks keeps the pages that are not on disk or are being read', async (t) => {
+  const count = 15_000;
+  const { filed, first, memory } = filedPages(count);
+  await filed.readAhead(always, () => setImmediate());
+  const dirty = memory.take();
+  memory.page(dirty).fill(0xee);
+  const beingRead = memory.page(first + 12_000);
+  memory.eviction.readers.add(Int32Array.of(memory.slots.frameOf(first + 12_000)));
+  const before = memory.reservedBytes;
+  let discarded = 0;
+  memory.shrink(64, (slab) => {
+    new Uint8Array(slab).fill(0);
+    discarded++;
+  });
+  t.ok(discarded >= 16, `${discarded} slabs were released`);
+  t.equal(memory.reservedBytes, before - discarded * 1024 ** 2);
+  t.same([memory.page(dirty)[9], beingRead[9]], [0xee, 12_001 & 0xff]);
+  const written = [...Array(count).keys()].filter((at) => at % 3 !== 2);
+  t.ok(written.every((at) => memory.page(first + at)[9] === ((at + 1) & 0xff)));
+});
+
 t.test('the page of a slot that was given back is not read', async (t) => {
   const { filed, first, memory, reads } = filedPages(20_000);
   const reading = filed.readAhead(always, () => setImmediate());

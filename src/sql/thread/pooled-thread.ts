@@ -17,6 +17,11 @@ export interface SqlThread {
 
 /** The pool's bookkeeping for one SQL thread. */
 export class PooledThread {
+  markExited: () => void = () => {};
+  /** Resolves when the thread has ended, and its heaps are free. */
+  readonly exited = new Promise<void>((resolve) => {
+    this.markExited = resolve;
+  });
   /** True once the thread has finished starting up. */
   ready = false;
   job: ThreadJob | undefined;

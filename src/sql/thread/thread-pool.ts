@@ -154,12 +154,13 @@ export class ThreadPool implements SqlThreads {
     return this.#texts.wasLong(statement);
   }
 
-  /** Frees memory by terminating the idle threads that have run a statement. */
-  retireIdle(): void {
+  /** Frees memory by terminating the idle threads that have run a statement, and waits for them. */
+  async retireIdle(): Promise<void> {
     for (const thread of [...this.#threads]) {
       if (thread.job === undefined && thread.statement !== undefined) this.#retire(thread);
     }
     this.#dispatch();
+    await Promise.all([...this.#retired].map(({ exited }) => exited));
   }
 
   close(): void {
@@ -408,6 +409,7 @@ export class ThreadPool implements SqlThreads {
     const { memory } = this.#deps.store;
     memory.eviction.readers.delete(thread.reader);
     thread.spill?.close();
+    thread.markExited();
     if (this.#retired.delete(thread)) {
       const [next] = this.#retired;
       next?.handle.terminate();

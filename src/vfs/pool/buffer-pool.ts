@@ -159,6 +159,16 @@ export class BufferPool extends PageMemory {
   }
 
   /**
+   * Gives up as many as `slabCount` slabs of cached pages. The cache grows again as pages are read.
+   * @param discard called with each released slab, which no thread reads any more
+   */
+  shrink(slabCount: number, discard: OnGivenBack): void {
+    this.frames.keepsSpares = true;
+    if (this.#mayEvict()) this.eviction.evictSlabs(slabCount);
+    this.frames.dropSpares(discard);
+  }
+
+  /**
    * Always returns true. On the main thread, limits are enforced through `PageStore.capacity`
    * instead.
    */

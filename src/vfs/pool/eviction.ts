@@ -52,6 +52,25 @@ export class Eviction {
     }
   }
 
+  /**
+   * Empties up to `count` slabs whose pages are all on disk, however recently they were used. Memory
+   * can be released only in whole slabs, which the clock would rarely leave.
+   */
+  evictSlabs(count: number): void {
+    const isEvictable = (slot: number): boolean =>
+      slot === 0 || this.#slots.sourceOf(slot) !== noSource;
+    let left = count;
+    for (const [index, slab] of this.#frames.slabs.entries()) {
+      if (left === 0) return;
+      if (slab === undefined || slab.freeCount === framesPerSlab) continue;
+      if (!slab.slots.every(isEvictable)) continue;
+      left--;
+      for (const [position, slot] of slab.slots.entries()) {
+        if (slot !== 0) this.#evictSlot(slot, frameAt(index, position));
+      }
+    }
+  }
+
   /** Evicts a slot's page if it is both in memory and on disk. */
   evictOne(slot: number): void {
     const frame = this.#slots.frameOf(slot);

@@ -214,10 +214,13 @@ export class Frames {
     return this.#spares.splice(0, count);
   }
 
-  /** Releases all spare slabs. */
-  dropSpares(): void {
+  /** Releases all spare slabs, and passes each to `discard`. */
+  dropSpares(discard?: OnGivenBack): void {
     this.keepsSpares = false;
-    for (const memory of this.#spares.splice(0)) this.#onGivenBack?.(memory);
+    for (const memory of this.#spares.splice(0)) {
+      discard?.(memory);
+      this.#onGivenBack?.(memory);
+    }
   }
 
   /**
