@@ -13,7 +13,6 @@ import { type DeltaGroup, type Page, pageBytes } from '../protocol/commands.ts';
 import { DeltaArena } from '../protocol/delta-arena.ts';
 import { type Checksum, expandDelta } from '../protocol/page-delta.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
-import { availableMemoryBytes } from '../runtime/process/memory.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
 import { DirtyPages, type PageSink } from './dirty-pages.ts';
@@ -233,6 +232,11 @@ class SkippedDatabase implements ReplayedDatabase {
   dropParts(): void {}
 }
 
+/** Returns the `cacheBytes` for a machine or container with this much memory. */
+export function cacheBytesWithin(memoryBytes: number): number {
+  return Math.min(maxCacheBytes, cacheShare * memoryBytes);
+}
+
 export interface DatabaseFilesOptions {
   /** See `Databases.only`. */
   readonly only?: string | undefined;
@@ -260,9 +264,7 @@ export class DatabaseFiles {
     this.only = only;
     this.space = space;
     this.#directory = directory;
-    this.#dirty = new DirtyPages(
-      cacheBytes ?? Math.min(maxCacheBytes, cacheShare * availableMemoryBytes()),
-    );
+    this.#dirty = new DirtyPages(cacheBytes ?? maxCacheBytes);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 

@@ -1,7 +1,11 @@
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { ArchiveLocation } from '../../archive/archive-location.ts';
-import { type DatabaseFiles, withDatabaseFiles } from '../../archive/database-files.ts';
+import {
+  cacheBytesWithin,
+  type DatabaseFiles,
+  withDatabaseFiles,
+} from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { textOf } from '../../archive/names.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
@@ -10,6 +14,7 @@ import { RestoreSpace } from '../../archive/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import { availableMemoryBytes } from '../../runtime/process/memory.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
@@ -128,7 +133,11 @@ async function withRestored<T>(
     use(files, await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock));
   const only = database === undefined ? undefined : nameOfText(database);
   try {
-    return await withDatabaseFiles(join(parent, '.restoring-'), work, { only, space });
+    return await withDatabaseFiles(join(parent, '.restoring-'), work, {
+      only,
+      space,
+      cacheBytes: cacheBytesWithin(availableMemoryBytes()),
+    });
   } catch (error) {
     throw space.explain(error);
   }

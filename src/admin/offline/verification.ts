@@ -1,7 +1,7 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ArchiveLocation } from '../../archive/archive-location.ts';
-import { withDatabaseFiles } from '../../archive/database-files.ts';
+import { cacheBytesWithin, withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { numberOf } from '../../archive/names.ts';
 import { type Period, periodsOf } from '../../archive/periods.ts';
@@ -10,6 +10,7 @@ import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
 import { textOfName } from '../../protocol/kinds.ts';
+import { availableMemoryBytes } from '../../runtime/process/memory.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { isInternalDatabase } from './internal-database.ts';
 
@@ -102,4 +103,7 @@ async function verifyTimeline(
   });
 }
 
-const withFiles: WithFiles = (use) => withDatabaseFiles(join(tmpdir(), 'dqlited-verify-'), use);
+const withFiles: WithFiles = (use) =>
+  withDatabaseFiles(join(tmpdir(), 'dqlited-verify-'), use, {
+    cacheBytes: cacheBytesWithin(availableMemoryBytes()),
+  });
