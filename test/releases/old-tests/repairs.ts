@@ -16,4 +16,11 @@ export const repairs = [
     before: 'names.sort(), known.sort()',
     after: 'names.filter((name) => known.includes(name)).sort(), known.sort()',
   },
+  {
+    release: '0.4.0',
+    file: 'cli/failures.test.ts',
+    why: "This checks the test's own tables, which cannot name the commands of later releases.",
+    before: 'names.sort(), [...new Set(known)]',
+    after: 'names.filter((name) => known.includes(name)).sort(), [...new Set(known)]',
+  },
 ];
