@@ -71,6 +71,7 @@ const longFiles = [
   'security/tls/tls',
   'security/access/tokens',
   'security/credential-lifetime',
+  'frontends/forwarding/abandoned-transactions',
   'frontends/forwarding/lasting-streams',
   'server/writes-together',
   'releases/stored-data',

@@ -2,7 +2,8 @@
  * Tests how real drivers handle a transaction that the server has aborted. Each driver runs in a
  * small program that reads one command per line, and replies with `ok` or `error …`. The commands
  * are `begin`, `read SQL`, `write SQL`, `commit`, `rollback`, and `alone SQL` for a statement
- * outside a transaction.
+ * outside a transaction. `cancel SQL` gives up on a running statement, and `drop SQL` on its
+ * response.
  */
 import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -72,6 +73,16 @@ const failures = {
   'a limit half-way': [async () => {}, `write ${tooLarge}`],
 };
 
+function start(t, command, args) {
+  const child = spawn(...outside(command, args), { stdio: ['pipe', 'pipe', 'inherit'] });
+  t.teardown(() => child.kill('SIGKILL'));
+  const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
+  return async (line) => {
+    child.stdin.write(`${line}\n`);
+    return (await responses.next()).value;
+  };
+}
+
 let databases = 0;
 for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
   t.test(`${name} never stores half a transaction`, { skip: tool.missing ?? false }, async (t) => {
@@ -83,15 +94,7 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
     const set = ['database', 'set', database, 'transactions', 'concurrent'];
     t.equal((await dqlited([...set, '--servers', daemon.address])).code, 0);
 
-    const child = spawn(...outside(command, [...args, daemon.address, database]), {
-      stdio: ['pipe', 'pipe', 'inherit'],
-    });
-    t.teardown(() => child.kill('SIGKILL'));
-    const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
-    const call = async (line) => {
-      child.stdin.write(`${line}\n`);
-      return (await responses.next()).value;
-    };
+    const call = start(t, command, [...args, daemon.address, database]);
 
     for (const [failure, [disturb, failing]] of Object.entries(failures)) {
       for (const end of failing === 'commit' ? [undefined] : ['commit', 'rollback']) {
@@ -113,6 +116,39 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
     }
     for (const line of ['begin', `write ${debit}`, `write ${credit}`, 'commit']) await call(line);
     t.same(await other.query('SELECT n FROM accounts'), [[90n], [110n]], 'a retry succeeds');
+  });
+}
+
+const endless = `cancel WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n) INSERT INTO log SELECT i FROM n WHERE i < 0`;
+
+/** The drivers that are missing here offer no way to give up on a request. */
+const waysToGiveUp = {
+  'go-dqlite': [endless],
+  'dqlite-dbapi': [endless],
+  SQLAlchemy: [endless],
+  'libsql for Go over HTTP': [endless, `drop ${takesLock}`],
+  'libsql for Go over a WebSocket': [endless],
+  '@libsql/client over HTTP': [endless, `drop ${takesLock}`],
+};
+
+// No timeout of this server releases the lock.
+const patient = await daemonFor(t, ['--idle-transaction-timeout', '0', '--statement-timeout', '0']);
+
+for (const [name, ways] of Object.entries(waysToGiveUp)) {
+  const [tool, command, ...args] = drivers[name];
+  const options = { skip: tool.missing ?? false };
+  t.test(`${name} releases the write lock when it gives up`, options, async (t) => {
+    for (const way of ways) {
+      const database = `app${databases++}`;
+      const other = await SqlConnection.open(patient.port, database);
+      t.teardown(() => other.close());
+      await other.exec('CREATE TABLE log (a)');
+      const call = start(t, command, [...args, patient.address, database]);
+      for (const line of ['begin', `write ${takesLock}`]) t.equal(await call(line), 'ok');
+      t.match(await call(way), /^error/);
+      await call('rollback');
+      t.equal((await other.exec('DELETE FROM log')).rowsAffected, 0n, way);
+    }
   });
 }
 

@@ -185,8 +185,9 @@ export class Connection {
     this.#fail(new ClientError('connection', `connection to ${this.address}: ${reason}`));
   }
 
-  close(): void {
-    this.#fail(new ClientError('misuse', 'the connection was closed'));
+  /** @param error what waiting and later calls fail with */
+  close(error = new ClientError('misuse', 'the connection was closed')): void {
+    this.#fail(error);
   }
 
   #received(bytes: Buffer): void {

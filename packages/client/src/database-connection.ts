@@ -8,7 +8,7 @@ import type { Response, ResponseOf } from '../../../src/protocol/responses.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { Writer } from '../../../src/protocol/words.ts';
 import type { Connection } from './connection.ts';
-import { Deadline, deadlineOf, errorOfSignal, type Limit, timeoutError } from './deadline.ts';
+import { checkLimit, Deadline, type Limit } from './deadline.ts';
 import { withDeclaredTypes } from './declared-types.ts';
 import { observe } from './diagnostics.ts';
 import { ClientError } from './errors.ts';
@@ -113,6 +113,11 @@ export class DatabaseConnection {
     this.#connection.giveUp(reason);
   }
 
+  /** Whether a statement is running, or a query has rows that have not been read. */
+  get isBusy(): boolean {
+    return this.#busy;
+  }
+
   /** False once the connection is closed. */
   get usable(): boolean {
     return !this.#connection.closed;
@@ -213,8 +218,9 @@ export class DatabaseConnection {
     }
   }
 
-  close(): void {
-    this.#connection.close();
+  /** See `Connection.close`. */
+  close(error?: ClientError): void {
+    this.#connection.close(error);
   }
 
   /** Sends a request and returns its single response. */
@@ -317,16 +323,6 @@ export class DatabaseConnection {
       return last;
     }
   }
-}
-
-/**
- * Throws if the call has already timed out or been aborted. Such a call must not send its request,
- * because a short write would complete before it could be interrupted.
- */
-function checkLimit(limit: Limit): void {
-  const deadline = deadlineOf(limit);
-  if (deadline?.hasPassed !== true) return;
-  throw deadline.caller?.aborted === true ? errorOfSignal(deadline.caller) : timeoutError();
 }
 
 function hasReachedLimit(error: unknown): boolean {

@@ -5,6 +5,7 @@ import type { AnyTables, Commit, CommitPart } from './commit.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
 import { Deadline, earlierOf } from './deadline.ts';
+import { DeadlineRollback } from './deadline-rollback.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { BusyError, ClientError, SqlError } from './errors.ts';
 import { commitsOf, partsOf } from './feed.ts';
@@ -247,10 +248,14 @@ export class Database extends Queries {
       this.#pool.release(connection);
       throw error;
     }
+    const watch = whole && new DeadlineRollback(connection, whole);
     return new ReservedSession(connection, {
       reading: this.reading,
       deadlineOf: (call) => earlierOf(whole, this.#deadline(call)),
-      released: () => this.#pool.release(connection),
+      released: () => {
+        void watch?.stop();
+        this.#pool.release(connection);
+      },
     });
   }
 

@@ -41,6 +41,11 @@ export class Deadline {
     return this.caller?.aborted === true || this.remainingMs === 0;
   }
 
+  /** The error for a call whose deadline has passed. */
+  get error(): ClientError {
+    return this.caller?.aborted === true ? errorOfSignal(this.caller) : timeoutError();
+  }
+
   /** A signal that combines the timeout with the caller's signal. */
   get signal(): AbortSignal | undefined {
     if (this.endsAt === Number.POSITIVE_INFINITY) return this.caller;
@@ -58,6 +63,15 @@ export function deadlineOf(limit: Limit): Deadline | undefined {
   return new Deadline(Number.POSITIVE_INFINITY, limit);
 }
 
+/**
+ * Throws if the call has already timed out or been aborted. Such a call must not send its request,
+ * because a short write would complete before it could be interrupted.
+ */
+export function checkLimit(limit: Limit): void {
+  const deadline = deadlineOf(limit);
+  if (deadline?.hasPassed === true) throw deadline.error;
+}
+
 /** Combines two deadlines into one that expires as soon as either does. */
 export function earlierOf(one: Deadline | undefined, other: Deadline | undefined) {
   if (one === undefined || other === undefined) return one ?? other;
@@ -71,12 +85,15 @@ export function earlierOf(one: Deadline | undefined, other: Deadline | undefined
  */
 export class Alarm {
   readonly #ring: () => void;
+  readonly #keepsAlive: boolean;
   #at = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
   #timerEndsAt = Number.POSITIVE_INFINITY;
 
-  constructor(ring: () => void) {
+  /** @param keepsAlive whether the timer keeps the process from exiting */
+  constructor(ring: () => void, keepsAlive = true) {
     this.#ring = ring;
+    this.#keepsAlive = keepsAlive;
   }
 
   /** @param at the expiry in `performance.now()` time, or `Infinity` to disarm the alarm */
@@ -97,6 +114,7 @@ export class Alarm {
     this.#timerEndsAt = this.#at;
     const restMs = Math.min(Math.max(0, this.#at - performance.now()), maxTimerMs);
     this.#timer = setTimeout(() => this.#onTimer(), restMs);
+    if (!this.#keepsAlive) this.#timer.unref();
   }
 
   #onTimer(): void {

@@ -1,5 +1,6 @@
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
+import { DeadlineRollback } from './deadline-rollback.ts';
 import { type ClientError, InterruptedError, SqlError } from './errors.ts';
 import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
 import { isConflict, notExecuted } from './retry.ts';
@@ -83,9 +84,15 @@ async function attempt<T>(
     throw notExecuted(error);
   });
   const transaction = new Transaction(loan, reading, deadline);
+  const watch = deadline && new DeadlineRollback(connection, deadline);
   let result: T;
   try {
-    result = await run(transaction);
+    try {
+      result = await run(transaction);
+    } finally {
+      const rollback = watch?.stop();
+      if (rollback !== undefined) await rollback;
+    }
     await transaction.expectOpen();
   } catch (error) {
     const lost = transaction.lostServerIn(error);

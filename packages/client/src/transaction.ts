@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
-import { Deadline, earlierOf } from './deadline.ts';
+import { checkLimit, Deadline, earlierOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
@@ -14,8 +14,12 @@ import type { Reading } from './values.ts';
 interface OpenSavepoint {
   /** Has a value in the callback, and in all asynchronous work that the callback starts. */
   readonly scope: AsyncLocalStorage<true>;
+  /** Whether the callback has sent a write itself. */
+  hasOwnWrites: boolean;
   /** Whether code outside the callback has written since the savepoint began. */
   hasOutsideWrites: boolean;
+  /** The errors of the statements that code outside the callback has sent. */
+  readonly outsideFailures: Set<unknown>;
 }
 
 /**
@@ -52,12 +56,18 @@ export class Transaction extends Queries {
 
   /**
    * Calls `run` inside a savepoint. If it throws, only its changes are rolled back and the error is
-   * rethrown. Catch the error to continue the transaction. If other code wrote on the transaction
-   * in the meantime, its changes would be lost too, so the whole transaction fails instead.
+   * rethrown. Catch the error to continue the transaction. `run` may leave its writes to other
+   * code, such as a queue's worker. But if it wrote in parallel with other code, whose changes would
+   * be lost too, the whole transaction fails instead.
    */
   async savepoint<T>(run: () => Promise<T>): Promise<T> {
     const name = `dqlited_${++this.#savepoints}`;
-    const savepoint: OpenSavepoint = { scope: new AsyncLocalStorage(), hasOutsideWrites: false };
+    const savepoint: OpenSavepoint = {
+      scope: new AsyncLocalStorage(),
+      hasOwnWrites: false,
+      hasOutsideWrites: false,
+      outsideFailures: new Set(),
+    };
     this.#open.add(savepoint);
     try {
       return await savepoint.scope.run(true, () => this.#runSavepoint(name, savepoint, run));
@@ -83,10 +93,11 @@ export class Transaction extends Queries {
         () => true,
         () => false,
       );
-      if (isOpen && !savepoint.hasOutsideWrites)
+      const cause = this.failureIn(error);
+      if (isOpen && !hasParallelWrites(savepoint, cause))
         await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
       // Check again, because another write may have been sent just ahead of the rollback.
-      if (isOpen && savepoint.hasOutsideWrites) {
+      if (isOpen && hasParallelWrites(savepoint, cause)) {
         this.#doomed = new ClientError(
           'misuse',
           'a savepoint failed while other code was writing on its transaction, so the whole transaction is rolled back: await each savepoint before you run other statements',
@@ -151,14 +162,20 @@ export class Transaction extends Queries {
     if (this.#unchecked !== undefined || this.#check !== undefined) await this.expectOpen();
     this.#expectNotEnded();
     refuseInTransaction(call.statements);
+    const bypassed: OpenSavepoint[] = [];
     for (const savepoint of this.#open) {
-      if (savepoint.scope.getStore() === true) continue;
-      savepoint.hasOutsideWrites ||= call.statements.some(({ onlyReads }) => !onlyReads);
+      if (savepoint.scope.getStore() === true) {
+        savepoint.hasOwnWrites ||= call.statements.some((one) => !(one.onlyReads || one.control));
+      } else {
+        savepoint.hasOutsideWrites ||= call.statements.some(({ onlyReads }) => !onlyReads);
+        bypassed.push(savepoint);
+      }
     }
     const deadline = earlierOf(this.#deadline, Deadline.of(call.options));
     try {
       return await this.#loan.run(call.statements, deadline, () => send(deadline));
     } catch (error) {
+      for (const { outsideFailures } of bypassed) outsideFailures.add(error);
       this.#failed(error);
       throw error;
     }
@@ -167,6 +184,7 @@ export class Transaction extends Queries {
   #expectNotEnded(): void {
     if (this.#ended) throw new ClientError('misuse', 'the transaction has ended');
     if (this.#doomed !== undefined) throw this.#doomed;
+    checkLimit(this.#deadline);
   }
 
   #failed(error: unknown): void {
@@ -188,6 +206,16 @@ export class Transaction extends Queries {
     this.#failures.add(gone);
     throw gone;
   }
+}
+
+/**
+ * Returns true if rolling back to the savepoint would undo writes that are not its own. Outside code
+ * is taken to work for the callback if the callback writes nothing itself, or fails with that
+ * code's error.
+ */
+function hasParallelWrites(savepoint: OpenSavepoint, failure: unknown): boolean {
+  const { hasOutsideWrites, hasOwnWrites, outsideFailures } = savepoint;
+  return hasOutsideWrites && hasOwnWrites && !outsideFailures.has(failure);
 }
 
 function rolledBackBy(cause: unknown): ClientError {

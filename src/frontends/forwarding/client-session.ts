@@ -342,6 +342,13 @@ export class ClientSession {
     this.#recordLoss('the transaction was rolled back, run it again from its start', true);
   }
 
+  /** Rolls back an open transaction between two requests. See `markTransactionLost`. */
+  abandonTransaction(): void {
+    if (!this.inTransaction) return;
+    this.markTransactionLost();
+    this.#giveBack();
+  }
+
   /**
    * Interrupts the running statement, which must be a read. The session and its transaction stay
    * open.

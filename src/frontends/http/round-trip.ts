@@ -56,6 +56,8 @@ export class RoundTrip {
   identity: Identity | undefined;
   /** Called if the connection closes. It may also be called after the response has been sent. */
   onClose: (() => void) | undefined;
+  /** Whether the connection closed before the response was complete. */
+  isCutOff = false;
   /** Whether the client waits for `100 Continue` before it sends the body. */
   awaitsContinue = false;
   /** Undefined if the request began in `node:http`. */
@@ -123,7 +125,10 @@ export class RoundTrip {
   /** Continues the request in `node:http`. */
   attach(response: SafeResponse): void {
     this.#response = response;
-    response.once('close', () => this.onClose?.());
+    response.once('close', () => {
+      this.isCutOff = !response.writableEnded;
+      this.onClose?.();
+    });
     if (this.#body === undefined) {
       response.req.on('end', () => {
         this.arrivedAt = idleTimeMs();

@@ -3,6 +3,7 @@
 See ../failed-transactions.test.ts for the commands.
 """
 
+import signal
 import sys
 
 # The drivers' timers follow real time and cannot be turned off. The test detects a hang instead.
@@ -73,10 +74,20 @@ else:
 
     driver = Dbapi(libsql.connect(f"http://{address}/{database}/", isolation_level=None))
 
+
+def cancel(sql):
+    """Interrupts a statement as Ctrl-C does."""
+    signal.signal(signal.SIGALRM, signal.default_int_handler)
+    signal.setitimer(signal.ITIMER_REAL, 0.3)
+    driver.write(sql)
+
+
+driver.cancel = cancel
+
 for line in sys.stdin:
     command, *text = line.strip().split(" ", 1)
     try:
         getattr(driver, command)(*text)
         print("ok", flush=True)
-    except Exception as error:
+    except BaseException as error:
         print("error", repr(str(error)), flush=True)

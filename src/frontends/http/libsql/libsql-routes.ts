@@ -8,7 +8,7 @@ import type { Sessions } from '../../forwarding/sessions.ts';
 import { parseJson } from '../body/json.ts';
 import type { Exchange } from '../exchange.ts';
 import { evicted } from '../held-memory.ts';
-import { HttpError } from '../http-error.ts';
+import { aborted, HttpError } from '../http-error.ts';
 import { openingFor } from '../named-database.ts';
 import { failureOf } from '../plain/failure.ts';
 import type { Route, RoutePattern } from '../route.ts';
@@ -22,7 +22,7 @@ import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
 import { actionOf, driverHeader, hidesClose, runPipeline, type Stream } from './pipeline.ts';
 import { forwardRequest, ownerOf } from './stream-owner.ts';
-import { closeStream, Streams } from './streams.ts';
+import { Streams } from './streams.ts';
 
 /**
  * The database used when a URL names none. The user may have named one nevertheless, because some
@@ -136,10 +136,10 @@ async function serveOnce(
     const text = await whileConnected(exchange, session, async () => action());
     addSeenHeader(exchange, session);
     session.finish();
-    closeStream(stream);
+    streams.close(stream);
     await exchange.sendText(text, 'application/json');
   } catch (error) {
-    closeStream(stream);
+    streams.close(stream);
     if (error instanceof HttpError) throw error;
     const { code, message, ...details } = toClientError(error, deps.extendedCodes);
     throw new HttpError(failureOf(error).status, code, message, details);
@@ -160,7 +160,7 @@ async function servePipeline(
   const accepted = freshnessOf(exchange);
   const returned = streams.untilReturned(opening, body.baton);
   if (returned !== undefined) await returned;
-  const stream = streams.take(opening, body.baton);
+  const stream = takeStream(exchange, streams, opening, body.baton);
   stream.session.isEarlyHrana = version < 3;
   stream.session.beginRequest(accepted);
   const { memory } = exchange;
@@ -172,11 +172,12 @@ async function servePipeline(
       extendedCodes,
       hidesClose: hidesClose(exchange.request.headers[driverHeader], requests),
     }),
-  ).catch(closing(stream));
+  ).catch(closing(streams, stream));
   const baton = JSON.stringify(streams.keep(stream));
   addSeenHeader(exchange, stream.session);
   const head = `{"baton":${baton},"base_url":null,"results":[`;
-  return exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
+  await exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
+  if (exchange.trip.isCutOff) streams.abandon(stream);
 }
 
 async function serveCursor(
@@ -192,9 +193,11 @@ async function serveCursor(
   const { baton: given, batch } = body;
   const accepted = freshnessOf(exchange);
   await streams.untilReturned(opening, given);
-  const stream = streams.take(opening, given);
+  const stream = takeStream(exchange, streams, opening, given);
   const { session } = stream;
-  const steps = await inSlices(stepsFrom(batch, stream.texts, memory)).catch(closing(stream));
+  const steps = await inSlices(stepsFrom(batch, stream.texts, memory)).catch(
+    closing(streams, stream),
+  );
   session.beginRequest(accepted);
   const id = streams.newId();
   const isRead = steps.every(({ statement }) => onlyReads(statement.sql));
@@ -230,13 +233,25 @@ async function serveCursor(
   lines.end();
 }
 
+/** @throws HttpError */
+function takeStream(
+  { trip }: Exchange,
+  streams: Streams,
+  opening: SessionTarget,
+  baton: unknown,
+): Stream {
+  const stream = streams.take(opening, baton);
+  stream.disconnect = () => trip.abort(aborted("another request has used this request's baton"));
+  return stream;
+}
+
 /**
  * Returns an error handler that closes the stream. A failed request returns no baton, so the client
  * has no way to continue the stream.
  */
-function closing(stream: Stream): (error: unknown) => never {
+function closing(streams: Streams, stream: Stream): (error: unknown) => never {
   return (error) => {
-    closeStream(stream);
+    streams.close(stream);
     throw error;
   };
 }

@@ -25,6 +25,10 @@ export interface Stream {
   readonly texts: StoredTexts;
   /** Whether the client has closed the stream. */
   closed: boolean;
+  /** The id of the baton that the stream's latest request presented. */
+  usedBaton?: string;
+  /** Closes the connection of the stream's latest request. Set until the stream is parked. */
+  disconnect?: (() => void) | undefined;
 }
 
 export interface PipelineOptions {

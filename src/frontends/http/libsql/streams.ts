@@ -79,6 +79,11 @@ export class Streams {
    */
   readonly #resting = new Map<string, Resting>();
   readonly #used = new Set<string>();
+  /**
+   * The open streams, keyed by their `usedBaton`. A client that presents such a baton again has not
+   * received the latest response, so it can never continue the stream.
+   */
+  readonly #byUsedBaton = new Map<string, Stream>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory, limits: SessionLimits) {
@@ -124,6 +129,11 @@ export class Streams {
   take(opening: SessionTarget, baton: unknown): Stream {
     if (baton === null || baton === undefined) return this.#open(opening);
     const { content, id } = partsOfBaton(baton);
+    const abandoned = this.#byUsedBaton.get(id);
+    if (abandoned !== undefined) {
+      if (isSame(abandoned.session.opening, opening)) this.abandon(abandoned);
+      throw expired();
+    }
     const opener = this.#waiting.get(id)?.stream.session.opening.identity;
     if (opener !== undefined && hasNoAccess(opener)) this.#release(id);
     const waiting = this.#waiting.get(id)?.stream;
@@ -135,7 +145,33 @@ export class Streams {
     this.#spare.delete(id);
     this.#resting.delete(id);
     if (content !== undefined) forgetOldest(this.#used.add(id));
+    this.#byUsedBaton.delete(stream.usedBaton ?? '');
+    this.#byUsedBaton.set(id, stream);
+    stream.usedBaton = id;
     return stream;
+  }
+
+  /**
+   * Rolls back the transaction of a stream whose client has missed a response, and stops the
+   * request if it is still running. A parked stream stays, to report the rollback to a client that
+   * has its baton after all.
+   */
+  abandon(stream: Stream): void {
+    if (stream.disconnect === undefined) {
+      stream.session.abandonTransaction();
+      return;
+    }
+    // The request may be committing, so only a closed connection describes its outcome.
+    stream.disconnect();
+    stream.closed = true;
+    stream.session.abort();
+  }
+
+  /** Rolls back the stream's transaction and frees its memory. */
+  close({ session, texts, usedBaton = '' }: Stream): void {
+    this.#byUsedBaton.delete(usedBaton);
+    session.close();
+    texts.clear();
   }
 
   /**
@@ -145,8 +181,9 @@ export class Streams {
    * @param given the complete baton, if it has already been sent to the client
    */
   keep(stream: Stream, known?: string, given?: string): string | null {
+    stream.disconnect = undefined;
     if (stream.closed || stream.session.lost) {
-      closeStream(stream);
+      this.close(stream);
       return null;
     }
     const id = known ?? this.newId();
@@ -187,7 +224,7 @@ export class Streams {
       for (const [id, sql] of content.texts) stream.texts.set(id, sql);
       return stream;
     } catch (error) {
-      closeStream(stream);
+      this.close(stream);
       throw error;
     }
   }
@@ -206,7 +243,7 @@ export class Streams {
         packContent(opening, { state, texts: [] });
       if (content !== undefined) forgetOldest(this.#resting.set(id, { opening, content }));
     }
-    closeStream(stream);
+    this.close(stream);
   }
 
   #idleTimeoutMs({ session }: Stream): number {
@@ -234,15 +271,9 @@ function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
   if (remembered.size > maxRemembered) remembered.delete(oldest);
 }
 
-/** Rolls back the stream's transaction and frees its memory. */
-export function closeStream({ session, texts }: Stream): void {
-  session.close();
-  texts.clear();
-}
-
 /** Returns the error for a request whose stream no longer exists. */
 export function expired(): HttpError {
-  const message = `the stream has ended: its client was silent for ${idleTimeoutMs / 1000} s (or for --idle-transaction-timeout, if that is set), or its server has ended; an open transaction was rolled back`;
+  const message = `the stream has ended: its client was silent for ${idleTimeoutMs / 1000} s (or for --idle-transaction-timeout, if that is set) or missed a response, or its server has ended; an open transaction was rolled back`;
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 

@@ -13,6 +13,7 @@ export async function whileConnected<T>(
 ): Promise<T> {
   memory.onEviction = () => trip.abort(evicted());
   trip.onClose = () => session.abort();
+  if (trip.isCutOff) session.abort();
   try {
     return await run();
   } finally {

@@ -8,8 +8,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/driver"
@@ -33,6 +36,14 @@ func open(name, address, database string) *sql.DB {
 	return must(sql.Open("dqlite", database))
 }
 
+// lateCancel acts as if each request was canceled while its response was on the way.
+type lateCancel struct{}
+
+func (lateCancel) RoundTrip(request *http.Request) (*http.Response, error) {
+	must(io.ReadAll(must(http.DefaultTransport.RoundTrip(request)).Body))
+	return nil, context.Canceled
+}
+
 func main() {
 	pool := open(os.Args[1], os.Args[2], os.Args[3])
 	// The connection of a failed transaction must serve the next statement.
@@ -52,6 +63,14 @@ func main() {
 			err = tx.QueryRow(text).Scan(&value)
 		case "write":
 			_, err = tx.Exec(text)
+		case "cancel":
+			ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+			_, err = tx.ExecContext(ctx, text)
+			cancel()
+		case "drop":
+			http.DefaultClient.Transport = lateCancel{}
+			_, err = tx.Exec(text)
+			http.DefaultClient.Transport = nil
 		case "alone":
 			_, err = pool.Exec(text)
 		}
