@@ -1,4 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { PassThrough } from 'node:stream';
 import t from 'tap';
 import {
   BusyError,
@@ -147,6 +148,81 @@ t.test('a savepoint cannot silently undo a write that ran in parallel', async (t
   t.strictSame(await database.query('SELECT text FROM notes'), []);
   await beside('SELECT 1');
   t.strictSame(await database.query('SELECT text FROM notes'), [{ text: 'first' }]);
+});
+
+/** Returns a function that passes an INSERT to a worker, which was started before any savepoint. */
+function queueOf(tx) {
+  const jobs = new PassThrough({ objectMode: true });
+  void (async () => {
+    for await (const { n, resolve, reject } of jobs)
+      await tx.exec('INSERT INTO notes (id) VALUES (?)', [n]).then(resolve, reject);
+  })();
+  return (n) => new Promise((resolve, reject) => jobs.write({ n, resolve, reject }));
+}
+
+t.test('a savepoint rolls back the writes that it has sent through a queue', async (t) => {
+  const mine = new Error('mine');
+  const callbacks = {
+    'a queued write fails': (put) => put(2).then(() => put(1)),
+    'the callback throws': (put) => put(2).then(() => Promise.reject(mine)),
+    'the callback reads for itself': async (put, tx) => {
+      await put(2);
+      await tx.query('SELECT * FROM missing');
+    },
+    'the callback also writes for itself': async (put, tx) => {
+      await tx.exec('INSERT INTO notes (id) VALUES (4)');
+      await put(2);
+      await put(1);
+    },
+    'savepoints are nested': async (put, tx) => {
+      await tx.savepoint(() => put(2));
+      await tx.savepoint(() => put(1)).catch(() => {});
+      throw mine;
+    },
+  };
+  for (const [name, callback] of Object.entries(callbacks)) {
+    await database.transaction(async (tx) => {
+      await tx.exec('DELETE FROM notes');
+      const put = queueOf(tx);
+      await put(1);
+      await t.rejects(
+        tx.savepoint(() => callback(put, tx)),
+        /UNIQUE|mine|no such table/,
+      );
+      await put(3);
+    });
+    t.equal(await database.query('SELECT group_concat(id) FROM notes').value(), '1,3', name);
+  }
+});
+
+t.test('the result of a query is a promise', async (t) => {
+  const check = async (queries) => {
+    const prepared = (text, values) => queries.prepare(text).query(values);
+    for (const query of [queries.query.bind(queries), prepared]) {
+      let settled = 0;
+      t.ok(query('SELECT 1') instanceof Promise);
+      t.strictSame(await query('SELECT 1 AS n').finally(() => settled++), [{ n: 1 }]);
+      t.equal(settled, 1);
+      t.equal(await query('SELECT * FROM missing').catch(({ code }) => code), 'refused');
+      t.equal(await query('SELECT :n', {}).catch(({ code }) => code), 'misuse');
+    }
+  };
+  await check(database);
+  await database.transaction(check);
+  await database.session(check);
+});
+
+t.test('a handler does not make a query run again', async (t) => {
+  const insert = () => database.query('INSERT INTO notes DEFAULT VALUES RETURNING id');
+  const first = insert();
+  await Promise.all([first.catch(() => {}), first.finally(() => {})]);
+  t.strictSame(await first, [{ id: 1 }]);
+  const second = insert();
+  await Promise.all([second.then(() => {}), second.catch(() => {})]);
+  const count = database.query('SELECT count(*) AS n FROM notes');
+  t.strictSame(await count, [{ n: 2 }]);
+  await insert();
+  t.strictSame(await count, [{ n: 3 }], 'without a handler, each await runs the query');
 });
 
 t.test('a reserved session keeps its connection until it is released', async (t) => {

@@ -58,8 +58,7 @@ export abstract class Queries {
     parameters?: Parameters,
     options: CallOptions = {},
   ): Rows<T> {
-    const call = callOf(bound(sql, parameters), false, options);
-    return new Rows<T>(() => this.read(call), this.reading);
+    return this.#query(sql, parameters, false, options);
   }
 
   /**
@@ -109,11 +108,23 @@ export abstract class Queries {
     return {
       exec: async (parameters = [], options = {}) =>
         this.#exec(callOf(bound(sql, parameters), true, options)),
-      query: (parameters = [], options = {}) => {
-        const call = callOf(bound(sql, parameters), true, options);
-        return new Rows<T>(() => this.read(call), this.reading);
-      },
+      query: (parameters = [], options = {}) => this.#query(sql, parameters, true, options),
     };
+  }
+
+  #query<T extends object>(
+    sql: string | Sql,
+    parameters: Parameters | undefined,
+    isPrepared: boolean,
+    options: CallOptions,
+  ): Rows<T> {
+    try {
+      const call = callOf(bound(sql, parameters), isPrepared, options);
+      return new Rows<T>(() => this.read(call), this.reading);
+    } catch (error) {
+      // Like an async function, report bad arguments through the promise.
+      return new Rows<T>(() => Promise.reject(error), this.reading);
+    }
   }
 
   async #exec(call: Call): Promise<Result> {

@@ -10,15 +10,20 @@ import type { ColumnValue, Reading } from './values.ts';
 export type Row = { [column: string]: ColumnValue };
 
 /**
- * The lazy result of a query. The query runs each time you await this object, iterate over it or
- * call one of its methods. Leaving a loop early interrupts the query.
+ * The result of a query: a lazy promise of all its rows. The query runs each time you await this
+ * object, iterate over it or call a method that reads rows. Leaving a loop early interrupts the
+ * query. A `catch` or `finally` handler belongs to one run, which every later `await` shares.
  */
-export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLike<T[]> {
+export class Rows<T extends object = Row> extends Promise<T[]> implements AsyncIterable<T> {
   readonly #run: () => Promise<FirstRows>;
   readonly #reading: Reading;
+  /** The latest run that was awaited. The state of the base class is never used. */
+  #awaited: Promise<T[]> | undefined;
+  #hasHandler = false;
 
   /** @internal */
   constructor(run: () => Promise<FirstRows>, reading: Reading) {
+    super(() => {});
     this.#run = run;
     this.#reading = reading;
   }
@@ -29,16 +34,32 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     }
   }
 
-  /**
-   * Makes this object a thenable, so that `await database.query(…)` returns all rows. Without this
-   * method, the `await` would appear to succeed without running the query.
-   */
-  // biome-ignore lint/suspicious/noThenProperty: see above
-  then<A = T[], B = never>(
+  /** Runs the query, so that `await database.query(…)` returns all rows. */
+  // biome-ignore lint/suspicious/noThenProperty: this class is a promise
+  override then<A = T[], B = never>(
     fulfilled?: ((rows: T[]) => A | PromiseLike<A>) | null,
     rejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    return this.all().then(withMethods).then(fulfilled, rejected);
+    if (!this.#hasHandler) this.#awaited = undefined;
+    return this.#result().then(fulfilled, rejected);
+  }
+
+  override catch<B = never>(
+    // biome-ignore lint/suspicious/noExplicitAny: as in `Promise`
+    rejected?: ((reason: any) => B | PromiseLike<B>) | null,
+  ): Promise<T[] | B> {
+    this.#hasHandler = true;
+    return this.#result().catch(rejected);
+  }
+
+  override finally(settled?: (() => void) | null): Promise<T[]> {
+    this.#hasHandler = true;
+    return this.#result().finally(settled);
+  }
+
+  #result(): Promise<T[]> {
+    this.#awaited ??= this.all().then(withMethods);
+    return this.#awaited;
   }
 
   /** Yields each row as an array of values, in column order. */
