@@ -6,12 +6,6 @@
 export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';
 
 /**
- * Put in front of a DROP TABLE, this tells the leader that the script fills the table again later.
- * See `dropsTableToRefill`.
- */
-export const refillHint = '/*dqlited:refilled*/';
-
-/**
  * Put in front of a statement, this keeps it out of the statement statistics. It marks the SQL that
  * dqlited sends on its own behalf, and a client's statements when they are replayed.
  */
@@ -19,7 +13,7 @@ export const internalHint = '/*dqlited:internal*/';
 
 /** Returns true if `hint` is among the hints at the start of the statement at `offset`. */
 export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
-  const hints = [keepChildRowsHint, refillHint, internalHint];
+  const hints = [keepChildRowsHint, internalHint];
   for (let at = offset, left = hints.length; left > 0; left--) {
     const next = hints.find((one) => startsWith(sql, at, one));
     if (next === undefined) break;

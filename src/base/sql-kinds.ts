@@ -225,7 +225,7 @@ export function isSameName(one: string, other: string): boolean {
 }
 
 /** Converts only ASCII letters to upper case, as SQLite does. */
-function foldCase(name: string): string {
+export function foldCase(name: string): string {
   return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
 

@@ -169,7 +169,7 @@ export class RequestLoop {
   #serve(frame: Frame): void {
     const { session } = this;
     this.#open = session.open;
-    this.#open?.startRequest();
+    this.#open?.startRequest(session.replies.toldState !== undefined);
     this.#watch.arrive();
     let steps: Steps | undefined;
     let failed = false;

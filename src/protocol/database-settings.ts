@@ -21,6 +21,10 @@ export const databaseSettingTable = {
     values: ['ordered', 'reserved'],
     doc: 'reserved: concurrent INSERTs take no lock, and ids may have gaps',
   },
+  'foreign-keys': {
+    values: ['auto', 'on', 'off'],
+    doc: 'off: as in plain SQLite; on: even a table rebuild cascades',
+  },
 } as const;
 
 export type DatabaseSettingName = keyof typeof databaseSettingTable;

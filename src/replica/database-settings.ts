@@ -15,6 +15,7 @@ export interface SettingsOfDatabase {
   readonly transactions: 'locking' | 'concurrent';
   readonly changes: boolean;
   readonly ids: 'ordered' | 'reserved';
+  readonly foreignKeys: DatabaseSettingValues['foreign-keys'];
 }
 
 const noValues: ReadonlyMap<string, string> = new Map();
@@ -131,6 +132,6 @@ export class DatabaseSettings {
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
-  const { changes, ids, transactions } = withDefaults(values);
-  return { transactions, changes: changes === 'on', ids };
+  const { changes, 'foreign-keys': foreignKeys, ids, transactions } = withDefaults(values);
+  return { transactions, changes: changes === 'on', ids, foreignKeys };
 }

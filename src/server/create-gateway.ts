@@ -51,11 +51,19 @@ export function createGateway(
       slowStatements.add(statement);
       logger.warn({ ...statement }, 'slow statement');
     },
-    onTableRebuilt: (database, table) =>
+    onDropped: (database, { children, table }) => {
+      if (children === undefined) {
+        const message = 'a table is being rebuilt: DROP TABLE skipped foreign key actions';
+        logger.warn({ database, table }, message);
+        return;
+      }
+      const at = new Date().toISOString();
+      const advice = `if this was a mistake, find the change with \`dqlited history ${database}\` and revert it with \`dqlited undo ${database} ID\``;
       logger.warn(
-        { database, table },
-        'a table is being rebuilt: DROP TABLE skipped foreign key actions',
-      ),
+        { database, table, children, at, advice },
+        'DROP TABLE deleted or changed rows of other tables',
+      );
+    },
     onWritesLost: (database, client, commitError) =>
       logger.warn(
         { database, client, commitError },

@@ -48,7 +48,7 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
       });
       if (hasForeignKeys) check = checkForeignKeys(connection, table, change.column, inTransaction);
     });
-    if (inTransaction) connection.schemaLog.add({ action: 'other' }, check);
+    if (check !== undefined) connection.schemaLog.add('checks', [check]);
   } catch (error) {
     if (!isFailedConstraint(error)) throw error;
     throw DqliteError.fromSqlite(

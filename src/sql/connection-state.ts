@@ -16,9 +16,9 @@ const pagesPerStep = 64;
  * Captures the state of a connection, which must have no running statement and no open transaction.
  */
 export function* readState(connection: CoreConnection): InSteps<ConnectionState> {
-  const { customized, hasTemporary, settings } = connection;
+  const { customized, foreignKeyMode, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
-  if (!hasTemporary) return { customized, settings, temporary };
+  if (!hasTemporary) return { customized, foreignKeyMode, settings, temporary };
   for (const name of temporaryNames(connection)) {
     const copy = new Database(connection.database.store.forCopies, '');
     try {
@@ -34,13 +34,13 @@ export function* readState(connection: CoreConnection): InSteps<ConnectionState>
       copy.close();
     }
   }
-  return { customized, settings, temporary };
+  return { customized, foreignKeyMode, settings, temporary };
 }
 
 /** Applies a captured state to a connection, which must have no open transaction. */
 export function* writeState(
   connection: CoreConnection,
-  { customized, settings, temporary }: ConnectionState,
+  { customized, foreignKeyMode, settings, temporary }: ConnectionState,
 ): InSteps<void> {
   const { uses } = connection;
   // Set these flags explicitly, because copying a database bypasses the authorizer that normally
@@ -48,6 +48,7 @@ export function* writeState(
   uses.customized ||= customized;
   uses.hasTemporary ||= temporary.length > 0;
   if (uses.hasTemporary) yield* writeTemporary(connection, temporary);
+  connection.foreignKeyMode = foreignKeyMode;
   applySettings(connection, settings);
   uses.changed = false;
 }

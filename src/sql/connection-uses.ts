@@ -5,6 +5,7 @@ import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 import { nameHash } from './normalize/normalized-text.ts';
+import type { TableRead } from './tables-read.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
 const action = {
@@ -106,6 +107,11 @@ export class ConnectionUses {
    * Latin-1.
    */
   readonly insertsInto: string[] = [];
+  /** The reads that have been reported since `takeReads`. */
+  #reads: TableRead[] = [];
+  /** The addresses of the names in the last of those reads. */
+  #lastTable = 0;
+  #lastThrough = 0;
   /** The `nameHash` of each table and column that the last compiled statement reads or updates. */
   names: number[] = [];
   /** True if the current statement is ATTACH or DETACH. */
@@ -151,19 +157,39 @@ export class ConnectionUses {
     this.writesMain = false;
     this.writesTemporary = false;
     if (this.insertsInto.length > 0) this.insertsInto.length = 0;
+    this.takeReads();
     this.attaches = false;
     this.table = undefined;
     this.namesVectorIndex = false;
     this.pragmaCount = 0;
   }
 
-  /** Records one authorizer callback. See `authorize` for the arguments. */
-  note(memory: WasmMemory, code: number, first: number, second: number, database: number): void {
+  /** Returns the tables that SQLite has compiled reads of since the last call, if there are any. */
+  takeReads(): readonly TableRead[] | undefined {
+    const reads = this.#reads;
+    if (reads.length === 0) return undefined;
+    this.#reads = [];
+    this.#lastTable = 0;
+    return reads;
+  }
+
+  /**
+   * Records one authorizer callback. See `authorize` for the arguments.
+   * @param through points to the name of the innermost view or trigger, or is 0
+   */
+  note(
+    memory: WasmMemory,
+    code: number,
+    first: number,
+    second: number,
+    database: number,
+    through: number,
+  ): void {
     if (this.paused) return;
     if (code === action.read || code === action.update) this.#noteNames(memory, first, second);
     switch (code) {
       case action.read:
-        this.table ??= latin1At(memory.bytes, first);
+        this.#noteRead(memory, first, through);
         if (!isOwnTable(memory, first)) break;
         this.introspects = true;
         this.bound = true;
@@ -213,6 +239,17 @@ export class ConnectionUses {
         if (!this.#isRunning) this.#customize();
         break;
     }
+  }
+
+  #noteRead({ bytes }: WasmMemory, pointer: number, through: number): void {
+    // SQLite reports each column, and those of a table usually follow each other.
+    const isRepeated = pointer === this.#lastTable && through === this.#lastThrough;
+    if (isRepeated || this.#reads.length >= maxNames) return;
+    this.#lastTable = pointer;
+    this.#lastThrough = through;
+    const table = latin1At(bytes, pointer);
+    this.table ??= table;
+    this.#reads.push({ table, through: through === 0 ? '' : latin1At(bytes, through) });
   }
 
   #noteWrite(memory: WasmMemory, code: number, table: number, column: number): void {

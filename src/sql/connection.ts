@@ -1,8 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { refillHint } from '../base/sql-hints.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
-import { dropsTableToRefill } from '../base/sql-refill.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -27,6 +25,8 @@ import { EmulatedPragmas, type EmulatedResult } from './emulated-pragmas.ts';
 import type {
   ConnectionState,
   Counts,
+  DropReport,
+  ForeignKeyMode,
   InSteps,
   Prepared,
   ReservableTable,
@@ -38,6 +38,7 @@ import type {
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
 import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
+import { enforceForeignKeys } from './foreign-keys.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
@@ -62,7 +63,7 @@ export class SqliteConnection implements CoreConnection {
   readonly file: MainFile;
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
-  readonly rebuiltTables: string[] = [];
+  readonly dropReports: DropReport[] = [];
   readonly confinement: Confinement = new Confinement(this);
   readonly schemaLog = new SchemaLog();
   readonly insertedTables = new Set<string>();
@@ -81,6 +82,7 @@ export class SqliteConnection implements CoreConnection {
   #hasPartialSchema = false;
   #allocations = maxAllocations;
   #readOnlyFor: string | undefined;
+  #foreignKeyMode: ForeignKeyMode = 'auto';
   #closed = false;
 
   constructor(core: SqliteCore, file: MainFile, pointer: number) {
@@ -152,6 +154,21 @@ export class SqliteConnection implements CoreConnection {
 
   applySettings(settings: Settings): void {
     applySettings(this, settings);
+  }
+
+  get foreignKeyMode(): ForeignKeyMode {
+    return this.#foreignKeyMode;
+  }
+
+  set foreignKeyMode(mode: ForeignKeyMode) {
+    if (mode === this.#foreignKeyMode) return;
+    this.#foreignKeyMode = mode;
+    if (this.uses.settings.get('foreign_keys') === undefined)
+      enforceForeignKeys(this, mode !== 'off');
+  }
+
+  noteQueried(tables: readonly string[]): void {
+    this.schemaLog.addQueried(tables);
   }
 
   get busyTimeoutMs(): number {
@@ -287,14 +304,10 @@ export class SqliteConnection implements CoreConnection {
     const result = isPragma ? this.#firstResult : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
-    const isRefilled = tail < sql.length && dropsTableToRefill(sql, offset);
-    if (result === undefined && !isVectorIndex && !isRefilled)
+    if (result === undefined && !isVectorIndex)
       return { statement: new SqliteStatement(this, pointer, isPragma), tail };
     this.core.finalize(pointer);
     const text = Buffer.from(sql.subarray(offset, tail));
-    // The hint is part of the text, so that it follows the statement to another thread.
-    if (isRefilled)
-      return { ...this.prepare(Buffer.concat([Buffer.from(refillHint), text])), tail };
     const create = (): void => createVectorIndex(this, text.toString());
     return { statement: new ServerStatement(text, result ?? create), tail };
   }

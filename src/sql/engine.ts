@@ -1,3 +1,4 @@
+import type { DatabaseSettingValues } from '../protocol/database-settings.ts';
 import type { ParameterSink } from '../protocol/parameters.ts';
 import { type PackedRows, type RowShape, storageClass } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
@@ -82,6 +83,15 @@ export type ConnectionUse = 'session' | 'reader';
 
 export type SqliteTransactionState = 'none' | 'read' | 'write';
 
+export type ForeignKeyMode = DatabaseSettingValues['foreign-keys'];
+
+/** The effect of a DROP TABLE on other tables. */
+export interface DropReport {
+  readonly table: string;
+  /** The rows that it deleted or changed. Undefined if it ran without foreign key actions. */
+  readonly children?: readonly { table: string; deleted: number; changed: number }[];
+}
+
 /** The values of `changes()`, `total_changes()` and `last_insert_rowid()`. */
 export interface Counts {
   readonly changes: bigint;
@@ -133,10 +143,14 @@ export interface Connection {
   /** Applies these settings, leaving all others unchanged. */
   applySettings(settings: Settings): void;
   /**
-   * Tables that were dropped without running foreign key actions (see table-rebuild.ts). The caller
-   * drains this list.
+   * The database's `foreign-keys` setting. Change it only outside a transaction. The client's own
+   * `PRAGMA foreign_keys` takes precedence over the enforcement that it implies.
    */
-  readonly rebuiltTables: string[];
+  foreignKeyMode: ForeignKeyMode;
+  /** What committed drops have done to child tables. The caller drains this list. */
+  readonly dropReports: DropReport[];
+  /** Tells the transaction about queries that its replay leaves out. See `Statement.reads`. */
+  noteQueried(tables: readonly string[]): void;
   /**
    * Tables that statements or their triggers may have inserted into, decoded as Latin-1. The caller
    * clears this set.
@@ -317,6 +331,7 @@ export interface ConnectionState {
    */
   readonly customized: boolean;
   readonly settings: Settings;
+  readonly foreignKeyMode: ForeignKeyMode;
   readonly temporary: readonly TemporaryDatabase[];
 }
 
@@ -414,6 +429,8 @@ export interface Statement extends ParameterSink {
   readonly inserts?: boolean;
   /** The first table that the statement refers to, decoded as Latin-1. */
   readonly table?: string | undefined;
+  /** The tables that the statement selects rows from. See `tablesRead`. */
+  readonly reads?: readonly string[];
   /** Overwrites `work` with the work done since the last call, if SQLite has run the statement. */
   takeWork(work: Work): void;
   clearBindings(): void;

@@ -4,22 +4,28 @@ import { quotedName, runOwn } from './own-sql.ts';
 
 /** SQLITE_CONSTRAINT_FOREIGNKEY */
 const failedForeignKey = 787;
+/** SQLITE_DBCONFIG_ENABLE_FKEY */
+const enableForeignKeys = 1002;
 
 /** A foreign key in the main database. */
 export interface ForeignKey {
   readonly child: string;
   readonly parent: string;
-  /** Whether it has the action ON DELETE CASCADE. */
-  readonly cascades: boolean;
+  /** The ON DELETE action, such as `CASCADE` or `SET NULL`. */
+  readonly onDelete: string;
   readonly from: string[];
   /** The parent's columns. One is undefined if it, or the parent itself, does not exist. */
   readonly to: (string | undefined)[];
+  /** The expressions that SET NULL or SET DEFAULT assigns to the columns in `from`. */
+  readonly replacements: string[];
 }
 
 const keyColumns = `
   SELECT fk.seq, child.name, fk."table", fk.on_delete, fk."from",
     (SELECT name FROM pragma_table_xinfo(fk."table", 'main')
-      WHERE coalesce(name = fk."to" COLLATE NOCASE, pk = fk.seq + 1))
+      WHERE coalesce(name = fk."to" COLLATE NOCASE, pk = fk.seq + 1)),
+    (SELECT dflt_value FROM pragma_table_xinfo(child.name, 'main')
+      WHERE fk.on_delete = 'SET DEFAULT' AND name = fk."from")
   FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS fk
   WHERE child.type = 'table' AND child.rootpage > 0 AND (?1 = '' OR fk."table" = ?1 COLLATE NOCASE)`;
 
@@ -27,19 +33,14 @@ const keyColumns = `
 export function foreignKeys(connection: CoreConnection, parentName = ''): ForeignKey[] {
   const keys: ForeignKey[] = [];
   const rows = runOwn(connection, keyColumns, parentName);
-  for (const [position, child, parent, action, from, to] of rows) {
-    const cascades = action === 'CASCADE';
-    if (position === 0n)
-      keys.push({ child: String(child), parent: String(parent), cascades, from: [], to: [] });
+  for (const [position, child, parent, onDelete, from, to, replacement] of rows) {
+    const key = { child: String(child), parent: String(parent), onDelete: String(onDelete) };
+    if (position === 0n) keys.push({ ...key, from: [], to: [], replacements: [] });
+    keys.at(-1)?.replacements.push(`(${replacement ?? 'NULL'})`);
     keys.at(-1)?.from.push(String(from));
     keys.at(-1)?.to.push(to === null ? undefined : String(to));
   }
   return keys;
-}
-
-/** Counts the rows that refer to a parent through these keys, whether or not it exists. */
-export function countReferences(connection: CoreConnection, keys: readonly ForeignKey[]): number {
-  return keys.reduce((sum, key) => sum + countChildren(connection, key, 'WHERE'), 0);
 }
 
 /**
@@ -47,12 +48,16 @@ export function countReferences(connection: CoreConnection, keys: readonly Forei
  * migration has dropped the parent's unique index.
  */
 export function countOrphans(connection: CoreConnection, keys: readonly ForeignKey[]): number {
-  return keys.reduce((sum, key) => sum + countChildren(connection, key, withoutParent(key)), 0);
+  const count = (key: ForeignKey): number =>
+    Number(runOwn(connection, `SELECT count(*) ${childRows(key, 'orphans')}`)[0]?.[0]);
+  return keys.reduce((sum, key) => sum + count(key), 0);
 }
 
-/** Returns the SQL condition that the child row `c` refers to a parent. */
-export function hasReference({ from }: ForeignKey): string {
-  return from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');
+/** Returns the FROM and WHERE clauses for the child rows `c` that refer to a parent through a key. */
+export function childRows(key: ForeignKey, rows: 'all' | 'orphans'): string {
+  const filter = rows === 'all' ? 'WHERE' : withoutParent(key);
+  const refers = key.from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');
+  return `FROM main.${quotedName(key.child)} AS c ${filter} ${refers}`;
 }
 
 function withoutParent(key: ForeignKey): string {
@@ -69,12 +74,23 @@ function parentJoin({ from, parent, to }: ForeignKey): string | undefined {
   return `JOIN main.${quotedName(parent)} AS p ON ${matches}`;
 }
 
-function countChildren(connection: CoreConnection, key: ForeignKey, filter: string): number {
-  const query = `SELECT count(*) FROM main.${quotedName(key.child)} AS c ${filter} ${hasReference(key)}`;
-  return Number(runOwn(connection, query)[0]?.[0]);
+/** Unlike the pragma, this works inside a transaction. SQLite then recompiles every statement. */
+export function enforceForeignKeys({ core, pointer }: CoreConnection, isOn: boolean): void {
+  if (!core.broken) core.build.configure(pointer, enableForeignKeys, isOn ? 1 : 0);
 }
 
-/** Returns SQLite's error for a violated foreign key, with an explanation. */
-export function foreignKeyError(reason: string): DqliteError {
-  return DqliteError.fromSqlite(failedForeignKey, `FOREIGN KEY constraint failed: ${reason}`);
+/** Calls `run` with foreign keys disabled. They must be enabled when this is called. */
+export function withoutForeignKeys<Result>(connection: CoreConnection, run: () => Result): Result {
+  enforceForeignKeys(connection, false);
+  try {
+    return run();
+  } finally {
+    enforceForeignKeys(connection, true);
+  }
+}
+
+/** Returns SQLite's error for a violated foreign key, with an optional explanation. */
+export function foreignKeyError(reason?: string): DqliteError {
+  const explanation = reason === undefined ? '' : `: ${reason}`;
+  return DqliteError.fromSqlite(failedForeignKey, `FOREIGN KEY constraint failed${explanation}`);
 }

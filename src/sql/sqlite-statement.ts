@@ -1,6 +1,5 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { hasHint, keepChildRowsHint, refillHint } from '../base/sql-hints.ts';
 import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
@@ -12,13 +11,14 @@ import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
-import { type SchemaChange, schemaChangeOf, turnsForeignKeysOff } from './schema-log.ts';
+import { type SchemaChange, schemaChangeOf } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
   refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { changeSchema } from './table-rebuild.ts';
+import { dropTable, finishDrops, runInTransaction } from './table-rebuild.ts';
+import { type TableRead, tablesRead } from './tables-read.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -59,7 +59,14 @@ export class SqliteStatement implements Statement {
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
-  readonly #disablesForeignKeys: boolean;
+  /** False for the server's own SQL, and for EXPLAIN. */
+  readonly #usesTables: boolean;
+  /** What the authorizer has reported, and after how many recompilations. */
+  #reported: readonly TableRead[];
+  #reportedOf = 0;
+  #reads: readonly string[] | undefined;
+  /** True while the statement is partway through its rows. */
+  #hasBegun = false;
   readonly #changesSchema: boolean;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
@@ -108,10 +115,11 @@ export class SqliteStatement implements Statement {
     this.#control = this.controls ? transactionControlOf(this.sql) : undefined;
     // DROP TABLE IF EXISTS names no table to the authorizer if it is prepared before there is one.
     const mayChangeSchema = connection.uses.changesSchema || this.table === undefined;
-    const isClientWrite = !this.readOnly && !connection.uses.paused;
+    this.#usesTables = !explains && !connection.uses.paused;
+    this.#reported = connection.uses.takeReads() ?? [];
+    const isClientWrite = !this.readOnly && this.#usesTables;
     this.#schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
-    this.#disablesForeignKeys = isPragma && turnsForeignKeysOff(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
     connection.statements.add(this);
   }
@@ -127,6 +135,15 @@ export class SqliteStatement implements Statement {
     const sql = this.#sql ?? this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
     if (sql.length <= maxKeptSqlBytes) this.#sql = sql;
     return sql;
+  }
+
+  get reads(): readonly string[] {
+    const change = this.#schemaChange;
+    const selects = change === undefined || (change.action === 'create' && change.runsQuery);
+    const sql = (): Uint8Array => this.#sql ?? this.#sqlInPlace();
+    this.#reads ??=
+      selects && this.#usesTables ? tablesRead(sql(), this.#reported, this.columnCount > 0) : [];
+    return this.#reads;
   }
 
   get fingerprint(): Fingerprint {
@@ -205,26 +222,43 @@ export class SqliteStatement implements Statement {
     // while any statement is active. So first end any internal statement that an R*Tree has left
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
-    if (this.#disablesForeignKeys) this.#connection.schemaLog.disablesForeignKeys = true;
     if (this.#control !== undefined) return this.#stepControl(this.#control);
-    if (this.#schemaChange !== undefined) return this.#stepSchemaChange(this.#schemaChange);
-    return this.#step();
+    return this.#isTracked() ? this.#stepTracked(() => this.#run()) : this.#run();
   }
 
-  #stepSchemaChange(change: SchemaChange): boolean {
-    const { sql } = this;
-    const hints = {
-      keepsChildRows: hasHint(sql, 0, keepChildRowsHint),
-      isRefilled: hasHint(sql, 0, refillHint),
+  #run(): boolean {
+    if (this.#schemaChange?.action !== 'drop') return this.#step();
+    dropTable(this.#connection, this.#schemaChange, this.sql, () => this.#step());
+    return false;
+  }
+
+  /** Returns true if the next step starts a statement that may be part of a table's rebuild. */
+  #isTracked(): boolean {
+    if (this.#hasBegun || !this.#usesTables) return false;
+    return this.#connection.foreignKeyMode === 'auto' && !this.#connection.autocommit;
+  }
+
+  #stepTracked(step: () => boolean): boolean {
+    const use = {
+      change: this.#schemaChange,
+      reads: () => this.reads,
+      insertsInto: this.#insertsInto,
+      returnsRows: this.columnCount > 0,
     };
-    return changeSchema(this.#connection, change, hints, () => this.#step());
+    return runInTransaction(this.#connection, use, step);
   }
 
   #stepControl(control: TransactionControl): boolean {
-    const { autocommit, schemaLog } = this.#connection;
-    schemaLog.before(control, !autocommit);
+    const connection = this.#connection;
+    const { autocommit, schemaLog } = connection;
+    const commits = !autocommit && schemaLog.commits(control);
+    if (commits) {
+      finishDrops(connection);
+      for (const check of schemaLog.history.checks) check();
+    }
     const more = this.#step();
-    schemaLog.after(control);
+    if (commits) connection.dropReports.push(...schemaLog.history.reports);
+    schemaLog.after(control, !autocommit);
     return more;
   }
 
@@ -244,6 +278,7 @@ export class SqliteStatement implements Statement {
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
     }
+    this.#noteProgress(code === resultCode.row);
     for (const table of this.#insertsInto) insertedTables.add(table);
     // SQLite may have recompiled the statement after a view was redefined, so it may now depend on
     // the connection.
@@ -251,7 +286,20 @@ export class SqliteStatement implements Statement {
     return this.#onRow(code);
   }
 
+  #noteProgress(hasMore: boolean): void {
+    this.#hasBegun = hasMore;
+    const reported = this.#connection.uses.takeReads();
+    if (reported === undefined) return;
+    // Unless SQLite has recompiled the statement, these are the reads of a virtual table.
+    const compiled = this.#api().sqlite3_stmt_status(this.#live(), status.reprepare, 0);
+    if (compiled === this.#reportedOf) return;
+    this.#reported = reported;
+    this.#reportedOf = compiled;
+    this.#reads = undefined;
+  }
+
   reset(): void {
+    this.#hasBegun = false;
     if (this.#pointer !== 0) this.#connection.core.reset(this.#pointer);
   }
 
@@ -289,9 +337,12 @@ export class SqliteStatement implements Statement {
     const { core } = this.#connection;
     const { packer } = core;
     if (packer?.fits(shape) !== true) return valueByValue(this, onRow);
+    const isTracked = this.#isTracked();
     this.#willStep();
     const code = core.packRows(this.#connection, this.#live(), shape, onRow, limitBytes);
+    this.#noteProgress(code === limitReached || code === resultCode.row);
     const end = code === limitReached ? 'limit' : this.#onRow(code) ? 'row' : 'done';
+    if (isTracked) this.#connection.noteQueried(this.reads);
     return { rowCount: packer.appendTo(to), end };
   }
 

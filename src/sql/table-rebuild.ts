@@ -1,39 +1,24 @@
-import type { DqliteError } from '../base/errors.ts';
-import { isSameName, pragmaOf } from '../base/sql-kinds.ts';
+import { hasHint, keepChildRowsHint } from '../base/sql-hints.ts';
+import { foldCase, isSameName } from '../base/sql-kinds.ts';
+import { textOfName } from '../protocol/kinds.ts';
+import { applyActions, hasOrphans, postpone } from './drop-actions.ts';
+import { reportActions } from './drop-report.ts';
+import type { DropReport } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
-import {
-  countOrphans,
-  countReferences,
-  type ForeignKey,
-  foreignKeyError,
-  foreignKeys,
-} from './foreign-keys.ts';
+import { countOrphans, foreignKeyError, foreignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { atomically, quotedName, runOwn } from './own-sql.ts';
-import { hasScratchRows, savedChildren } from './saved-children.ts';
-import type { CommitCheck, SchemaChange } from './schema-log.ts';
-import { findCopy, findDoubtfulCopy } from './table-copy.ts';
+import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts';
+import { isDeterministic } from './sqlite-failures.ts';
 
 /*
- * Migrations alter a table by copying its rows, dropping it, and putting a new table in its place.
- * With foreign keys enabled, the DROP TABLE would cascade to the rows of child tables. Migrations
- * expect foreign keys to be off, because that is SQLite's default, or because they disabled them on
- * another connection or inside a transaction, where the pragma has no effect. Other migrations count
- * on the cascade, and insert the child rows again afterwards.
+ * Migrations alter a table by copying it, dropping it, and putting the copy in its place. Most assume
+ * that foreign keys are off. With `foreign-keys auto`, a transaction that drops a table that it has
+ * copied therefore postpones the drop's ON DELETE actions, for each child table:
  *
- * The server guesses which kind it is running only where it can check the guess before anything is
- * committed:
- *
- * 1. In a transaction, a table is dropped with foreign keys disabled if a copy is ready to replace
- *    it, unless the migration seems to have saved the child rows.
- * 2. The commit fails if the outcome contradicts that guess: child rows were lost although the table
- *    was replaced, or were kept although their parents are gone or the migration added child rows.
- * 3. Outside a transaction, nothing can be checked, so the drop of a copied table fails if it would
- *    affect child rows that have no backup. A copy without a key is what archiving a table leaves
- *    too, so it counts only if the rest of the script refills the table.
+ * - until it inserts into the child table, if it has read that table before the drop. It is then
+ *   restoring rows that it expects the drop to have deleted, so the actions apply to all rows.
+ * - otherwise until COMMIT, when they apply to the rows whose parent has not come back.
  */
-
-/** SQLITE_DBCONFIG_ENABLE_FKEY. Unlike the pragma, it works inside a transaction. */
-const enableForeignKeys = 1002;
 
 /**
  * Programs written for earlier releases rely on a table with one of these prefixes (Drizzle's and
@@ -41,274 +26,188 @@ const enableForeignKeys = 1002;
  */
 const scratchPrefixes = ['__new_', '_alembic_tmp_'];
 
-type Drop = Extract<SchemaChange, { action: 'drop' }>;
-
-/** What the hints of a DROP TABLE say. */
-export interface DropHints {
-  /** See `keepChildRowsHint`. */
-  readonly keepsChildRows: boolean;
-  /** See `refillHint`. */
-  readonly isRefilled: boolean;
+/** Calls `step` to run a DROP TABLE. @throws DqliteError */
+export function dropTable(
+  connection: CoreConnection,
+  { schema, table: name }: SchemaChange,
+  sql: Uint8Array,
+  step: () => void,
+): void {
+  const { autocommit, schemaLog } = connection;
+  const drop = (): DropReport[] => {
+    const isMain = schema === undefined ? !findTable(connection, name, 'TEMP') : schema === 'MAIN';
+    const table = isMain && name !== '' ? findTable(connection, name) : undefined;
+    const keys = table === undefined ? [] : foreignKeys(connection, table);
+    if (table === undefined || keys.length === 0) {
+      step();
+      return [];
+    }
+    const isExempt =
+      hasHint(sql, 0, keepChildRowsHint) ||
+      scratchPrefixes.some((prefix) => findTable(connection, prefix + name));
+    const others = keys.filter(({ child }) => child !== table);
+    const isCopied = !autocommit && others.length > 0 && schemaLog.history.copied.includes(name);
+    if (connection.foreignKeyMode !== 'auto' || !(isExempt || isCopied))
+      return reportActions(connection, table, step);
+    const postponed = (isExempt ? [] : others).map((key) => ({
+      ...postpone(connection, key),
+      restoredBy: readDescendants(connection, key.child),
+    }));
+    withoutForeignKeys(connection, step);
+    schemaLog.add('postponed', postponed);
+    return [{ table }];
+  };
+  if (connection.holds('PRAGMA foreign_keys')) {
+    const reports = atomically(connection, drop);
+    if (autocommit) connection.dropReports.push(...reports);
+    else schemaLog.add('reports', reports);
+  } else step();
+  if (schema === undefined || schema === 'MAIN') renameTable(schemaLog, name, undefined);
 }
 
-interface DropPlan {
-  /** The name of the table, if it must be dropped without foreign key actions. */
-  readonly rebuilds?: string;
-  readonly check?: CommitCheck | undefined;
+/** Returns a child table if it has been read, and likewise the tables to which its rows cascade. */
+function readDescendants(connection: CoreConnection, child: string): string[] {
+  const { read } = connection.schemaLog.history;
+  const tables = new Set([foldCase(child)]);
+  for (const table of tables) {
+    if (!read.includes(table)) continue;
+    for (const key of foreignKeys(connection, table))
+      if (key.onDelete === 'CASCADE') tables.add(foldCase(key.child));
+  }
+  return [...tables].filter((table) => read.includes(table));
+}
+
+/** Makes the history follow a table to its new name, or forget the table if it was dropped. */
+function renameTable(log: SchemaLog, from: string, to: string | undefined): void {
+  const renamed = (tables: readonly string[]): string[] =>
+    tables.flatMap((table) => (table === from ? (to ?? []) : table));
+  const { copied, created, postponed, read } = log.history;
+  log.update({
+    created: renamed(created),
+    read: renamed(read),
+    copied: renamed(copied),
+    postponed: postponed.flatMap((actions) => {
+      const [child] = renamed([actions.child]);
+      const [parent = from] = renamed([actions.parent]);
+      // A copy that has taken its parent's place holds no child rows to restore.
+      const restoredBy = child === parent ? [] : renamed(actions.restoredBy);
+      return child === undefined ? [] : { ...actions, child, parent, restoredBy };
+    }),
+  });
+}
+
+/** What a statement does to tables. */
+export interface TableUse {
+  readonly change: SchemaChange | undefined;
+  /** See `tablesRead`. The result is final only once the statement has started. */
+  readonly reads: () => readonly string[];
+  /** See `ConnectionUses.insertsInto`. */
+  readonly insertsInto: readonly string[];
+  readonly returnsRows: boolean;
 }
 
 /**
- * Calls `step` to run a statement that changes the schema, under the rules above.
+ * Calls `step` to start a statement of an explicit transaction, and records what it has done.
  * @throws DqliteError
  */
-export function changeSchema(
+export function runInTransaction(
   connection: CoreConnection,
-  change: SchemaChange,
-  hints: DropHints,
+  { change, insertsInto, reads, returnsRows }: TableUse,
   step: () => boolean,
 ): boolean {
-  const inTransaction = !connection.autocommit;
-  let plan: DropPlan = {};
-  if (change.action === 'drop' && connection.holds('PRAGMA foreign_keys')) {
-    plan = onNewestVersion(connection, () => planDrop(connection, change, inTransaction, hints));
-  }
-  const { check, rebuilds } = plan;
-  const more = rebuilds === undefined ? step() : withoutForeignKeys(connection, step);
-  if (rebuilds !== undefined) connection.rebuiltTables.push(rebuilds);
-  if (inTransaction) connection.schemaLog.add(change, check);
+  const log = connection.schemaLog;
+  const filled = insertsInto.map((name) => foldCase(textOfName(name)));
+  const creates =
+    change?.action === 'create' &&
+    !(change.mayExist && findTable(connection, change.table, change.schema));
+  prepareToRestore(connection, filled);
+  const isUnchecked = !returnsRows && filled.some((table) => refillsTree(connection, table));
+  const more = isUnchecked ? withoutForeignKeys(connection, step) : step();
+  if (returnsRows) log.addQueried(reads());
+  else log.add('read', reads());
+  if (change?.action === 'rename') renameTable(log, change.table, change.to);
+  if (creates) log.add('created', [change.table]);
+  const { created, postponed, read } = log.history;
+  if ((creates && change.runsQuery) || filled.some((table) => created.includes(table)))
+    log.add('copied', read);
+  if (postponed.length > 0 && connection.violatesForeignKeys) log.update({ hasViolated: true });
   return more;
 }
 
-/** Reads what the next write will see. A plain read would miss changes that are being replicated. */
-function onNewestVersion<Result>(connection: CoreConnection, read: () => Result): Result {
-  return connection.autocommit ? atomically(connection, read) : read();
+/** Applies the actions that must precede an insert into these tables. */
+function prepareToRestore(connection: CoreConnection, tables: readonly string[]): void {
+  const log = connection.schemaLog;
+  for (const actions of log.history.postponed) {
+    if (!actions.restoredBy.some((table) => tables.includes(table))) continue;
+    const owed = atomically(connection, () => settle(connection, actions, 'all'));
+    const others = log.history.postponed.filter((one) => one !== actions);
+    log.update({ postponed: [...others, { ...actions, restoredBy: [] }, ...owed] });
+  }
 }
 
-function planDrop(
+/** Calls `applyActions`, and reports what it has done. */
+function settle(
   connection: CoreConnection,
-  drop: Drop,
-  inTransaction: boolean,
-  { keepsChildRows, isRefilled }: DropHints,
-): DropPlan {
-  const isShadowed =
-    connection.hasTemporary && findTable(connection, drop.table, 'temp') !== undefined;
-  const isMain = drop.schema === undefined ? !isShadowed : drop.schema === 'MAIN';
-  const table = isMain ? findTable(connection, drop.table) : undefined;
-  if (table === undefined) return {};
-  const keys = foreignKeys(connection, table);
-  if (keys.length === 0) return {};
-  if (scratchPrefixes.some((prefix) => findTable(connection, prefix + table)))
-    return { rebuilds: table };
-  if (keepsChildRows) return planRememberedDrop(connection, table, keys, inTransaction);
-  if (keys.every(({ child }) => child === table)) return {};
-  // A program that has turned foreign keys on itself does not assume that they are off.
-  const isExplicit = connection.settings.some((one) => pragmaOf(one)?.name === 'foreign_keys');
-  const copy = isExplicit ? undefined : findCopy(connection, table, keys);
-  const suspect = isExplicit
-    ? undefined
-    : (copy ?? findDoubtfulCopy(connection, table, keys, isRefilled));
-  if (suspect === undefined || expectsCascade(connection, table, suspect))
-    return inTransaction ? { check: lostRowsCheck(connection, table, keys) } : {};
-  const references = referencesByChild(connection, withoutOwn(keys));
-  const affected = firstReferrer(references);
-  if (affected === undefined) return copy === undefined ? {} : { rebuilds: table };
-  const alternative = copy === undefined ? '' : 'do all steps in one transaction, or ';
-  const ambiguous = foreignKeyError(
-    `${table} has the copy ${suspect}, and rows of ${affected} refer to it. To rebuild ${table} and keep those rows, ${alternative}run PRAGMA foreign_keys=OFF first. To discard them, delete them first`,
-  );
-  if (!inTransaction) throw ambiguous;
-  // Some clients wrap each statement in a transaction, which is no better than having none.
-  const isFirstStep = connection.schemaLog.changes.length === 0;
-  const unfinished = isFirstStep || isRefilled ? ambiguous : undefined;
-  const mayRestore = !connection.schemaLog.disablesForeignKeys;
-  if (copy === undefined || (mayRestore && hasScratchRows(connection, copy)))
-    return { check: lostRowsCheck(connection, table, keys, unfinished) };
-  const checkOrphans = orphanCheck(connection, table, keys, copy, unfinished);
-  const check = (): void => {
-    checkOrphans();
-    if (mayRestore) checkNoRowsAdded(connection, table, references);
-  };
-  return { rebuilds: table, check };
+  actions: PostponedActions,
+  rows: 'all' | 'orphans',
+): PostponedActions[] {
+  let owed: PostponedActions[] = [];
+  const reports = reportActions(connection, actions.parent, () => {
+    owed = applyActions(connection, actions, rows);
+  });
+  connection.schemaLog.add('reports', reports);
+  return owed;
 }
 
 /**
- * Plans a drop for a client that has turned foreign keys off on another connection. That request is
- * forgotten if the client reaches another server or someone else turns them on. A rebuild must
- * therefore not succeed because of it if it would otherwise lose child rows without an error.
+ * SQLite detects violations with a counter, which a parent that comes back reduces for kept child
+ * rows that it never counted. That would fail the refill of a table whose rows refer to later ones.
  */
-function planRememberedDrop(
-  connection: CoreConnection,
-  table: string,
-  keys: readonly ForeignKey[],
-  inTransaction: boolean,
-): DropPlan {
-  const affected = firstReferrer(referencesByChild(connection, withoutOwn(keys)));
-  if (affected === undefined) return { rebuilds: table };
-  const copy = findCopy(connection, table, keys);
-  if (inTransaction && connection.schemaLog.changes.length > 0) {
-    const check = copy === undefined ? undefined : orphanCheck(connection, table, keys, copy);
-    return { rebuilds: table, check };
-  }
-  const backup = copy === undefined ? findCopy(connection, table, keys, 'any') : undefined;
-  if (backup === undefined) return { rebuilds: table };
-  const unreliable = foreignKeyError(
-    `${table} was copied to ${backup}, and rows of ${affected} refer to it, but PRAGMA foreign_keys=OFF ran on another connection. Send the pragma and the migration together, as migrate() and executeMultiple() do`,
-  );
-  if (!inTransaction) throw unreliable;
-  const check = (): void => {
-    if (findTable(connection, table) === undefined) throw unreliable;
-  };
-  return { rebuilds: table, check };
-}
-
-/** Omits the keys by which a table refers to itself. */
-function withoutOwn(keys: readonly ForeignKey[]): ForeignKey[] {
-  return keys.filter(({ child, parent }) => !isSameName(child, parent));
-}
-
-function firstReferrer(references: ReadonlyMap<string, number>): string | undefined {
-  return [...references].find(([, count]) => count > 0)?.[0];
-}
-
-/** Counts the references through `keys` for each child table. */
-function referencesByChild(
-  connection: CoreConnection,
-  keys: readonly ForeignKey[],
-): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const key of keys) {
-    counts.set(key.child, (counts.get(key.child) ?? 0) + countReferences(connection, [key]));
-  }
-  return counts;
-}
-
-/** @throws DqliteError if rows that a drop has spared may have been inserted a second time */
-function checkNoRowsAdded(
-  connection: CoreConnection,
-  table: string,
-  spared: ReadonlyMap<string, number>,
-): void {
-  const references = referencesByChild(connection, foreignKeys(connection, table));
-  for (const [child, count] of spared) {
-    if (count === 0 || (references.get(child) ?? 0) <= count) continue;
-    throw foreignKeyError(
-      `${table} was rebuilt and rows were added to ${child}, so it is unclear whether DROP TABLE ${table} was meant to delete the old rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF first. To delete them, run PRAGMA foreign_keys=ON before BEGIN`,
-    );
-  }
-}
-
-/** @throws DqliteError if cascading would lose some rows, and not cascading could duplicate others */
-function expectsCascade(connection: CoreConnection, table: string, copy: string): boolean {
-  const { saved, unsaved } = savedChildren(connection, table);
-  if (saved.length === 0) return false;
-  const endangered = unsaved.find((child) => child !== copy);
-  if (endangered === undefined) return true;
-  throw foreignKeyError(
-    `DROP TABLE ${table} would delete rows of ${saved[0]}, which has a backup, and of ${endangered}, which has none. To keep them, run PRAGMA foreign_keys=OFF outside a transaction. To discard them, delete them first`,
+function refillsTree(connection: CoreConnection, table: string): boolean {
+  return (
+    connection.schemaLog.history.postponed.some(({ parent }) => parent === table) &&
+    findTable(connection, table) !== undefined &&
+    runOwn(connection, `SELECT 1 FROM main.${quotedName(table)} LIMIT 1`).length === 0 &&
+    foreignKeys(connection, table).some(({ child }) => isSameName(child, table))
   );
 }
 
 /**
- * Returns the check that the child rows that a DROP TABLE has spared have their parents again.
- * @param unfinished the error to throw if nothing has replaced the table
+ * Applies the postponed actions. Call this before a transaction commits.
+ * @throws DqliteError in place of the drop. The transaction has then been rolled back, because some
+ * drivers reuse a connection after a failed COMMIT
  */
-function orphanCheck(
-  connection: CoreConnection,
-  table: string,
-  keys: readonly ForeignKey[],
-  copy: string,
-  unfinished?: DqliteError,
-): CommitCheck {
-  const before = countOrphans(connection, keys);
-  return () => {
-    const remaining = foreignKeys(connection, table);
-    if (countOrphans(connection, remaining) <= before) return;
-    const child = remaining.find((key) => countOrphans(connection, [key]) > 0)?.child;
-    if (findTable(connection, table) !== undefined) {
+export function finishDrops(connection: CoreConnection): void {
+  const { created, hasViolated, postponed } = connection.schemaLog.history;
+  if (postponed.length === 0) return;
+  const keys = foreignKeys(connection);
+  // An ordinary deferred violation leaves the transaction open, as in SQLite.
+  if (connection.violatesForeignKeys && countOrphans(connection, keys) > 0) throw foreignKeyError();
+  try {
+    const owed = postponed.filter((actions) => hasOrphans(connection, actions));
+    for (const actions of [...owed]) owed.push(...settle(connection, actions, 'orphans'));
+    // Kept rows upset SQLite's counter (see `refillsTree`), so check what it may have missed.
+    const doubtful = keys.filter(({ child }) => hasViolated || created.includes(foldCase(child)));
+    const violated =
+      owed.find((actions) => hasOrphans(connection, actions)) ??
+      doubtful.find((key) => countOrphans(connection, [key]) > 0);
+    if (violated !== undefined) {
+      const [child, parent] = [violated.child, violated.parent].map((name) => name.toLowerCase());
       throw foreignKeyError(
-        `${table} was copied without some rows that ${child} refers to: copy all rows, or delete the unwanted ones before the rebuild`,
+        `rows of ${child} refer to rows of ${parent} that are gone, so the transaction was rolled back`,
       );
     }
-    if (unfinished !== undefined) throw unfinished;
-    throw foreignKeyError(
-      `${table} was copied to ${copy} and dropped, but ${child} still refers to it. To rebuild a table, drop it under its own name and then rename the copy. To remove it, delete its rows first`,
-    );
-  };
-}
-
-/**
- * Returns the check that a DROP TABLE that has cascaded was not part of a rebuild after all.
- * @param unfinished the error to throw if child rows are lost and nothing has replaced the table.
- * Without it, that outcome counts as deliberate
- */
-function lostRowsCheck(
-  connection: CoreConnection,
-  table: string,
-  keys: readonly ForeignKey[],
-  unfinished?: DqliteError,
-): CommitCheck {
-  const { schemaLog } = connection;
-  const before = referencesByChild(connection, withoutOwn(keys));
-  const names = [table, ...formerNames(schemaLog.changes, table)];
-  const start = schemaLog.changes.length;
-  return () => {
-    const replaced = names
-      .map((name) => findTable(connection, name))
-      .find((name) => name !== undefined && hasRows(connection, name));
-    if (replaced === undefined && unfinished === undefined) return;
-    const later = schemaLog.changes.slice(start);
-    const remaining = referencesByChild(connection, foreignKeys(connection, table));
-    for (const [child, references] of before) {
-      const isGone = findTable(connection, child) === undefined;
-      if (discards(later, child, isGone) || (remaining.get(child) ?? 0) >= references) continue;
-      if (replaced === undefined) throw unfinished;
-      throw foreignKeyError(
-        `${replaced} was rebuilt, but DROP TABLE ${table} deleted or changed rows of ${child}. To keep them, run PRAGMA foreign_keys=OFF before BEGIN. To discard them, delete them first`,
-      );
-    }
-  };
-}
-
-function formerNames(changes: readonly SchemaChange[], table: string): string[] {
-  return changes.flatMap((one) =>
-    one.action === 'rename' && isSameName(one.to, table) ? [one.table] : [],
-  );
-}
-
-/**
- * Returns true if the changes drop a table, and neither put a copy in its place nor refill it from one.
- * @param isGone whether no table has its name any more
- */
-function discards(changes: readonly SchemaChange[], table: string, isGone: boolean): boolean {
-  const dropOf = (name: string): number =>
-    changes.findLastIndex((one) => one.action === 'drop' && isSameName(one.table, name));
-  const dropped = dropOf(table);
-  if (dropped < 0 || formerNames(changes, table).length > 0) return false;
-  const mayBeCopy = (one: SchemaChange): boolean =>
-    one.action === 'create' && (one.runsQuery || dropOf(one.table) > dropped);
-  return isGone || !changes.slice(0, dropped).some(mayBeCopy);
+  } catch (error) {
+    if (isDeterministic(error) && !connection.autocommit) connection.holds('ROLLBACK');
+    throw error;
+  }
+  // This resets the counter.
+  connection.holds('PRAGMA defer_foreign_keys=OFF');
 }
 
 /** Returns the name of an ordinary table as the schema spells it. */
-function findTable(connection: CoreConnection, name: string, schema = 'main'): string | undefined {
-  const query = `SELECT name FROM ${schema}.sqlite_master WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE`;
+function findTable(connection: CoreConnection, name: string, schema = 'MAIN'): string | undefined {
+  if (schema !== 'MAIN' && !connection.hasTemporary) return undefined;
+  const query = `SELECT name FROM ${quotedName(schema)}.sqlite_master WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE`;
   return runOwn(connection, query, name)[0]?.[0]?.toString();
-}
-
-function hasRows(connection: CoreConnection, table: string): boolean {
-  return runOwn(connection, `SELECT 1 FROM main.${quotedName(table)} LIMIT 1`).length > 0;
-}
-
-/**
- * Calls `step` with foreign keys disabled. Changing that option makes SQLite recompile the
- * statement, so it takes effect even though the statement is already prepared.
- */
-function withoutForeignKeys(connection: CoreConnection, step: () => boolean): boolean {
-  const { core, pointer } = connection;
-  core.build.configure(pointer, enableForeignKeys, 0);
-  try {
-    return step();
-  } finally {
-    if (!core.broken) core.build.configure(pointer, enableForeignKeys, 1);
-  }
 }

@@ -28,15 +28,20 @@ const http = async (path: string, body?: string) =>
 const settingsOf = async (name: string) =>
   JSON.parse((await http(`/v1/namespaces/${name}/settings`)).body);
 
-const defaults = { transactions: 'locking', changes: 'off', ids: 'ordered' };
-const changed = { transactions: 'concurrent', changes: 'on', ids: 'reserved' };
+const defaults = {
+  transactions: 'locking',
+  changes: 'off',
+  ids: 'ordered',
+  'foreign-keys': 'auto',
+};
+const changed = { ...defaults, transactions: 'concurrent', changes: 'on', ids: 'reserved' };
 
 t.test('`set` changes a setting, and `get` shows it', async (t) => {
   await http('/app', 'CREATE TABLE t(x)');
   t.match(await run('database', 'set', 'app', 'transactions', 'concurrent'), { code: 0 });
   t.match(await run('database', 'set', 'app', 'ids', 'reserved'), { code: 0 });
   t.match(await run('database', 'get', 'app'), {
-    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\n$/,
+    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\n$/,
   });
   const follower = cluster.nodes.find(({ id }) => id !== 1);
   const url = `http://${follower.address}/v1/namespaces/app/settings`;

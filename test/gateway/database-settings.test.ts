@@ -8,7 +8,7 @@ import { sqlite } from '../support/native-sqlite.ts';
 import { frame, request, text, uint64 } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-const defaults = { transactions: 'locking', changes: false, ids: 'ordered' };
+const defaults = { transactions: 'locking', changes: false, ids: 'ordered', foreignKeys: 'auto' };
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
 
 const change = (...texts: string[]) =>
@@ -139,7 +139,10 @@ t.test('clients cannot reach the database of the settings, and it takes no place
     [change('.dqlited-settings', 'changes', 'on'), /^failure 1002/],
     [change('nothing', 'changes', 'on'), /^failure 1002/],
     [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
-    [change('app', 'constructor', 'on'), /^failure 1 .*transactions, changes and ids/],
+    [
+      change('app', 'constructor', 'on'),
+      /^failure 1 .*transactions, changes, ids and foreign-keys/,
+    ],
   ];
   for (const [message, refusal] of refusals) {
     const client = harness.connect();

@@ -16,7 +16,7 @@ import { decodeResponse, type MemberLog, type Response } from '../../src/protoco
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { StateMachineLimits } from '../../src/replica/state-machine-dependencies.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import type { Engine } from '../../src/sql/engine.ts';
+import type { DropReport, Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
@@ -100,6 +100,7 @@ export class Harness {
   readonly engineFailures: unknown[] = [];
   /** The errors of the failed COMMITs after which writes were rolled back. */
   readonly lostWrites: string[] = [];
+  readonly dropReports: DropReport[] = [];
   readonly slowStatements: SlowStatement[] = [];
   /**
    * One entry for each time that the memory shared by all clients ran out. The entry is the number
@@ -179,6 +180,7 @@ export class Harness {
       },
       onSlowStatement: (statement) => this.slowStatements.push(statement),
       onWritesLost: (_database, _client, commitError) => this.lostWrites.push(commitError),
+      onDropped: (_database, report) => this.dropReports.push(report),
       clientPacingBytes: options.clientPacingBytes,
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),
       trace,

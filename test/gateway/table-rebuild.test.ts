@@ -53,8 +53,6 @@ const swap = (from, to = 'users') => `DROP TABLE ${to}; ALTER TABLE ${from} RENA
 const disguised = (to, from) =>
   `CREATE TABLE ${to} (id INTEGER PRIMARY KEY, code); INSERT INTO ${to} SELECT id, hex(name) FROM ${from}`;
 const converted = `${disguised('x', 'users')}; ${swap('x')}`;
-const lost =
-  /^failure 787 .*users was rebuilt, but DROP TABLE \w+ deleted or changed rows of posts/;
 
 /** Each migration, with the number of posts that it leaves or the error of its transaction. */
 const migrations = {
@@ -93,20 +91,26 @@ const migrations = {
   ],
   'children that are saved but not restored': [
     `CREATE TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}`,
-    lost,
-  ],
-  'grandchildren that are not saved': [
-    `CREATE TABLE likes (post REFERENCES posts ON DELETE CASCADE); INSERT INTO likes VALUES (1);
-      CREATE TABLE saved AS SELECT * FROM posts; ${copy('x')}; ${swap('x')}`,
-    /of likes, which has none/,
-  ],
-  'a history of the children that is not restored': [
-    `CREATE TABLE history AS SELECT *, 0 AS at FROM posts; ${copy('x')}; ${swap('x')}`,
-    lost,
-  ],
-  'the same, if the migration tries to turn foreign keys off': [
-    `PRAGMA foreign_keys=OFF; CREATE TABLE history AS SELECT *, 0 AS at FROM posts; ${copy('x')}; ${swap('x')}`,
     2,
+  ],
+  'children that are saved through nested views': [
+    `CREATE VIEW a AS SELECT * FROM posts; CREATE VIEW b AS SELECT * FROM a;
+      CREATE TABLE saved AS SELECT b.* FROM users JOIN b ON user = users.id; DROP VIEW b; DROP VIEW a;
+      ${copy('x')}; ${swap('x')}; INSERT INTO posts SELECT * FROM saved`,
+    2,
+  ],
+  'grandchildren that are restored first': [
+    `CREATE TABLE likes (post REFERENCES posts ON DELETE CASCADE); INSERT INTO likes VALUES (1);
+      PRAGMA defer_foreign_keys=ON; CREATE TABLE a AS SELECT * FROM posts; CREATE TABLE b AS SELECT * FROM likes;
+      ${copy('x')}; ${swap('x')}; INSERT INTO likes SELECT * FROM b; INSERT INTO posts SELECT * FROM a;
+      INSERT INTO posts SELECT NULL, 1 FROM likes`,
+    3,
+  ],
+  'children that only a foreign key check, a trigger or a WHERE clause has read': [
+    `CREATE TABLE log (id); CREATE TRIGGER t AFTER INSERT ON posts BEGIN INSERT INTO log VALUES (new.id); END;
+      INSERT INTO users VALUES (3, 'Cy'), (4, 'Di'); INSERT INTO posts VALUES (3, 3);
+      DELETE FROM posts WHERE id = 1; ${copy('x')}; ${swap('x')}; INSERT INTO posts VALUES (4, 4)`,
+    3,
   ],
   'children that are saved under other column names': [
     `CREATE TABLE saved (who); INSERT INTO saved SELECT user FROM posts; ${copy('x')}; ${swap('x')};
@@ -119,13 +123,26 @@ const migrations = {
       INSERT INTO posts (user) SELECT id FROM saved JOIN users USING (name)`,
     2,
   ],
-  'children that the client inserts again': [
-    `${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1), (2)`,
-    /it is unclear whether DROP TABLE users was meant to delete the old rows of posts/,
-  ],
-  'new children, if the migration tries to turn foreign keys off': [
-    `PRAGMA foreign_keys=0; ${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1)`,
+  'new children': [`${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1)`, 3],
+  'new children of a child that was rebuilt first': [
+    `${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')};
+      ${copy('x')}; ${swap('x')}; INSERT INTO posts (user) VALUES (1)`,
     3,
+  ],
+  'a refill whose rows refer to later ones': [
+    `CREATE TABLE x AS SELECT * FROM users; DROP TABLE users;
+      CREATE TABLE users (id INTEGER PRIMARY KEY, name, boss REFERENCES users); INSERT INTO users SELECT *, 2 FROM x`,
+    2,
+  ],
+  'a refill after a deferred violation': [
+    `PRAGMA defer_foreign_keys=ON; CREATE TABLE x AS SELECT * FROM users; INSERT INTO posts VALUES (3, 3);
+      DROP TABLE users; ${copy('users', '* FROM x')}; INSERT INTO users VALUES (3, 'Cy')`,
+    3,
+  ],
+  'a deferred violation that is repaired before the copy is renamed': [
+    `CREATE TABLE likes (user REFERENCES users DEFERRABLE INITIALLY DEFERRED); INSERT INTO likes VALUES (3);
+      ${copy('x')}; INSERT INTO x VALUES (3, 'Cy'); ${swap('x')}`,
+    2,
   ],
   'a new lookup table': [
     `CREATE TABLE roles (id INTEGER PRIMARY KEY); INSERT INTO roles VALUES (7); ${copy('x')}; ${swap('x')}`,
@@ -135,33 +152,25 @@ const migrations = {
     `DELETE FROM posts WHERE user = 2; ${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
     1,
   ],
-  'converted values in other columns': [converted, lost],
+  'converted values in other columns': [converted, 2],
   'converted values, and then a rebuild of the child': [
     `${converted}; ${posts('y')}; INSERT INTO y SELECT * FROM posts; ${swap('y', 'posts')}`,
-    lost,
+    2,
   ],
-  'a child that is copied out and back after the loss': [
-    `${converted}; CREATE TEMP TABLE IF NOT EXISTS y (id, user); INSERT INTO y SELECT * FROM posts;
-      DROP TABLE posts; ${posts('posts')}; INSERT INTO posts SELECT * FROM y; DROP TABLE y`,
-    lost,
+  'a table that is replaced without a copy': [`DROP TABLE users; ${copy('users', "1, 'Cy'")}`, 0],
+  'a partial copy': [`${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`, 1],
+  'a partial copy, where a key forbids the loss': [
+    `CREATE TABLE likes (post REFERENCES posts); INSERT INTO likes VALUES (2);
+      ${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
+    /^failure 787 .*rows of likes refer to rows of posts that are gone/,
   ],
-  'the same, through a copy that stays': [
-    `${converted}; CREATE TABLE y AS SELECT * FROM posts;
-      DROP TABLE posts; ${posts('posts')}; INSERT INTO posts SELECT * FROM y`,
-    lost,
-  ],
-  'rows that the client holds': [`DROP TABLE users; ${copy('users', "1, 'Ann'")}`, lost],
-  'a partial copy': [
-    `${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}`,
-    /without some rows that posts refers to/,
-  ],
-  'the original is renamed first': [
+  'the original is renamed first, so that the children follow it': [
     `ALTER TABLE users RENAME TO x; ${copy('users', '* FROM x')}; DROP TABLE x`,
-    /posts still refers to it/,
+    0,
   ],
-  'the same, with converted values': [
-    `ALTER TABLE users RENAME TO x; ${disguised('users', 'x')}; DROP TABLE x`,
-    lost,
+  'a copy that is undone': [
+    `SAVEPOINT s; ${copy('x')}; ROLLBACK TO s; DROP TABLE users; ${copy('users', "1, 'Cy'")}`,
+    0,
   ],
   'a rebuild that is undone': [
     `SAVEPOINT s; ${converted}; ROLLBACK TO s; DELETE FROM posts WHERE id = 1; RELEASE s`,
@@ -181,7 +190,7 @@ const migrations = {
   ],
   'a table that is restored from its archive': [
     `CREATE TABLE x AS SELECT * FROM users; DROP TABLE users; ${copy('users', '* FROM x')}`,
-    lost,
+    2,
   ],
   'a drop with the hint': [
     `SELECT 1 WHERE 0;${keepChildRowsHint}DROP TABLE users; ${copy('users', "id, 'Cy' FROM posts")}`,
@@ -196,11 +205,11 @@ const migrations = {
   ],
 };
 
-for (const moving of ['none', 'some', 'all']) {
+for (const [moving, otherEngine] of [['none'], ['some'], ['all'], ['all', true]]) {
   t.test(
-    `a rebuild keeps the child rows or fails, and other drops cascade: ${moving}`,
+    `a rebuild keeps the child rows, and other drops cascade: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
-      const harness = new Harness({ moving });
+      const harness = new Harness({ moving, otherEngine });
       for (const [name, [sql, outcome]] of Object.entries(migrations)) {
         const fails = outcome instanceof RegExp;
         for (const [i, script] of [
@@ -210,17 +219,12 @@ for (const moving of ['none', 'some', 'all']) {
           const client = await harness.open(`${name} ${i}`);
           await client.exec(blog);
           t.match(await client.exec(script), fails ? outcome : /^result/, `${name} ${i}`);
-          await client.exec('ROLLBACK');
           t.equal(
             await client.query('SELECT count(*) FROM posts'),
             `${fails ? 2 : outcome}`,
             `${name} ${i}`,
           );
-          t.match(
-            await client.exec('BEGIN; COMMIT'),
-            /^result/,
-            'no check outlives its transaction',
-          );
+          t.match(await client.exec('BEGIN; COMMIT'), /^result/, 'the transaction has ended');
         }
       }
     },
@@ -228,65 +232,58 @@ for (const moving of ['none', 'some', 'all']) {
 }
 
 for (const moving of ['none', 'all']) {
-  t.test(`an explicit foreign_keys=ON is obeyed despite a copy: ${moving}`, async (t) => {
+  t.test(`the rule holds after PRAGMA foreign_keys=ON: ${moving}`, async (t) => {
     const client = await new Harness({ moving }).open();
-    await client.exec(`PRAGMA foreign_keys=ON; ${blog}; ${copy('x')}`);
-    t.match(await client.exec(`BEGIN; ${swap('x')}; COMMIT`), lost);
-    await client.exec('ROLLBACK');
-    t.match(await client.exec('DROP TABLE users'), /^result/);
-    t.equal(await client.query('SELECT count(*) FROM posts'), '0');
+    await client.exec(`PRAGMA foreign_keys=ON; ${blog}; BEGIN; ${copy('x')}; ${swap('x')}; COMMIT`);
+    t.equal(await client.query('SELECT count(*) FROM posts'), '2');
   });
 
-  t.test(
-    `outside a transaction, a drop that may be part of a rebuild is refused: ${moving}`,
-    async (t) => {
-      const client = await new Harness({ moving }).open();
-      await client.exec(`${blog}; ${copy('x')}`);
-      for (const sql of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
-        t.match(await client.exec(sql), /^failure 787 .*users has the copy x, and rows of posts/);
-        await client.exec('ROLLBACK');
-        t.equal(
-          await client.query('SELECT count(*) FROM posts JOIN users ON user = users.id'),
-          '2',
-        );
-      }
-      t.match(await client.exec(`PRAGMA foreign_keys=OFF; ${swap('x')}`), /^result/);
-      t.equal(await client.query('SELECT user FROM posts'), '1 2');
-    },
-  );
-
-  t.test(`so is one beside a copy whose values were all converted: ${moving}`, async (t) => {
+  t.test(`a client may read the children and restore them itself: ${moving}`, async (t) => {
     const harness = new Harness({ moving });
-    const more = "INSERT INTO users SELECT value, 'u' || value FROM generate_series(3, 40)";
-    for (const [name, sql] of Object.entries({
-      namesake: disguised('users_v2', 'users LIMIT 1'),
-      large: `${more}; ${disguised('x', 'users')}`,
-    })) {
-      const client = await harness.open(name);
-      await client.exec(`${blog}; ${sql}`);
-      for (const drop of ['DROP TABLE users', 'BEGIN; DROP TABLE users; COMMIT']) {
-        t.match(await client.exec(drop), /^failure 787 .*users has the copy/, name);
-        await client.exec('ROLLBACK');
+    for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+      const client = await harness.open(begin);
+      await client.exec(blog);
+      // The second round runs cached statements.
+      for (let round = 0; round < 2; round++) {
+        await client.exec(begin);
+        t.equal(await client.query('SELECT * FROM posts'), '1|1 2|2');
+        await client.exec(`${copy('x')}; ${swap('x')}`);
+        t.match(await client.exec('INSERT INTO posts VALUES (1, 1), (2, 2); COMMIT'), /^result/);
       }
-      t.equal(await client.query('SELECT count(*) FROM posts'), '2', name);
     }
   });
 
-  t.test(`so is one that the rest of its script refills from a backup: ${moving}`, async (t) => {
-    const backup = 'CREATE TABLE x AS SELECT * FROM users';
-    for (const script of [
-      `${backup}; DROP TABLE users; ${copy('users', '* FROM x')}`,
-      `${backup}; DROP TABLE IF EXISTS main.[users]; ${users('users')}; INSERT OR IGNORE INTO main."Users" SELECT * FROM x`,
-      `${backup}; DROP TABLE users; CREATE TABLE IF NOT EXISTS users AS SELECT * FROM x`,
-      `${backup}; ${swap('x')}`,
-      `${backup}; BEGIN; DROP TABLE users; ${users('users')}; COMMIT; INSERT INTO users SELECT * FROM x`,
-      converted,
-    ]) {
-      const client = await new Harness({ moving }).open();
-      await client.exec(blog);
-      t.match(await client.exec(script), /^failure 787 .*users has the copy x/, script);
-      await client.exec('ROLLBACK');
-      t.equal(await client.query('SELECT count(*) FROM posts'), '2', script);
+  t.test(`rows that had no parent before a rebuild are left alone: ${moving}`, async (t) => {
+    const client = await new Harness({ moving }).open();
+    await client.exec(
+      `${blog}; PRAGMA foreign_keys=OFF; INSERT INTO posts VALUES (3, 9); PRAGMA foreign_keys=ON`,
+    );
+    await client.exec(`BEGIN; ${copy('x', '* FROM users LIMIT 1')}; ${swap('x')}; COMMIT`);
+    t.equal(await client.query('SELECT id FROM posts'), '1 3');
+  });
+
+  t.test(`a drop reports its effects once it has committed: ${moving}`, async (t) => {
+    const harness = new Harness({ moving });
+    const likes =
+      'CREATE TABLE likes (post REFERENCES posts ON DELETE SET NULL); INSERT INTO likes VALUES (1), (NULL)';
+    const children = [
+      { table: 'posts', deleted: 2, changed: 0 },
+      { table: 'likes', deleted: 0, changed: 1 },
+    ];
+    for (const [sql, reports] of Object.entries({
+      'DROP TABLE users': [{ table: 'users', children }],
+      'BEGIN; DROP TABLE users; SELECT 1 WHERE 0; COMMIT': [{ table: 'users', children }],
+      [`BEGIN; ${copy('x')}; DROP TABLE users; COMMIT`]: [
+        { table: 'users' },
+        { table: 'users', children },
+      ],
+      'BEGIN; DROP TABLE users; ROLLBACK': [],
+      'SAVEPOINT s; DROP TABLE users; ROLLBACK TO s; RELEASE s': [],
+      'DELETE FROM posts; DROP TABLE users': [],
+    })) {
+      const client = await harness.open(sql);
+      t.match(await client.exec(`${blog}; ${likes}; ${sql}`), /^result/);
+      t.strictSame(harness.dropReports.splice(0), reports, sql);
     }
   });
 
@@ -305,6 +302,7 @@ for (const moving of ['none', 'all']) {
       'a drop beside a table with a similar name',
       'a drop beside an unrelated table',
       'a drop with the hint',
+      'a table that is replaced without a copy',
       'a reset of all tables',
     ]) {
       const [sql, posts] = migrations[name];

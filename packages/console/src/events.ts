@@ -42,6 +42,8 @@ export const wordings: { readonly [message: string]: (fields: Fields, server: Na
   'data directory repaired': () => 'this server repaired its data directory',
   'a setting was changed': (f) =>
     `${actor(f.by)} set ${f.name?.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)} to ${f.value}`,
+  'DROP TABLE deleted or changed rows of other tables': (f) =>
+    `dropping the table ${f.table} of the database ${f.database} ${effectsOfDrop(f)}. ${capital(f.advice ?? '')}`,
   connected: (f) => `${actor(f.name)} connected from ${f.client}`,
   refused: (f) => `${actor(f.name)}${f.client ? ` at ${f.client}` : ''} was refused`,
   'locked out': (f) => `the address ${f.client} was locked out after too many failed logins`,
@@ -115,6 +117,17 @@ function databaseChange({ copy, database, kind = '' }: Fields): string {
   if (kind === 'copy') return `copied the database ${database} to ${copy}`;
   const verbs: Fields = { create: 'created', drop: 'dropped', import: 'imported' };
   return `${verbs[kind] ?? 'changed'} the database ${database}`;
+}
+
+function effectsOfDrop({ children }: Fields): string {
+  const tables: readonly Fields[] = Array.isArray(children) ? children : [];
+  const effects = tables.flatMap((child) =>
+    ['deleted', 'changed'].flatMap((verb) => {
+      const rows = Number(child[verb]);
+      return rows > 0 ? `${verb} ${rows} ${rows === 1 ? 'row' : 'rows'} of ${child.table}` : [];
+    }),
+  );
+  return new Intl.ListFormat('en').format(effects);
 }
 
 function hostsOf({ hosts }: Fields): string {

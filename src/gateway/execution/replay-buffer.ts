@@ -23,6 +23,8 @@ const nothing = new Uint8Array(0);
  */
 export class ReplayBuffer {
   #texts: RepeatedText[] = [];
+  /** The last statement that `dropChecks` would keep. */
+  #lastKept: RepeatedText | undefined;
   #bytes = 0;
   #hasWritten = false;
   /**
@@ -78,7 +80,18 @@ export class ReplayBuffer {
   add(text: RepeatedText, writes: boolean): void {
     this.#hasWritten ||= writes;
     this.#texts.push(text);
+    if (!text.isCheck) this.#lastKept = text;
     this.#bytes += bytesOf(text);
+  }
+
+  /**
+   * Records which tables a query has read. A replay needs that even if it leaves the query out,
+   * because it decides what a later DROP TABLE does.
+   */
+  addQueried(tables: readonly string[]): void {
+    if (this.#lastKept === undefined) return;
+    this.#lastKept.queriedNext ??= new Set();
+    for (const table of tables) this.#lastKept.queriedNext.add(table);
   }
 
   /**
@@ -94,6 +107,7 @@ export class ReplayBuffer {
   clear(): void {
     if (this.#bytes === 0) return;
     this.#texts = [];
+    this.#lastKept = undefined;
     this.#hasWritten = false;
     this.#bytes = 0;
     this.#block = nothing;

@@ -209,6 +209,7 @@ export class TransactionRecord {
       failure !== undefined || (rows !== undefined && (rows.isWhole || rows.rowCount > 0));
     const hasRow =
       isRead && !wantsRows && !statement.confirms && failure === undefined ? yielded : undefined;
+    if (isRead && failure === undefined) buffer.addQueried(statement.reads ?? []);
     if (isRead ? !isSeen && hasRow === undefined : !repeats) return;
     // A statement that failed before the transaction took a snapshot has read nothing from the
     // database. Replaying it could give a different result, because it would then see a later

@@ -82,6 +82,7 @@ export class OpenDatabase {
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
     const connection = engine.connect(database);
     connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
+    connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
@@ -115,7 +116,7 @@ export class OpenDatabase {
       // Called when `version` brings new query planner statistics. Replace the shared read
       // connections, because they would not pick up those statistics.
       onAnalyzed: (version) => common.readers.renewAt(version),
-      onTableRebuilt: (table) => shared.onTableRebuilt?.(textOfName(database.name), table),
+      onDropped: (report) => shared.onDropped?.(textOfName(database.name), report),
     });
     const repeated = new RepeatedStatements(shared.statementCaches);
     const ids = new ReservedIds({
@@ -232,8 +233,14 @@ export class OpenDatabase {
     this.#writeAccess.checkWrites();
   }
 
-  /** Resets the per-request state. */
-  startRequest(): void {
+  /**
+   * Resets the per-request state.
+   * @param isPooled whether the session serves one HTTP client after another, each of which must
+   * find a new connection
+   */
+  startRequest(isPooled: boolean): void {
+    if (isPooled && !this.transaction.isOpen)
+      this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;

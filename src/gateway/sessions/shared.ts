@@ -5,6 +5,7 @@ import { textOfName } from '../../protocol/kinds.ts';
 import type { MemberStatement } from '../../protocol/statement-statistics.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import type { DropReport } from '../../sql/engine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
@@ -46,11 +47,8 @@ export interface SharedDependencies {
   readonly sqlThreads?: SqlThreads | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
-  /**
-   * Called when a table is dropped without running foreign key actions, because a migration tool is
-   * rebuilding it.
-   */
-  readonly onTableRebuilt?: (database: string, table: string) => void;
+  /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
+  readonly onDropped?: (database: string, report: DropReport) => void;
   /** Called when writes that followed a failed COMMIT are rolled back. See `LostWritesMonitor`. */
   readonly onWritesLost?: (database: string, client: string, commitError: string) => void;
   /**
@@ -98,7 +96,7 @@ export class Shared {
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
-  readonly onTableRebuilt: SharedDependencies['onTableRebuilt'];
+  readonly onDropped: SharedDependencies['onDropped'];
   readonly onWritesLost: SharedDependencies['onWritesLost'];
   readonly onSessionBug: NonNullable<SharedDependencies['onSessionBug']>;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
@@ -141,7 +139,7 @@ export class Shared {
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.onSlowStatement = deps.onSlowStatement;
-    this.onTableRebuilt = deps.onTableRebuilt;
+    this.onDropped = deps.onDropped;
     this.onWritesLost = deps.onWritesLost;
     this.onSessionBug = deps.onSessionBug ?? rethrow;
     this.onAudit = deps.onAudit;

@@ -1,5 +1,5 @@
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
-import type { Connection } from '../../sql/engine.ts';
+import type { Connection, DropReport } from '../../sql/engine.ts';
 import type { Done } from '../../sql/thread/messages.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { Database } from '../../vfs/versions/database.ts';
@@ -25,11 +25,8 @@ export interface CommitsDependencies {
   readonly onPublished: () => void;
   /** Called with the number of a version that contains new query planner statistics. */
   readonly onAnalyzed: (version: number) => void;
-  /**
-   * Called for each table that was dropped without running foreign key actions because a migration
-   * tool is rebuilding it. See `Connection.rebuiltTables`.
-   */
-  readonly onTableRebuilt: (table: string) => void;
+  /** See `Connection.dropReports`. */
+  readonly onDropped: (report: DropReport) => void;
 }
 
 /** Proposes a session's finished transactions to Raft. */
@@ -53,7 +50,7 @@ export class Commits {
    * @param analyzes whether the statement may have collected statistics for the query planner
    */
   proposeCaptured(analyzes: boolean): void {
-    const { conditions, connection, onTableRebuilt } = this.#deps;
+    const { conditions, connection, onDropped } = this.#deps;
     this.#analyzes ||= analyzes;
     for (;;) {
       const transaction = connection.takeCaptured();
@@ -61,23 +58,22 @@ export class Commits {
       this.propose(transaction);
     }
     conditions.dependOn(connection.takeDependency());
-    const { rebuiltTables } = connection;
-    if (rebuiltTables.length > 0)
-      for (const table of rebuiltTables.splice(0)) onTableRebuilt(table);
+    const { dropReports } = connection;
+    if (dropReports.length > 0) for (const report of dropReports.splice(0)) onDropped(report);
   }
 
   /**
    * Adopts the results of a statement that finished on an SQL thread: copies its change counts, and
    * publishes the pages that it committed as the newest version of the database.
    */
-  *takeOver({ counts, insertedTables = [], rebuiltTables = [], touched, written }: Done): Steps {
-    const { connection, database, onTableRebuilt } = this.#deps;
+  *takeOver({ counts, dropReports = [], insertedTables = [], touched, written }: Done): Steps {
+    const { connection, database, onDropped } = this.#deps;
     for (const table of insertedTables) connection.insertedTables.add(table);
     if (written !== undefined) {
       yield* this.publish(publishWritten(database, written, touched !== undefined), written);
     }
     connection.setCounts(counts);
-    for (const table of rebuiltTables) onTableRebuilt(table);
+    for (const report of dropReports) onDropped(report);
   }
 
   /**

@@ -22,6 +22,7 @@ export type CompileWatcher = (
   first: number,
   second: number,
   database: number,
+  through: number,
 ) => boolean;
 
 type Callback = (...parameters: number[]) => number;
@@ -49,10 +50,10 @@ export function callbacksFor(
     ...fileSystemCallbacks(vfs, memory, host),
     ...fileCallbacks(vfs),
     ...placeholder.callbacks,
-    authorize: (connection, code, first, second, database) => {
+    authorize: (connection, code, first, second, database, through) => {
       const result = authorize(memory, code, first, second, database);
       if (result !== resultCode.ok) return result;
-      return compiles(connection, code, first, second, database) ? result : deny;
+      return compiles(connection, code, first, second, database, through) ? result : deny;
     },
   } satisfies Record<string, Callback>;
   return instantiate('callbacks', callbacks) as Record<

@@ -172,7 +172,7 @@ export class SqliteCore {
     this.vfs.onPragma = (file, name, argument) =>
       this.#byFile.get(file)?.handlePragma(name, argument);
     const ioMethods = memory.allocate(ioMethodsBytes);
-    const compiles: CompileWatcher = (pointer, code, first, second, database) => {
+    const compiles: CompileWatcher = (pointer, code, first, second, database, through) => {
       const connection = this.#connections.get(pointer);
       if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
         // Deny `PRAGMA case_sensitive_like` while a statement is active, because it would then
@@ -181,7 +181,7 @@ export class SqliteCore {
       }
       if (connection?.deniesSelects === true && isSelect(code)) return false;
       if (this.checks.refusesAction(connection)) return false;
-      connection?.uses.note(memory, code, first, second, database);
+      connection?.uses.note(memory, code, first, second, database, through);
       return connection?.mayHavePartialSchema !== true;
     };
     this.placeholder = new PlaceholderModule(build);

@@ -5,7 +5,14 @@ import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
 import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
-import type { ConnectionState, Counts, ReplaySeed, Settings, StatementDetails } from '../engine.ts';
+import type {
+  ConnectionState,
+  Counts,
+  DropReport,
+  ReplaySeed,
+  Settings,
+  StatementDetails,
+} from '../engine.ts';
 import type { Executions } from './executions.ts';
 
 /** SQL text together with its parameters. */
@@ -46,6 +53,8 @@ export interface RepeatedText extends BoundText {
    * the same results on a newer version.
    */
   readonly isCheck: boolean;
+  /** The tables that were queried between this statement and the next one that is not a check. */
+  queriedNext?: Set<string>;
 }
 
 /**
@@ -198,11 +207,8 @@ export interface Done extends Ended {
    * Set if the statement failed but may have committed partial changes, as with ON CONFLICT FAIL.
    */
   readonly failure?: Reason | undefined;
-  /**
-   * The tables that were dropped without running foreign key actions, because a migration tool is
-   * rebuilding them.
-   */
-  readonly rebuiltTables?: readonly string[];
+  /** See `Connection.dropReports`. */
+  readonly dropReports?: readonly DropReport[];
   /** `Connection.insertedTables`, for the statements that have run since the move to the thread. */
   readonly insertedTables?: readonly string[];
 }

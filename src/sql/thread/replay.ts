@@ -68,6 +68,7 @@ export function replayStatement(
   // the remaining statements must not be replayed in autocommit mode.
   if (connection.autocommit) throw differs('a rollback');
   connection.checkTransaction('local');
+  if (text.queriedNext !== undefined) connection.noteQueried([...text.queriedNext]);
   if (outcome.rows !== undefined) compareRows(digest, outcome.rows);
   if (outcome.counts === undefined) return drift;
   const counts = connection.counts();

@@ -225,6 +225,7 @@ export class StatementRunner {
         open.reader = undefined;
       }
       open.reader ??= engine.connect(open.view, 'reader');
+      open.reader.foreignKeyMode = job.state.foreignKeyMode;
       return { view: open.view, connection: open.reader, isReader: true };
     }
     // Always use a new connection, because one that has written could still cache pages from a
@@ -293,7 +294,7 @@ export class StatementRunner {
       details,
       state,
       failure: running.failure && this.#reasonOf(running.failure),
-      rebuiltTables: connection.rebuiltTables.splice(0),
+      dropReports: connection.dropReports.splice(0),
       insertedTables: [...connection.insertedTables],
       ...this.#endState(),
     });
@@ -337,8 +338,7 @@ function restoreSession(
   connection.readOnlyFor = readOnlyFor;
   for (const earlier of transaction) repeat(earlier);
   connection.applySettings(state?.settings ?? []);
-  // The main thread already knows which tables the replayed statements rebuilt or inserted into.
-  connection.rebuiltTables.length = 0;
+  // The main thread already knows which tables the replayed statements inserted into.
   connection.insertedTables.clear();
 }
 

@@ -72,15 +72,6 @@ for (const [name, send] of Object.entries(transports)) {
     t.equal(await count(database), 6, 'other clients continue in autocommit mode');
   });
 
-  t.test(`${name}: a script cannot lose child rows by rebuilding through a backup`, async (t) => {
-    const database = `sequence-${name}`;
-    await plain(database, schema);
-    const steps = ['CREATE TABLE old AS SELECT * FROM p', 'DROP TABLE p', parent];
-    const script = sequence(...steps, 'INSERT INTO p SELECT * FROM old');
-    t.match(await send(database, [script]), [/p has the copy old/]);
-    t.equal(await count(database), 3);
-  });
-
   t.test(`${name}: foreign_keys=OFF in a call of its own protects child rows`, async (t) => {
     const database = `pragma-${name}`;
     const call = async (sql) => (await send(database, [sequence(sql)]))[0];
@@ -112,25 +103,6 @@ t.test('a rebuild in separate script requests keeps the child rows', async (t) =
     t.notOk((await plain('script', sql)).code, sql);
   t.equal(await count('script'), 3);
   t.strictSame(await plain('script', 'DROP TABLE p q'), misspelled, 'errors keep their position');
-});
-
-t.test(
-  'a rebuild that would lose rows without the remembered pragma does not rely on it',
-  async (t) => {
-    const run = (sql) => plain('backup', sql);
-    for (const sql of [schema, 'PRAGMA foreign_keys=OFF', 'CREATE TABLE old AS SELECT * FROM p'])
-      t.notOk((await run(sql)).code, sql);
-    t.match(await run('DROP TABLE p'), { message: /ran on another connection/ });
-    const refill = `DROP TABLE p; ${parent}; INSERT INTO p SELECT * FROM old`;
-    t.notOk((await run(refill)).code, 'one transaction is safe either way');
-    t.equal(await count('backup'), 3);
-  },
-);
-
-t.test('a remembered pragma does not let children refer to a dropped table', async (t) => {
-  for (const sql of [schema, 'PRAGMA foreign_keys=OFF']) await plain('renamed', sql);
-  const rebuild = `ALTER TABLE p RENAME TO old; ${parent}; INSERT INTO p SELECT * FROM old; DROP TABLE old`;
-  t.match(await plain('renamed', rebuild), { message: /c still refers to it/ });
 });
 
 t.test('a lone BEGIN warns that nothing stays open', async (t) => {

@@ -12,7 +12,7 @@ import type { ResponseSize } from '../sql/response-size.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
 import { HeldText, type ResultTarget } from './response-text.ts';
 import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
-import { planScript } from './script-plan.ts';
+import { planScript, type ScriptStep } from './script-plan.ts';
 import type { Statements } from './statements.ts';
 
 /** This is not an error, because programs rely on the request succeeding. */
@@ -76,7 +76,7 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
   const { format, session, size, statements } = request;
   const [opening, separator, closing] = isJson(format) ? ['[', ',\n', ']\n'] : ['', '\n\n', '\n'];
   const response = new HeldText(size);
-  const plan = statements.count > 1 ? await inSlices(planScript(statements)) : undefined;
+  const plan = statements.count > 1 ? await planOf(request) : undefined;
   let completed = 0;
   let committed = 0;
   let inReadTransaction = false;
@@ -113,6 +113,24 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
     throw committed > 0 ? failureAfterCommits(error, committed) : error;
   }
   return statements.count === 0 ? '[]\n' : response.end(closing);
+}
+
+/** Plans a script, and asks for the database's `foreign-keys` setting only if the plan needs it. */
+async function planOf({ session, statements }: PlainRequest): Promise<ScriptStep[] | undefined> {
+  let assumesOn = false;
+  const assumeOn = (): boolean => {
+    assumesOn = true;
+    return true;
+  };
+  const plan = await inSlices(planScript(statements, assumeOn));
+  if (!assumesOn) return plan;
+  let isOn = false;
+  const take = ({ rows }: Rows): void => {
+    isOn ||= rows.length > 0;
+  };
+  const query = 'SELECT 1 FROM pragma_foreign_keys WHERE foreign_keys';
+  await session.run(internalHint + query, noParameters, { ...noReader, take });
+  return isOn ? plan : inSlices(planScript(statements, () => false));
 }
 
 /**

@@ -12,14 +12,17 @@ export type ScriptStep = number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT';
  * Returns the steps that run a script as one transaction. A statement that does not work inside a
  * transaction splits the script into two. Returns undefined if the script manages its transactions
  * itself, and so must run as written.
+ * @param startsOn returns whether a new connection enforces foreign keys, if that matters
  */
-export function* planScript({ at, count, script }: Statements): Work<ScriptStep[] | undefined> {
+export function* planScript(
+  { at, count, script }: Statements,
+  startsOn: () => boolean,
+): Work<ScriptStep[] | undefined> {
   const steps: ScriptStep[] = [];
   let next = 0;
   let writes = false;
   let savepoints: Savepoints = [];
-  // Every request starts with the settings of a new connection.
-  let foreignKeys = true;
+  let foreignKeys: boolean | undefined;
   const endPart = (end: number): void => {
     const wraps = end - next > 1;
     if (wraps) steps.push(writes ? 'BEGIN IMMEDIATE' : 'BEGIN');
@@ -46,7 +49,7 @@ export function* planScript({ at, count, script }: Statements): Work<ScriptStep[
       const { setBefore } = pragmaTraits(pragma.name);
       runsAlone = setBefore === 'transaction' || (setBefore === 'lock' && !writes);
       if (pragma.name === 'foreign_keys') {
-        runsAlone &&= isOn(pragma.argument) !== foreignKeys;
+        runsAlone &&= isOn(pragma.argument) !== (foreignKeys ?? startsOn());
         foreignKeys = isOn(pragma.argument);
       }
     }

@@ -1,5 +1,3 @@
-import { refillHint } from '../../../base/sql-hints.ts';
-import { dropsTableToRefill } from '../../../base/sql-refill.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import { utf8Of } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
@@ -25,8 +23,7 @@ export async function runScript(
   let committed = 0;
   const run = async (step: number): Promise<void> => {
     const { commits } = session;
-    const hint = dropsTableToRefill(bytes, script.startOf(step)) ? refillHint : '';
-    await session.run(hint + script.sqlOf(step), noParameters, noReader);
+    await session.run(script.sqlOf(step), noParameters, noReader);
     if (session.commits !== commits) committed = step + 1;
   };
   try {
