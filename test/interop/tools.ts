@@ -79,10 +79,11 @@ export function publishedGoProgram(module: string): Tool {
  * Builds the Go program in `source` against Debian's C library. Requires libdqlite-dev and
  * libraft-dev.
  */
-export function goProgramWithC(source: string): Tool {
+export function goProgramWithC(source: string, tags: readonly string[] = []): Tool {
   const output = join(cache, basename(source));
   const environment = { CGO_LDFLAGS_ALLOW: '-Wl,-z,now' };
-  const failure = run('go', ['build', '-o', output, '.'], { cwd: source, environment });
+  const args = ['build', '-tags', tags.join(), '-o', output, '.'];
+  const failure = run('go', args, { cwd: source, environment });
   return failure === undefined ? { command: output, args: [] } : { missing: failure };
 }
 
