@@ -15,6 +15,12 @@ import type { Replica } from './replica.ts';
 const buffers = 8;
 
 /**
+ * The largest transaction that may share a log entry. A larger one gains next to nothing from that,
+ * and in an entry of its own, `dqlited undo` can reverse it alone.
+ */
+const maxSharedPages = 32;
+
+/**
  * Transactions on their way into the log: either consecutive small ones merged into one entry, or a
  * single large one split into several entries (parts). Parts are encoded on demand, because
  * encoding them all at once would double the transaction's memory use.
@@ -82,11 +88,13 @@ export class Outgoing {
   /**
    * Returns whether this transaction may share a log entry with others. One that shrinks or deletes
    * the database may not. If a later transaction in the same entry grew the database again, other
-   * servers would never see the truncation and would keep the old pages.
+   * servers would never see the truncation and would keep the old pages. Schema changes are
+   * kept apart for the same reason as large transactions, and are too rare for that to cost anything.
    */
   #isShared(): boolean {
-    const [{ deletes, shrinks }] = this.#transactions;
-    return this.parts === 1 && this.#encoded === undefined && !shrinks && !deletes;
+    const [{ changedPages, changesSchema, deletes, shrinks }] = this.#transactions;
+    const isSmall = this.parts === 1 && changedPages <= maxSharedPages;
+    return isSmall && this.#encoded === undefined && !shrinks && !deletes && !changesSchema;
   }
 
   /**

@@ -15,10 +15,11 @@ const entryPages = 5;
 class Leader {
   readonly consensus = new FakeConsensus();
   readonly machine: SqlStateMachine;
-  readonly store = new PageStore({ entryPages });
+  readonly store: PageStore;
   readonly #clock = new VirtualClock();
 
-  constructor() {
+  constructor(limits = { entryPages }) {
+    this.store = new PageStore(limits);
     this.store.takesParts = true;
     this.machine = new SqlStateMachine({
       clock: this.#clock,
@@ -39,13 +40,22 @@ class Leader {
   }
 
   /** Writes pages, given as a map from page number to fill byte. */
-  write(name: string, pages: Readonly<Record<number, number>>, pageCount = 4): Database {
+  write(
+    name: string,
+    pages: Readonly<Record<number, number>>,
+    pageCount = 4,
+    cookie = 0,
+  ): Database {
     const { database } = this.machine.replicas.get(name) ?? this.machine.open(name);
     const slots = new Map<number, number>();
     for (const [number, mark] of Object.entries(pages)) {
       const slot = this.store.memory.take();
       const page = this.store.memory.page(slot).fill(mark);
-      if (number === '1') new DataView(page.buffer, page.byteOffset).setUint32(28, pageCount);
+      if (number === '1') {
+        const header = new DataView(page.buffer, page.byteOffset);
+        header.setUint32(28, pageCount);
+        header.setUint32(40, cookie);
+      }
       slots.set(Number(number), slot);
     }
     this.machine.submit(database.publish(slots, pageCount), `write ${Object.values(pages)}`);
@@ -107,6 +117,20 @@ t.test('a transaction that makes the database smaller has an entry of its own', 
   leader.write('app', { 1: 4 }, 4);
   leader.leave();
   t.same(leader.entries, ['frames app: 1=1 4=1', 'frames app: 1=2', 'frames app: 1=4']);
+  t.end();
+});
+
+t.test('a schema change or a bulk write has an entry of its own', (t) => {
+  const leader = new Leader({ entryPages: 128 });
+  const bulk = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [at + 2, 5]));
+  leader.write('app', { 1: 1 }, 40);
+  leader.write('app', { 1: 2 }, 40, 1);
+  leader.write('app', { 1: 3 }, 40, 1);
+  leader.write('app', { 2: 4 }, 40);
+  leader.write('app', bulk, 40);
+  leader.write('app', { 2: 6 }, 40);
+  leader.leave();
+  t.match(leader.entries, [/: 1=1$/, /: 1=2$/, /: 1=3 2=4$/, /:( \d+=5){33}$/, /: 2=6$/]);
   t.end();
 });
 

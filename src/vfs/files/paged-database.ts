@@ -112,6 +112,8 @@ export interface SpeculativeTransaction {
   readonly changedPages: number;
   /** True if the transaction deletes the database. */
   readonly deletes: boolean;
+  /** True if the transaction changed the schema cookie. */
+  readonly changesSchema: boolean;
   /**
    * The changed pages, each listed once, in no particular order. Use `runsFrom` for large
    * transactions.

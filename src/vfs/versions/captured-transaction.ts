@@ -4,7 +4,7 @@ import type {
   PagesOfPart,
   SpeculativeTransaction,
 } from '../files/paged-database.ts';
-import { claimedPageCount } from '../page-one.ts';
+import { claimedPageCount, schemaCookieOf } from '../page-one.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
@@ -45,6 +45,14 @@ export class CapturedTransaction implements SpeculativeTransaction {
     const [slot] = this.slots;
     if (slot === undefined || this.numbers.length !== 1 || this.numbers[0] !== 1) return false;
     return claimedPageCount(this.#memory.page(slot)) === 0;
+  }
+
+  get changesSchema(): boolean {
+    const slot = this.slots[this.numbers.indexOf(1)];
+    if (slot === undefined) return false;
+    const cookie = schemaCookieOf(this.#memory.page(slot));
+    const old = this.database.page(1, this.before);
+    return old !== undefined && schemaCookieOf(old) !== cookie;
   }
 
   get pages(): readonly CapturedPage[] {
