@@ -19,6 +19,7 @@ const longFiles = [
   'multi-server/',
   'durability/',
   'archive/',
+  'undo/',
   'docs/',
   'hostile/',
   'sqlite-bridge/',

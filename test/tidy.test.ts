@@ -61,7 +61,8 @@ const imports = {
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
-  cli: 'observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
+  undo: 'protocol vfs storage archive changes/diff formats client admin runtime/process',
+  cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin settings runtime/process',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage client admin observe',

@@ -34,8 +34,10 @@ const base = Buffer.alloc(pageBytes);
  * grows and shrinks as transactions are applied. It is open only while it is read or written, so
  * the number of databases is not limited by file descriptors.
  */
-class DatabaseFile {
+export class DatabaseFile {
   readonly path: string;
+  /** Called with the pages and the new size of a transaction, while the old pages are intact. */
+  beforeChange: ((pages: readonly Page[], pageCount: number) => void) | undefined;
   readonly #beforeResize: (addedPages: number) => void;
   readonly #checksum: Checksum;
   /** Holds the pages of the delta that is being applied. */
@@ -84,13 +86,15 @@ class DatabaseFile {
 
   /** Applies the pages of a transaction. `Database.applyRemote` is the in-memory equivalent. */
   applyRemote(pages: readonly Page[]): void {
+    const kept = this.#resizeFor(pages);
     for (const { number } of pages) this.#dirty.discard(this.#sink, number);
-    this.#write(this.#resizeFor(pages));
+    this.#write(kept);
   }
 
   /** Gives the file its size after a transaction, and returns the pages that lie within it. */
   #resizeFor(pages: readonly Page[]): readonly Page[] {
     const pageCount = isDeletion(pages) ? 0 : this.#pageCountAfter(pages);
+    this.beforeChange?.(pages, pageCount);
     if (pageCount < this.#pageCount) this.#dirty.flush();
     if (pageCount !== this.#pageCount) {
       this.#beforeResize(pageCount - this.#pageCount);
@@ -152,6 +156,13 @@ class DatabaseFile {
     this.#arriving.held.remove();
     this.#arriving = undefined;
     truncateSync(this.path, this.#pageCount * pageBytes);
+  }
+
+  /** Copies a page into `target`, starting at `offset`. */
+  copyPage(number: number, target: Uint8Array, offset: number): void {
+    const dirty = this.#dirty.get(this.#sink, number);
+    if (dirty !== undefined) target.set(dirty, offset);
+    else this.#whileOpen((file) => readSync(file, target, offset, pageBytes, at(number)));
   }
 
   /** Yields the file's contents in chunks of whole pages. */

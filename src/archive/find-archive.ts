@@ -2,6 +2,10 @@ import { UsageError } from '../base/errors.ts';
 import { Archive } from './archive.ts';
 import { type ArchiveLocation, openLocation, readKey } from './archive-location.ts';
 
+/** Advice for a user who needs an archive and may have none. */
+export const howToArchive =
+  'To turn one on, start every server with --backup-to DIR|URL; it covers the writes from then on';
+
 /** Lists the archives at a location, one per cluster. */
 export async function findArchives(location: ArchiveLocation): Promise<Archive[]> {
   const store = await openLocation(location);

@@ -20,6 +20,15 @@ export interface ReplayedDatabase extends RestoredDatabase {
   dropParts(): void;
 }
 
+/** The log entry that completes one or more transactions. */
+export interface ReplayedCommit {
+  readonly name: string;
+  readonly index: Index;
+  readonly timeMs: number;
+  /** Whether it is the last part of a transaction that spans several entries. */
+  readonly isSplit: boolean;
+}
+
 /** The destination of a restore. */
 export interface Databases {
   /** If set, only the database of this name is stored. The pages of the others are discarded. */
@@ -29,6 +38,8 @@ export interface Databases {
   open(name: string): ReplayedDatabase;
   /** Runs `apply`, and may keep a file open until it returns. */
   batch(apply: () => void): void;
+  /** If present, this must call `apply`, and can inspect the database before and after that. */
+  observe?(commit: ReplayedCommit, apply: () => void): void;
   /** Discards all databases, so that the restore can start over. */
   clear(): void;
   /** Reads all databases back and returns their digests. */
@@ -115,8 +126,7 @@ export class Replay {
         // are also past the target time.
         if (timeMs >= beforeMs && entry.index >= stretch.first) this.isAtMoment = true;
         else {
-          if (command.kind === 'delta') this.#applyDelta(command, entry.index);
-          else this.#applyPages(command);
+          this.#applyObserved(command, entry.index, timeMs);
           this.#reach(entry.index, timeMs);
         }
         return;
@@ -124,6 +134,18 @@ export class Replay {
       default:
         unreachable(command);
     }
+  }
+
+  #applyObserved(
+    command: CommandOf<'delta'> | CommandOf<'frames'> | CommandOf<'part'>,
+    index: Index,
+    timeMs: number,
+  ): void {
+    const apply = (): void =>
+      command.kind === 'delta' ? this.#applyDelta(command, index) : this.#applyPages(command);
+    const isSplit = command.kind === 'part';
+    if (this.#databases.observe === undefined || (isSplit && !command.last)) apply();
+    else this.#databases.observe({ name: command.name, index, timeMs, isSplit }, apply);
   }
 
   #reach(index: Index, timeMs: number): void {

@@ -83,6 +83,8 @@ export interface RestorePlan {
    * snapshot.
    */
   readonly withoutSnapshot?: Index;
+  /** If set, the entries after this index must be replayed, not taken from a snapshot. */
+  readonly replaysAfter?: Index;
   /** The ids of the snapshots that have turned out to be damaged. */
   readonly damagedIds?: readonly string[];
   /** Set if the target is the newest state, and that is in a timeline that cannot be restored. */

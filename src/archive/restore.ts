@@ -111,7 +111,8 @@ export async function restore(
   }
 }
 
-async function restoreFromIntact(
+/** Like `restore`, but follows an existing plan. */
+export async function restoreFromIntact(
   plan: RestorePlan,
   databases: Databases,
   clock: Clock,
@@ -183,7 +184,10 @@ async function replayPlanned(
   const snapshots = await timeline.snapshots();
   const snapshot = snapshots.findLast(
     (one) =>
-      isIncluded(one) && one.index !== plan.withoutSnapshot && !plan.damagedIds?.includes(one.id),
+      isIncluded(one) &&
+      one.index <= (plan.replaysAfter ?? one.index) &&
+      one.index !== plan.withoutSnapshot &&
+      !plan.damagedIds?.includes(one.id),
   );
   const blameSnapshot = async (error: Error): Promise<never> => {
     throw snapshot && (await timeline.isDamage(error))

@@ -1,5 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { ArchiveLocation } from '../archive/archive-location.ts';
+import { howToArchive } from '../archive/find-archive.ts';
+import { UsageError } from '../base/errors.ts';
 import { backupSettings } from '../settings/backup-settings.ts';
 import { variableOf } from '../settings/options.ts';
 import { integer } from '../settings/setting-kinds.ts';
@@ -36,6 +38,15 @@ export function withArchive(command: Command): Command {
       .addOption(from.makeOptionMandatory())
       .option('--cluster <NAME>', 'the cluster to use, if the archive holds several'),
   );
+}
+
+/** Like `withArchive`, but a user who names no archive is told how to turn one on. */
+export function withArchiveOrAdvice(command: Command): Command {
+  for (const option of withArchive(command).options) option.makeOptionMandatory(false);
+  return command.hook('preAction', () => {
+    if (command.getOptionValue('from') !== undefined) return;
+    throw new UsageError(`name the archive with --from. ${howToArchive}`);
+  });
 }
 
 /** Creates the `--timeline` option. `otherwise` describes its default. */

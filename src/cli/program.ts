@@ -12,6 +12,7 @@ import { addDoctorCommand } from './commands/doctor.ts';
 import { addDumpCommand } from './commands/dump.ts';
 import { addExplainCommand } from './commands/explain.ts';
 import { addHealthCommand } from './commands/health.ts';
+import { addHistoryCommand } from './commands/history.ts';
 import { addImportCommand } from './commands/import.ts';
 import { addRecoverCommand } from './commands/recover.ts';
 import { addRestoreCommand } from './commands/restore.ts';
@@ -23,6 +24,7 @@ import { addStartCommand } from './commands/start.ts';
 import { addStatementsCommand } from './commands/statements.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top.ts';
+import { addUndoCommand } from './commands/undo.ts';
 import { addWatchCommand } from './commands/watch.ts';
 import { emptyProgram } from './empty-program.ts';
 import type { Terminal } from './output/terminal.ts';
@@ -62,6 +64,8 @@ export function createProgram(terminal: Terminal, version: string): Command {
   program.commandsGroup('Back up and restore:');
   addBackupCommands(program, terminal);
   addRestoreCommand(program, terminal);
+  addHistoryCommand(program, terminal);
+  addUndoCommand(program, terminal);
 
   program.commandsGroup('Without a running server:');
   addCheckCommands(program, terminal);

@@ -118,6 +118,7 @@ const withoutTarget = [
   'check backup',
   'access key',
   'access token',
+  ...['history', 'undo'],
   ...['demo', 'access password', 'completion', 'restore', 'backup list', 'backup verify'],
   ...['cert init', 'cert issue', 'cert renew', 'cert rotate', 'cert show'],
 ];

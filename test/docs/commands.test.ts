@@ -83,7 +83,10 @@ t.test(
       }
       t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
       t.match(await first.type(notes('app_before')), /kept/);
-      await first.type(blocksOf('docs/operations/backup.md', 'Undo a DELETE')[0]);
+      const listed = await first.type(blocksOf('docs/operations/undo.md', 'Find the commit')[0]);
+      const [, id] = listed.match(/^(\S+) .*notes: 1 deleted$/m);
+      const [undo] = blocksOf('docs/operations/undo.md', 'Reverse it');
+      await first.type(`${undo.trim().replace('48213', id)} --yes`);
       t.match(await first.type(notes()), /kept/);
     });
 

@@ -110,14 +110,17 @@ t.test('the runbooks work as they are printed', options, async (t) => {
   });
 
   await t.test('a wrong DELETE from before the recovery', async (t) => {
-    const [beside, inPlace] = runbook('A wrong DELETE').map((block) =>
+    const [commands, inPlace] = runbook('A wrong DELETE').map((block) =>
       block
         .replace(/--at "[^"]*"/, `--at ${moment}`)
-        .replace('sudo ', '')
+        .replaceAll('sudo ', '')
         .trim(),
     );
-    await first.type(beside);
-    t.match(await first.type(notes('app_before')), /kept/);
+    const [history, undo] = commands.split('\n');
+    const [, id] = (await first.type(history)).match(/^(\S+) .*notes: 1 deleted$/m);
+    // The later row has taken the id of the deleted one.
+    const refusal = await first.type(`${undo.replace('48213', id)} --yes 2>&1 || true`);
+    t.match(refusal, /notes \(rowid = 1\): its id has been reused/);
     const inTerminal = (response: string) =>
       `echo ${response} | script -qec '${inPlace}' /dev/null`;
     t.match(await first.type(`${inTerminal('no')} || true`), /nothing was restored/);

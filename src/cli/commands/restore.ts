@@ -200,7 +200,7 @@ function requestOf(options: RestoreOptions, terminal: Terminal): RestoreRequest 
 }
 
 /** Turns Ctrl-C into a normal exit, so that the exit handlers remove the temporary files. */
-async function endingOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
+export async function endingOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
   const interrupt = (): void => process.exit(exitCode.failed);
   process.once('SIGINT', interrupt);
   try {

@@ -1,0 +1,188 @@
+import type { Command } from 'commander';
+import { escapedBreaks } from '../../base/json.ts';
+import { parseTime } from '../../base/quantities.ts';
+import { escaped } from '../../base/terminal-text.ts';
+import {
+  isSameValue,
+  type RowChange,
+  type SchemaChange,
+  type SqlValue,
+} from '../../changes/diff/change.ts';
+import { ChangeFinder } from '../../changes/diff/change-finder.ts';
+import { eventJson } from '../../changes/feed/change-json.ts';
+import { textOf } from '../../formats/cells.ts';
+import { enclosed, type Text, writeText } from '../../formats/long-text.ts';
+import { quotedText } from '../../formats/sql-names.ts';
+import { integer } from '../../settings/setting-kinds.ts';
+import type { Commit } from '../../undo/archived-commits.ts';
+import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
+import {
+  type CommitSummary,
+  summarize,
+  tableFilter,
+  visibleChanges,
+} from '../../undo/commit-summary.ts';
+import { withArchiveOrAdvice } from '../archive-options.ts';
+import {
+  type CommitOptions,
+  type CommitReader,
+  rangeArgument,
+  tableOption,
+  withCommits,
+} from '../commit-options.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { parsePointInTime } from '../point-in-time.ts';
+import { parserOf } from '../shared-options.ts';
+
+interface HistoryOptions extends CommitOptions {
+  readonly since?: number;
+  readonly until?: number;
+  readonly minRows?: number;
+  readonly json?: boolean;
+}
+
+const defaultPeriodMs = 3_600_000;
+/** Longer values are shortened, except in JSON. */
+const maxShownLength = 60;
+const participles = { insert: 'inserted', update: 'updated', delete: 'deleted' } as const;
+
+/** Adds `dqlited history`, which lists the commits in the archive. */
+export function addHistoryCommand(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('history')
+    .description("list a database's commits from the archive, or show the rows of one")
+    .argument('<database>', 'the name of the database')
+    .addArgument(rangeArgument('[id]', 'the commit whose rows to show, or FIRST..LAST'))
+    .option(
+      '--since <TIME>',
+      'a time such as "2026-12-17 14:03", or a duration such as 2h (default: an hour before --until)',
+      parseMoment,
+    )
+    .option('--until <TIME>', 'a time or a duration (default: now)', parseMoment)
+    .addOption(tableOption('show only the changes to this table'))
+    .option(
+      '--min-rows <N>',
+      'list only commits that changed at least this many rows',
+      parserOf(integer('N', 0, Number.MAX_SAFE_INTEGER)),
+    )
+    .option('--json', 'print one JSON object per line')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  dqlited history app --from /mnt/backup --since 2h --table orders --min-rows 1000
+  dqlited history app 48213 --from /mnt/backup`,
+    );
+  withArchiveOrAdvice(command).action(
+    (database: string, range: CommitRange | undefined, options: HistoryOptions) =>
+      withCommits(terminal, database, options, (reader) =>
+        range === undefined
+          ? listCommits(terminal, reader, options)
+          : showRows(terminal, reader, range, options),
+      ),
+  );
+}
+
+/** Parses a point in time, or a duration that reaches back from now. */
+function parseMoment(text: string): number {
+  const isDuration = /[a-z]\s*$/i.test(text) && parseTime(text) !== undefined;
+  return parsePointInTime(isDuration ? `${text} ago` : text, Date.now());
+}
+
+async function listCommits(
+  terminal: Terminal,
+  { commits, progress, queries }: CommitReader,
+  { json, minRows = 0, since, table, until }: HistoryOptions,
+): Promise<void> {
+  const sinceMs = since ?? (until ?? Date.now()) - defaultPeriodMs;
+  const isWanted = tableFilter(table);
+  let isEmpty = true;
+  await commits.scan(sinceMs, until ?? Number.POSITIVE_INFINITY, () => {
+    const finder = new ChangeFinder(queries);
+    return (commit, versions) => {
+      const summary = summarize(finder, queries, versions, isWanted);
+      if (summary.rows < minRows || summary.schema.length + summary.tables.size === 0) return;
+      isEmpty = false;
+      progress.end();
+      terminal.out.write(`${json ? commitJson(commit, summary) : commitLine(commit, summary)}\n`);
+    };
+  });
+  progress.end();
+  if (isEmpty) say(terminal, `no commit since ${new Date(sinceMs).toISOString()} matches`);
+}
+
+function commitLine(commit: Commit, { schema, tables }: CommitSummary): string {
+  const rows = [...tables].map(([table, counts]) => {
+    const parts = Object.entries(participles).flatMap(([op, participle]) => {
+      const count = counts[op as RowChange['op']];
+      return count === 0 ? [] : [`${count} ${participle}`];
+    });
+    return `${table}: ${parts.join(', ') || 'index changed'}`;
+  });
+  const changes = [...schema.map(({ name, op, type }) => `${op} ${type} ${name}`), ...rows];
+  const time = new Date(commit.timeMs).toISOString();
+  return escaped(`${textOfId(commit)}  ${time}  ${changes.join('; ')}`);
+}
+
+function commitJson(commit: Commit, { rows, schema, tables }: CommitSummary): string {
+  const json = JSON.stringify({
+    id: textOfId(commit),
+    time: new Date(commit.timeMs).toISOString(),
+    schema: schema.map(({ name, op, sql, table, type }) => ({ op, type, name, table, sql })),
+    tables: Object.fromEntries(
+      [...tables].map(([table, counts]) => [
+        table,
+        { inserted: counts.insert, updated: counts.update, deleted: counts.delete },
+      ]),
+    ),
+    rows,
+  });
+  return escapedBreaks(json);
+}
+
+function showRows(
+  terminal: Terminal,
+  { commits, progress, queries }: CommitReader,
+  range: CommitRange,
+  { json, table }: HistoryOptions,
+): Promise<void> {
+  const isWanted = tableFilter(table);
+  const target = { write: (piece: string) => print(terminal, piece) };
+  const opening = `{"id":"${textOfRange(range)}","change":`;
+  return commits.withRange(range, async (effect) => {
+    progress.end();
+    for (const change of visibleChanges(new ChangeFinder(queries), queries, effect)) {
+      if (!isWanted(change.table)) continue;
+      const line: Text = json
+        ? enclosed(opening, eventJson(change, 1), '}\n')
+        : `${escaped('type' in change ? schemaLine(change) : rowLine(change))}\n`;
+      await writeText(target, line);
+    }
+  });
+}
+
+function schemaLine({ name, op, sql, statements, type }: SchemaChange): string {
+  return `${op} ${type} ${name}: ${(statements?.join('; ') || sql).replace(/\s+/g, ' ')}`;
+}
+
+function rowLine(change: RowChange): string {
+  const { columns, key, keyColumns, old, op, table } = change;
+  const values = columns.flatMap((name, at) => {
+    const [before, after] = [old?.[at], change.new?.[at]];
+    if (keyColumns.includes(name) || isSameValue(before, after)) return [];
+    const both = [before, after].filter((value) => value !== undefined);
+    return [`${name} = ${both.map(shown).join(' -> ')}`];
+  });
+  const row = keyColumns.map((name, at) => `${name} = ${shown(key[at] ?? null)}`);
+  return `${op} ${table} (${row.join(', ')})${values.length > 0 ? ': ' : ''}${values.join(', ')}`;
+}
+
+function shown(value: SqlValue): string {
+  if (value === null) return 'NULL';
+  if (typeof value === 'bigint') return String(value);
+  if (typeof value === 'number') return String(textOf({ type: 'float', value }));
+  const isBlob = value instanceof Uint8Array;
+  const text = isBlob ? Buffer.from(value.subarray(0, maxShownLength)).toString('hex') : `${value}`;
+  const rest = text.length > maxShownLength ? '…' : '';
+  return `${isBlob ? 'x' : ''}${quotedText(text.slice(0, maxShownLength))}${rest}`;
+}

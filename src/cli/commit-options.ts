@@ -1,0 +1,74 @@
+import { Argument, InvalidArgumentError, Option } from 'commander';
+import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import type { ArchivedCommits } from '../undo/archived-commits.ts';
+import { parseRange } from '../undo/commit-id.ts';
+import { type ArchiveOptions, archiveLocationOf } from './archive-options.ts';
+import { endingOnInterrupt } from './commands/restore.ts';
+import { ProgressBar } from './output/progress.ts';
+import { say, type Terminal } from './output/terminal.ts';
+
+/** The options that `history` and `undo` share. */
+export interface CommitOptions extends ArchiveOptions {
+  readonly table?: readonly string[];
+}
+
+/** What a command needs to read commits. */
+export interface CommitReader {
+  readonly commits: ArchivedCommits;
+  readonly queries: SchemaQueries;
+  /** Must be erased before anything else is printed. */
+  readonly progress: ProgressBar;
+}
+
+/** Loaded on demand, because most commits can be read without SQLite. */
+let engine: SchemaQueries | undefined;
+
+/** Creates the argument that names a commit or a range. */
+export function rangeArgument(name: string, description: string): Argument {
+  return new Argument(name, description).argParser((text) => {
+    const range = parseRange(text);
+    if (range !== undefined) return range;
+    throw new InvalidArgumentError(
+      'It must be an id from `dqlited history`, or FIRST..LAST with two ids of the same timeline.',
+    );
+  });
+}
+
+/** Creates the `--table` option, which can be repeated. */
+export function tableOption(description: string): Option {
+  return new Option('--table <NAME>', `${description}; can be repeated`).argParser(
+    (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
+  );
+}
+
+/** Opens the archive, and shows the progress of reading it while `use` runs. */
+export async function withCommits(
+  terminal: Terminal,
+  database: string,
+  options: CommitOptions,
+  use: (reader: CommitReader) => Promise<void>,
+): Promise<void> {
+  const { ArchivedCommits } = await import('../undo/archived-commits.ts');
+  const { loadEngine } = await import('../runtime/sql-threads/engine-loader.ts');
+  const loaded = (): SchemaQueries => (engine ??= loadEngine('sqlite-wasm')());
+  const queries: SchemaQueries = {
+    storedKeyOf: (table, sql) => loaded().storedKeyOf(table, sql),
+    defaultsOf: (columns) => loaded().defaultsOf(columns),
+  };
+  const progress = new ProgressBar(terminal, 'reading the archive');
+  let readBytes = 0;
+  const commits = await ArchivedCommits.open({
+    location: archiveLocationOf(options, terminal),
+    cluster: options.cluster,
+    database,
+    onRead: (sizeBytes) => {
+      readBytes += sizeBytes;
+      progress.show(readBytes, undefined);
+    },
+    warn: (problem) => {
+      progress.end();
+      say(terminal, `warning: ${problem}`);
+    },
+  });
+  await endingOnInterrupt(() => use({ commits, queries, progress })).finally(() => progress.end());
+}

@@ -1,0 +1,247 @@
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Archive } from '../archive/archive.ts';
+import type { ArchiveLocation } from '../archive/archive-location.ts';
+import { DatabaseFile, type DatabaseFiles, withDatabaseFiles } from '../archive/database-files.ts';
+import { findArchive, findArchives, howToArchive } from '../archive/find-archive.ts';
+import { holderOf } from '../archive/holder.ts';
+import { numberOf, textOf } from '../archive/names.ts';
+import type { Databases, ReplayedCommit } from '../archive/replay.ts';
+import { GapError, restoreFromIntact } from '../archive/restore.ts';
+import { planRestore, type RestorePlan } from '../archive/restore-plan.ts';
+import { RestoreSpace } from '../archive/restore-space.ts';
+import type { Timeline } from '../archive/timeline.ts';
+import { renewalMs } from '../archive/writer-lease.ts';
+import { assert } from '../base/assert.ts';
+import { Failure, UsageError } from '../base/errors.ts';
+import type { Index } from '../base/ids.ts';
+import { DamagedDatabaseError } from '../changes/diff/pages.ts';
+import { isInternalName } from '../protocol/internal-files.ts';
+import { nameOfText } from '../protocol/kinds.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { freeSpaceOf } from '../storage/disk/free-space.ts';
+import { type CommitId, type CommitRange, textOfId } from './commit-id.ts';
+import { PageJournal, type Versions } from './page-journal.ts';
+
+/** Smaller than a restore's cache, so that a large commit takes no more memory than a small one. */
+const cacheBytes = 8 * 1024 ** 2;
+/** How long a listing waits for the latest writes. Covers the default --backup-interval. */
+const catchUpMs = 1500;
+const pollMs = 250;
+/** A healthy writer records how complete the archive is more often than this. */
+const maxLagMs = 2 * renewalMs;
+
+/** A commit in the archive. It can hold several transactions, unless `isSplit` is set. */
+export type Commit = CommitId & ReplayedCommit;
+
+/** The net effect of consecutive commits. */
+export interface RangeEffect extends Versions {
+  readonly first: Commit;
+  readonly count: number;
+}
+
+/** Selects a database in an archive. */
+export interface CommitSource {
+  readonly location: ArchiveLocation;
+  readonly cluster: string | undefined;
+  readonly database: string;
+  /** Called with the size of each object that is read. */
+  readonly onRead: (sizeBytes: number) => void;
+  /** Called if a listing may be incomplete. */
+  readonly warn: (problem: string) => void;
+}
+
+/** Must call `apply`, which applies the commit to the database that `journal` returns. */
+type Observer = (commit: Commit, apply: () => void, journal: () => PageJournal) => void;
+
+/** Reads the commits of one database, by replaying the archive into a temporary file. */
+export class ArchivedCommits {
+  readonly #archive: Archive;
+  readonly #source: CommitSource;
+
+  /** @throws UsageError if there is no such archive */
+  static async open(source: CommitSource): Promise<ArchivedCommits> {
+    const { cluster, database, location } = source;
+    if ((await findArchives(location)).length === 0) {
+      throw new UsageError(`there is no archive in ${location.to}. ${howToArchive}`);
+    }
+    if (isInternalName(database)) throw noDatabase(database);
+    return new ArchivedCommits(await findArchive(location, cluster), source);
+  }
+
+  private constructor(archive: Archive, source: CommitSource) {
+    this.#archive = archive;
+    this.#source = source;
+  }
+
+  /**
+   * Visits the commits of a period in all timelines, oldest first. Both ends are inclusive.
+   * @param visitorOf returns the visitor for one timeline. `Versions` are valid during the visit
+   */
+  async scan(
+    sinceMs: number,
+    untilMs: number,
+    visitorOf: () => (commit: Commit, versions: Versions) => void,
+  ): Promise<void> {
+    await this.#catchUp(Math.min(untilMs, Date.now()));
+    const timelines = await this.#archive.timelines();
+    let newest = { index: 0, timeMs: 0 };
+    /** Undefined until a timeline has been read. */
+    let exists: boolean | undefined;
+    for (const number of new Set(timelines.map(({ name }) => numberOf(name)))) {
+      const plan = await planRestore(this.#archive, { timeline: number }, nodeClock);
+      const span = await this.#spanOf(plan.timeline, sinceMs, untilMs);
+      if (span === undefined) continue;
+      const visit = visitorOf();
+      // A timeline can begin with entries that the previous one holds too.
+      const listed = newest;
+      const observe: Observer = (commit, apply, journal) => {
+        const { index, timeMs } = commit;
+        const isListed = index <= listed.index && timeMs <= listed.timeMs;
+        if (isListed || timeMs < sinceMs || timeMs > untilMs) {
+          // The visitor may cache a version, so the journal has to number every one.
+          if (newest !== listed) journal().begin();
+          return apply();
+        }
+        journal().begin();
+        apply();
+        newest = commit;
+        visit(commit, journal().versions());
+      };
+      try {
+        const found = await this.#replay(plan, span, observe, async (_, files) =>
+          files.existing.has(nameOfText(this.#source.database)),
+        );
+        exists ||= found;
+      } catch (error) {
+        // A gap is a reason to start a new timeline, whose commits can still be read.
+        if (!(error instanceof GapError) || plan.timeline.name === timelines.at(-1)?.name)
+          throw error;
+        this.#source.warn(`timeline ${number} has a gap, so some commits are not listed`);
+      }
+    }
+    if (exists === false && newest.index === 0) throw noDatabase(this.#source.database);
+  }
+
+  /**
+   * Calls `use` with the net effect of a range, which is valid until `use` settles.
+   * @throws UsageError unless both ends of the range are commits of this database
+   */
+  async withRange<T>(range: CommitRange, use: (effect: RangeEffect) => Promise<T>): Promise<T> {
+    const { timeline } = range;
+    const plan = await planRestore(this.#archive, { timeline }, nodeClock);
+    const missing = (index: Index): UsageError =>
+      new UsageError(
+        `the archive has no commit ${textOfId({ timeline, index })} of the database "${this.#source.database}": \`dqlited history\` lists the commits`,
+      );
+    let first: Commit | undefined;
+    let [count, lastIndex] = [0, 0];
+    const observe: Observer = (commit, apply, journal) => {
+      if (commit.index === range.first) {
+        first = commit;
+        journal().begin();
+      }
+      apply();
+      if (first !== undefined) count++;
+      lastIndex = commit.index;
+    };
+    const span = { after: (range.first - 1) as Index, last: range.last };
+    return this.#replay(plan, span, observe, (journal) => {
+      if (first === undefined || journal === undefined) throw missing(range.first);
+      if (lastIndex !== range.last) throw missing(range.last);
+      return use({ ...journal.versions(), first, count });
+    }).catch((error: unknown) => {
+      throw error instanceof GapError && error.isAtStart ? missing(range.first) : error;
+    });
+  }
+
+  /** Gives the writes before `timeMs` a moment to reach the archive, and warns if it lags. */
+  async #catchUp(timeMs: number): Promise<void> {
+    const newest = await this.#archive.newestTimeline();
+    while ((await newest.end()).timeMs <= timeMs) {
+      if (Date.now() < timeMs + catchUpMs) {
+        await pause(pollMs);
+        continue;
+      }
+      const { completeMs = 0, idleUntilMs = 0 } = (await holderOf(this.#archive)) ?? {};
+      if (completeMs === 0 || timeMs <= Math.max(completeMs + maxLagMs, idleUntilMs)) return;
+      return this.#source.warn(`the archive may lack the commits after ${textOf(completeMs)}`);
+    }
+  }
+
+  /** Returns the part of a timeline that covers a period, or undefined if there is none. */
+  async #spanOf(timeline: Timeline, sinceMs: number, untilMs: number): Promise<Span | undefined> {
+    const snapshots = await timeline.snapshots();
+    let start = snapshots.findLast(({ timeMs }) => timeMs < sinceMs);
+    if (start === undefined && !(await timeline.hasFirstEntry())) [start] = snapshots;
+    if (start !== undefined && start.timeMs > untilMs) return undefined;
+    const after = start?.index ?? (0 as Index);
+    let last: Index | undefined;
+    // A piece is named after the time of its last commit, which bounds the next piece from below.
+    let previousMs = start?.timeMs ?? 0;
+    for await (const piece of timeline.log((after + 1) as Index)) {
+      if (previousMs <= untilMs && piece.timeMs >= sinceMs) last = piece.last;
+      previousMs = piece.timeMs;
+    }
+    return last === undefined ? undefined : { after, last };
+  }
+
+  async #replay<T>(
+    plan: RestorePlan,
+    { after, last }: Span,
+    observe: Observer,
+    use: (journal: PageJournal | undefined, files: DatabaseFiles) => Promise<T>,
+  ): Promise<T> {
+    const only = nameOfText(this.#source.database);
+    const timeline = numberOf(plan.timeline.name);
+    const advice = 'name another directory in TMPDIR';
+    const space = new RestoreSpace(tmpdir(), advice, (path) => freeSpaceOf(path)?.freeBytes);
+    plan.timeline.onRead = ({ length }) => this.#source.onRead(length);
+    const work = async (files: DatabaseFiles): Promise<T> => {
+      let file: DatabaseFile | undefined;
+      let journal: PageJournal | undefined;
+      const openJournal = (): PageJournal => {
+        const opened = files.open(only);
+        assert(opened instanceof DatabaseFile, 'the selected database is stored');
+        file = opened;
+        journal ??= new PageJournal(file);
+        return journal;
+      };
+      const databases: Databases = {
+        only,
+        space,
+        open: (name) => files.open(name),
+        batch: (apply) => files.batch(apply),
+        clear: () => files.clear(),
+        digests: () => files.digests(),
+        observe: (commit, apply) =>
+          commit.name === only ? observe({ ...commit, timeline }, apply, openJournal) : apply(),
+      };
+      try {
+        const stretch = { first: plan.stretch.first, last };
+        await restoreFromIntact({ ...plan, stretch, replaysAfter: after }, databases, nodeClock);
+        file?.keepOpen();
+        return await use(journal, files);
+      } finally {
+        file?.close();
+        journal?.close();
+      }
+    };
+    const options = { only, space, cacheBytes };
+    return withDatabaseFiles(join(tmpdir(), '.replaying-'), work, options).catch((error) => {
+      if (!(error instanceof DamagedDatabaseError)) throw space.explain(error);
+      throw new Failure(`a commit cannot be read, because ${error.message}`);
+    });
+  }
+}
+
+/** The log entries after `after`, up to and including `last`. */
+interface Span {
+  readonly after: Index;
+  readonly last: Index;
+}
+
+function noDatabase(database: string): UsageError {
+  return new UsageError(`the archive has no database "${database}" in that period`);
+}

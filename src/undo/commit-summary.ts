@@ -1,0 +1,87 @@
+import { foldedName } from '../base/sql-tokens.ts';
+import type { RowChange, SchemaChange } from '../changes/diff/change.ts';
+import { type ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
+import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { itemsOf, type Versions } from './page-journal.ts';
+
+/** The number of rows of one table that were inserted, updated and deleted. */
+export type RowCounts = Record<RowChange['op'], number>;
+
+/** What a commit did, without the rows themselves. */
+export interface CommitSummary {
+  readonly schema: readonly SchemaChange[];
+  readonly tables: ReadonlyMap<string, RowCounts>;
+  readonly rows: number;
+}
+
+/** Returns a filter that accepts these tables, in any case, or all tables if there are none. */
+export function tableFilter(names: readonly string[] = []): (table: string) => boolean {
+  const folded = names.map(foldedName);
+  return (table) => folded.length === 0 || folded.includes(foldedName(table));
+}
+
+/**
+ * Yields a commit's changes as a user thinks of them. A dropped table's rows count as deleted, and
+ * SQLite's own bookkeeping is left out. A full-text table stands in for the shadow table that holds
+ * its text.
+ * @param onIndex called for each change to the other shadow tables of a virtual table
+ */
+export function* visibleChanges(
+  finder: ChangeFinder,
+  queries: SchemaQueries,
+  { after, before, changed }: Versions,
+  onIndex: (table: string) => void = () => {},
+): Generator<RowChange | SchemaChange> {
+  const dropped = new Set<string>();
+  function* visible(change: RowChange): Generator<RowChange> {
+    const owner = change.scope?.tables[1];
+    if (owner === undefined) {
+      if (change.table !== 'sqlite_sequence') yield change;
+    } else if (change.table === `${owner}_content`) yield { ...change, table: owner };
+    else onIndex(owner);
+  }
+  for (const change of itemsOf(finder.between(before, after, changed))) {
+    if ('key' in change) yield* visible(change);
+    else if ('type' in change && change.shadowOf === undefined) {
+      if (change.op === 'drop' && change.type === 'table') dropped.add(change.name);
+      yield change;
+    }
+  }
+  if (dropped.size === 0) return;
+  for (const row of itemsOf(contentOf(before, queries, (table) => dropped.has(table)))) {
+    if ('key' in row) yield* visible({ ...row, op: 'delete', old: row.new, new: undefined });
+  }
+}
+
+/** Counts a commit's changes to the wanted tables. */
+export function summarize(
+  finder: ChangeFinder,
+  queries: SchemaQueries,
+  versions: Versions,
+  isWanted: (table: string) => boolean,
+): CommitSummary {
+  const schema: SchemaChange[] = [];
+  const tables = new Map<string, RowCounts>();
+  const indexes = new Set<string>();
+  let rows = 0;
+  for (const change of visibleChanges(finder, queries, versions, (table) => indexes.add(table))) {
+    if ('type' in change) {
+      if (isWanted(change.table) || isWanted(change.oldName ?? change.table)) schema.push(change);
+    } else if (isWanted(change.table)) {
+      const counts = tables.get(change.table) ?? noRows();
+      counts[change.op]++;
+      tables.set(change.table, counts);
+      rows++;
+    }
+  }
+  // A commit that changed nothing but a virtual table's index must not go unnoticed.
+  if (rows + schema.length === 0) {
+    for (const table of indexes) if (isWanted(table)) tables.set(table, noRows());
+  }
+  return { schema, tables, rows };
+}
+
+/** Returns counters that start at zero. */
+export function noRows(): RowCounts {
+  return { insert: 0, update: 0, delete: 0 };
+}

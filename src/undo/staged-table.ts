@@ -1,0 +1,326 @@
+import { foldedName } from '../base/sql-tokens.ts';
+import { isSameValue, type RowChange, type SqlValue, sizeOfRow } from '../changes/diff/change.ts';
+import type { RowDumper } from '../formats/sql-dump-rows.ts';
+import { quotedName, quotedText } from '../formats/sql-names.ts';
+import type { Value } from '../protocol/values.ts';
+import { bytesOf, literalOf } from './literals.ts';
+import type { TableReversal } from './reversal.ts';
+import type { ForeignKey } from './table-shape.ts';
+
+/**
+ * The temporary table in which the checks record their findings. A row with an `id` is a conflict.
+ * A row without one proves that a check has run.
+ */
+export const findings = 'temp.dqlited_undo_findings';
+
+/**
+ * When a conflict is found. One that is found before the row is written can be skipped on the spot.
+ * After any other, the transaction must start over without that row.
+ */
+export const phase = { beforeWrite: 0, constraint: 1, foreignKey: 2 } as const;
+
+/** The approximate size of the values in one INSERT. */
+const statementBytes = 128 * 1024;
+
+/**
+ * The SQL that reverses the changes to one table. It first copies them into a temporary table:
+ *
+ *   id       numbers the changes of all tables
+ *   op       what the commit did: insert, update or delete
+ *   mask     a character per column: 1 if the commit changed it, k if it is part of the key, or 0
+ *   k0…      the rowid, or the primary key of a WITHOUT ROWID table
+ *   o0…      the values before the commit
+ *   n0…      the values after it
+ *
+ * These columns have no type, so they store every value unchanged. An update is reversed by
+ * deleting the row and inserting it again, so that rows can swap their unique values.
+ */
+export class StagedTable {
+  readonly reversal: TableReversal;
+  /** The temporary tables that these statements create. */
+  readonly temporaries: string[];
+  readonly #firstId: number;
+  readonly #main: string;
+  readonly #changes: string;
+  /** The changes without a conflict, with the complete rows to insert. */
+  readonly #ready: string;
+  readonly #keys: readonly string[];
+  /** The condition that the live row `t` is the one that the change `s` refers to. */
+  readonly #isSameRow: string;
+
+  constructor(reversal: TableReversal, number: number, firstId: number) {
+    const { locator, name } = reversal.shape;
+    this.reversal = reversal;
+    this.#firstId = firstId;
+    this.#main = `main.${quotedName(name)}`;
+    this.#changes = `temp.dqlited_undo_changes_${number}`;
+    this.#ready = `temp.dqlited_undo_ready_${number}`;
+    this.temporaries = [this.#changes, this.#ready];
+    this.#keys = locator.map(({ collation }, at) =>
+      collation === undefined ? `s.k${at}` : `s.k${at} COLLATE ${quotedName(collation)}`,
+    );
+    this.#isSameRow = locator
+      .map((column, at) => `t.${quotedName(column.name)} = ${this.#keys[at]}`)
+      .join(' AND ');
+  }
+
+  get count(): number {
+    const { counts } = this.reversal;
+    return counts.insert + counts.update + counts.delete;
+  }
+
+  /** The condition that `stage` has run completely. */
+  get isStaged(): string {
+    return `(SELECT count(*) FROM ${this.#changes}) = ${this.count}`;
+  }
+
+  /** Writes the statements that fill the temporary table. */
+  async stage(write: (sql: string) => Promise<void>, longRows: RowDumper): Promise<void> {
+    const { columns, locator } = this.reversal.shape;
+    const numbered = (prefix: string, items: readonly unknown[]): string[] =>
+      items.map((_, at) => `${prefix}${at}`);
+    const names = [...numbered('k', locator), ...numbered('o', columns), ...numbered('n', columns)];
+    await write(
+      `CREATE TABLE ${this.#changes} (id INTEGER PRIMARY KEY, op, mask, ${names.join(', ')})`,
+    );
+    let rows: string[] = [];
+    let bytes = 0;
+    const flush = async (): Promise<void> => {
+      if (rows.length > 0) await write(`INSERT INTO ${this.#changes} VALUES\n${rows.join(',\n')}`);
+      [rows, bytes] = [[], 0];
+    };
+    let id = this.#firstId;
+    for (const change of this.reversal.changes()) {
+      const values = this.#valuesOf(change);
+      const row = [BigInt(id++), change.op, ...values];
+      const size = sizeOfRow(row);
+      if (bytes + size > statementBytes) await flush();
+      if (size <= statementBytes) {
+        rows.push(`(${row.map(literalOf).join()})`);
+        bytes += size;
+        continue;
+      }
+      await longRows.insert(Buffer.from(`INSERT INTO ${this.#changes} VALUES(`), row.map(cellOf));
+      // A value is NULL if one of its pieces was not stored, and the row must not count then.
+      const lost = names
+        .filter((_, at) => values[at + 1] !== null)
+        .map((name) => `${name} IS NULL`);
+      await write(
+        `DELETE FROM ${this.#changes} WHERE id = ${id - 1} AND 1 IN (${lost.join(', ')})`,
+      );
+    }
+    await flush();
+  }
+
+  /** Finds the rows that have changed since the commit, and works out the rows to insert. */
+  compare(schemaCookie: number): string[] {
+    const { columns, isKeyless, locator } = this.reversal.shape;
+    // VACUUM may have given the rowid to another row, which only the other columns can reveal.
+    const mayBeRenumbered = `(SELECT schema_version FROM pragma_schema_version) <> ${schemaCookie}`;
+    const differences = columns.map((column, at) => {
+      const matters = `substr(s.mask, ${at + 1}, 1) <> '0'`;
+      const same = this.#isSame(`s.n${at}`, column);
+      return `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
+    });
+    const isGone = `t.${quotedName(locator[0]?.name ?? '')} IS NULL`;
+    const restored = columns.map(
+      ({ name }, at) =>
+        `iif(substr(s.mask, ${at + 1}, 1) = '1', s.o${at}, t.${quotedName(name)}) AS o${at}`,
+    );
+    const joined = `${this.#changes} s LEFT JOIN ${this.#main} t`;
+    return [
+      finding(
+        `iif(${isGone}, 'the row has been deleted since', 'the row has changed since')`,
+        phase.beforeWrite,
+        `${joined} ON ${this.#isSameRow}
+  WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`,
+      ),
+      `CREATE TABLE ${this.#ready} AS
+  SELECT s.id, s.op, s.mask, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
+  FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
+    ];
+  }
+
+  /** Removes the rows that the commit wrote, and inserts the ones that it replaced. */
+  write(): string[] {
+    const { columns, hasHiddenRowid, locator } = this.reversal.shape;
+    const [main, ready] = [this.#main, this.#ready];
+    const located = locator.map(({ name }) => quotedName(name));
+    const targets = [
+      ...(hasHiddenRowid ? located : []),
+      ...columns.map(({ name }) => quotedName(name)),
+    ];
+    const values = [...(hasHiddenRowid ? ['s.k0'] : []), ...columns.map((_, at) => `s.o${at}`)];
+    const isTaken = `EXISTS (SELECT 1 FROM ${main} t WHERE ${this.#isSameRow})`;
+    const isRestored = columns.map((column, at) => this.#isSame(`s.o${at}`, { ...column, at: -1 }));
+    return [
+      `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete')`,
+      finding(
+        `iif(s.op = 'delete', 'its id has been reused', 'the row cannot be removed')`,
+        `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
+        `${ready} s WHERE ${isTaken}`,
+      ),
+      // OR IGNORE overrides the table's ON CONFLICT clauses. The next statement finds what it skips.
+      `INSERT OR IGNORE INTO ${main} (${targets.join(', ')})
+  SELECT ${values.join(', ')} FROM ${ready} s WHERE s.op <> 'insert' AND ${isUndisputed}`,
+      finding(
+        "'a UNIQUE or CHECK constraint would fail'",
+        phase.constraint,
+        `${ready} s WHERE s.op <> 'insert' AND ${isUndisputed} AND NOT EXISTS (
+    SELECT 1 FROM ${main} t WHERE ${this.#isSameRow} AND 0 NOT IN (\n      ${isRestored.join(',\n      ')}))`,
+      ),
+    ];
+  }
+
+  /** Finds the restored rows whose parent is missing. It must run after all tables are written. */
+  checkAsChild(key: ForeignKey, parent: StagedTable | undefined): string[] {
+    const { counts } = this.reversal;
+    if (counts.delete + counts.update === 0) return [];
+    const values = key.from.map((name) => `t.${quotedName(name)}`);
+    const restored = `${this.#ready} s CROSS JOIN ${this.#main} t ON ${this.#isSameRow}
+  WHERE s.op <> 'insert' AND ${this.#changesAny(key.from)} AND ${isUndisputed}
+    AND ${values.map((value) => `${value} NOT NULL`).join(' AND ')}`;
+    const check = (problem: string, condition: string): string =>
+      finding(
+        quotedText(`its parent row in ${key.parent} ${problem}`),
+        phase.foreignKey,
+        `${restored} AND ${condition}`,
+      );
+    const missing = check('is missing', `NOT ${hasParent(key, values)}`);
+    // A later row that has taken the parent's key satisfies the constraint, but is not the parent.
+    const isUsurper = parent === undefined ? undefined : parent.#hasSkippedKey(key.to ?? []);
+    if (isUsurper === undefined) return [missing];
+    const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE id NOT NULL)`;
+    const usurped = `${hasConflicts} AND ${hasParent(key, values, isUsurper)}`;
+    return [missing, check('was not restored', usurped)];
+  }
+
+  /** The condition that the live row `p` has the key of a deleted row that cannot be restored. */
+  #hasSkippedKey(names: readonly string[]): string | undefined {
+    const positions = names.map((name) => this.#positionOf(name));
+    if (this.reversal.counts.delete === 0 || positions.includes(-1)) return undefined;
+    return `(${names.map((name) => `p.${quotedName(name)}`).join(', ')}) IN (
+      SELECT ${positions.map((at) => `d.o${at}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} d ON d.id = f.id WHERE d.op = 'delete')`;
+  }
+
+  /**
+   * Finds the removed rows that still have children. `before` notes the references while the rows
+   * exist, and `after` must run once all tables are written.
+   */
+  checkAsParent(key: ForeignKey): { before: string[]; after: string[] } {
+    const { counts, untouched } = this.reversal;
+    const { child, from, to = [] } = key;
+    const keepsKeys = counts.update === 0 || to.every((name) => untouched.has(foldedName(name)));
+    if (counts.insert === 0 && keepsKeys) return { before: [], after: [] };
+    const noted = `${this.#ready}_children_${this.temporaries.length}`;
+    this.temporaries.push(noted);
+    const references = from.map((name) => `c.${quotedName(name)}`);
+    const matches = to.map((name, at) => `t.${quotedName(name)} = ${references[at]}`);
+    const values = from.map((_, at) => `s.r${at}`);
+    const children = `main.${quotedName(child)} c`;
+    return {
+      before: [
+        `CREATE TABLE ${noted} AS SELECT DISTINCT s.id, ${references.map((one, at) => `${one} AS r${at}`).join(', ')}
+  FROM ${this.#ready} s CROSS JOIN ${this.#main} t ON ${this.#isSameRow} JOIN ${children} ON ${matches.join(' AND ')}
+  WHERE s.op <> 'delete' AND ${this.#changesAny(to)}`,
+      ],
+      after: [
+        finding(
+          quotedText(`rows of ${child} refer to it`),
+          phase.foreignKey,
+          `${noted} s WHERE ${isUndisputed} AND NOT ${hasParent(key, values)}
+    AND (${values.join(', ')}) IN (SELECT ${references.join(', ')} FROM ${children})`,
+        ),
+      ],
+    };
+  }
+
+  /** The query that describes this table's conflicts, one per row. */
+  get conflicts(): string {
+    const { columns, locator, name } = this.reversal.shape;
+    const declared = columns.flatMap((column, at) =>
+      column.isKey ? [[column.name, `iif(s.op = 'delete', s.o${at}, s.n${at})`]] : [],
+    );
+    const hidden = this.reversal.shape.hasHiddenRowid ? [[locator[0]?.name, 's.k0']] : [];
+    const key = [...declared, ...hidden]
+      .map(([column, value]) => `${quotedText(`${column} = `)} || quote(${value})`)
+      .join(" || ', ' || ");
+    return `SELECT ${quotedText(`${name} (`)} || ${key} || '): ' || f.reason AS conflict
+  FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
+  }
+
+  /** Returns the mask, the locator and the old and new values. Those that are not needed are NULL. */
+  #valuesOf(change: RowChange): SqlValue[] {
+    const { columns, hasRowids, isKeyless } = this.reversal.shape;
+    const mask = columns.map(({ at, isKey }) => {
+      if (change.op !== 'update' || !isSameValue(change.old?.[at], change.new?.[at])) return '1';
+      return isKey ? 'k' : '0';
+    });
+    return [
+      mask.join(''),
+      ...(hasRowids ? [change.rowid ?? change.key[0] ?? null] : change.key),
+      ...columns.map(({ at }, i) => (mask[i] === '1' ? (change.old?.[at] ?? null) : null)),
+      ...columns.map(({ at }, i) =>
+        mask[i] !== '0' || isKeyless ? (change.new?.[at] ?? null) : null,
+      ),
+    ];
+  }
+
+  /**
+   * The condition that a live value is identical to a staged one. The staged operand comes first,
+   * so that its BINARY collation applies. Only `atan2` reveals the sign of a zero.
+   */
+  #isSame(staged: string, { at, name }: { name: string; at: number }): string {
+    const live = `t.${quotedName(name)}`;
+    const sign = this.reversal.zeros.has(at)
+      ? ` AND (${staged} IS NOT 0.0 OR atan2(${staged}, -1) = atan2(${live}, -1))`
+      : '';
+    return `(${staged} IS +${live} AND typeof(${staged}) = typeof(${live})${sign})`;
+  }
+
+  /** The condition that a change may affect one of these columns, as it may any generated one. */
+  #changesAny(names: readonly string[]): string {
+    const conditions = names.map((name) => {
+      const at = this.#positionOf(name);
+      return at < 0 ? '1' : `substr(s.mask, ${at + 1}, 1) = '1'`;
+    });
+    return `(${conditions.join(' OR ')})`;
+  }
+
+  #positionOf(name: string): number {
+    return this.reversal.shape.columns.findIndex(
+      (one) => foldedName(one.name) === foldedName(name),
+    );
+  }
+}
+
+const isUndisputed = `NOT EXISTS (SELECT 1 FROM ${findings} f WHERE f.id = s.id)`;
+
+/** The start of every statement that checks something. */
+export const recordFinding = `INSERT INTO ${findings}`;
+
+/** Records a conflict for each change `s` in `source`, and that this check has run. */
+function finding(reason: string, found: number | string, source: string): string {
+  return `${recordFinding} (id, reason, phase) SELECT NULL, NULL, NULL UNION ALL
+  SELECT DISTINCT s.id, ${reason}, ${found}\n  FROM ${source}`;
+}
+
+/** As in SQLite's own check, the parent's affinity and collation apply. */
+function hasParent(
+  { parent, to }: ForeignKey,
+  values: readonly string[],
+  ...more: string[]
+): string {
+  if (to === undefined) return '0';
+  const matches = [...to.map((name, at) => `p.${quotedName(name)} = +${values[at]}`), ...more];
+  return `EXISTS (SELECT 1 FROM main.${quotedName(parent)} p WHERE ${matches.join(' AND ')})`;
+}
+
+/** Encodes a value for `RowDumper`, which splits long texts and blobs. */
+function cellOf(value: SqlValue): Value {
+  const isShort = value === null || typeof value === 'bigint' || typeof value === 'number';
+  const [tag, bytes] = isShort
+    ? ['=', Buffer.from(literalOf(value))]
+    : [value instanceof Uint8Array ? 'b' : 't', bytesOf(value)];
+  return { type: 'blob', value: Buffer.concat([Buffer.from(tag), bytes]) };
+}

@@ -1,0 +1,329 @@
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { run } from '../../src/cli/main.ts';
+import { bufferedText } from '../support/buffered-text.ts';
+import { dqlited } from '../support/command-line.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { siteFor } from './site.ts';
+
+t.setTimeout(600_000);
+
+const site = await siteFor(t);
+const { from, sql, undo } = site;
+
+const shop = `CREATE TABLE users (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, score);
+  CREATE TABLE posts (id INTEGER PRIMARY KEY, author REFERENCES users ON DELETE CASCADE, text);
+  CREATE TABLE log (what);
+  CREATE TRIGGER posted AFTER INSERT ON posts BEGIN INSERT INTO log VALUES (new.text); END;
+  INSERT INTO users VALUES (1, 'ann', 0.1), (2, 'bob', 2), (3, 'cy', 3), (9, 'gone', 0);
+  DELETE FROM users WHERE id = 9;
+  INSERT INTO posts VALUES (1, 1, 'a'), (2, 2, 'b'), (3, 3, 'c')`;
+const users = 'SELECT group_concat(id || name) FROM (SELECT * FROM users ORDER BY id)';
+const posts = 'SELECT count(*) FROM posts';
+
+/** Runs `setup` and then `mistake`, and returns the id of the last commit. */
+async function mistaken(database, setup, mistake) {
+  await sql(database, `BEGIN; ${setup}; COMMIT`);
+  const period = await site.period(() => sql(database, mistake));
+  return (await site.history(database, ...period)).at(-1).id;
+}
+
+const contentOf = async (database) => contentOfFile(await site.dump(database));
+
+t.test('history lists, filters and shows commits', async (t) => {
+  const id = await mistaken('listed', shop, 'DELETE FROM users WHERE id < 3');
+  const [, until] = (await site.period(async () => {})).slice(2);
+  const list = async (...more) =>
+    (await dqlited(['history', 'listed', ...from, '--until', until, ...more])).out;
+  t.match(
+    await list('--since', '2h'),
+    /create table users;.*\n\d+ +\S+Z +users: 2 deleted; posts: 2 deleted\n$/,
+  );
+  t.match(await list('--table', 'POSTS', '--min-rows', '3'), /^[^\n]*posts: 3 inserted\n$/);
+  t.equal(await list('--min-rows', '100'), '');
+  t.equal(
+    await list(id, '--table', 'users'),
+    "delete users (id = 1): name = 'ann', score = 0.1\ndelete users (id = 2): name = 'bob', score = 2\n",
+  );
+  t.match(await site.history('listed', id), {
+    length: 4,
+    0: { id, change: { old: { name: 'ann' } } },
+  });
+});
+
+t.test('bad input gets an error that names the cause', async (t) => {
+  const [{ id }] = await site.history('listed');
+  const advice = { code: 2, err: /start every server with --backup-to/ };
+  t.match(await dqlited(['history', 'listed']), advice);
+  t.match(
+    await dqlited(['undo', 'listed', id, '--yes', '--from', site.directory, ...site.servers]),
+    advice,
+  );
+  t.match(await dqlited(['history', 'other', ...from]), { code: 2, err: /no database "other"/ });
+  t.match(await undo('listed', id), { code: 2, err: /pass --yes/ });
+  t.match(await undo('listed', '9..3', '--yes'), { code: 2, err: /FIRST\.\.LAST/ });
+  t.match(await undo('listed', `${id}..99999`, '--yes'), { code: 2, err: /no commit 99999/ });
+  t.match(await undo('clock', id, '--yes'), {
+    code: 2,
+    err: /no commit \d+ of the database "clock"/,
+  });
+  t.match(await undo('listed', `7-${id}`, '--yes'), { code: 2, err: /no timeline 7/ });
+  t.match(await undo('listed', id, '--yes', '--table', 'x'), { code: 2, err: /nothing to undo/ });
+});
+
+t.test('at a terminal, it shows a summary and asks', async (t) => {
+  const id = await mistaken('asked', shop, 'DELETE FROM users');
+  const answer = async (typed) => {
+    const input = Object.assign(Readable.from([`${typed}\n`]), { isTTY: true });
+    const terminal = { in: input, out: new PassThrough(), err: new PassThrough(), environment: {} };
+    const code = await run(['undo', 'asked', id, ...from, ...site.servers], terminal);
+    return { code, err: bufferedText(terminal.err), posts: await sql('asked', posts) };
+  };
+  const summary = /users: restore 3 deleted rows.*may hold several transactions.*Continue\?/s;
+  t.match(await answer('n'), { code: 2, err: summary, posts: '0' });
+  t.match(await answer('y'), { code: 0, posts: '3' });
+  t.match(await undo('asked', id, '--yes'), { code: 1, err: /conflict with 6 rows/ }, 'not twice');
+});
+
+t.test('conflicts are listed, and skipping a row skips its children', async (t) => {
+  const id = await mistaken('conflicts', shop, 'DELETE FROM users');
+  await sql('conflicts', "INSERT INTO users VALUES (1, 'new', 0), (4, 'bob', 0)");
+  const before = await contentOf('conflicts');
+  const { code, err } = await undo('conflicts', id, '--yes');
+  t.equal(code, 1);
+  t.strictSame(err.match(/^conflict: .*/gm), [
+    'conflict: users (id = 1): its id has been reused',
+    'conflict: users (id = 2): a UNIQUE or CHECK constraint would fail',
+    'conflict: posts (id = 1): its parent row in users was not restored',
+    'conflict: posts (id = 2): its parent row in users is missing',
+  ]);
+  const script = (await undo('conflicts', id, '--sql', '--skip-conflicts')).out;
+  t.equal(await contentOf('conflicts'), before);
+  const copy = await site.dump('conflicts');
+  t.equal(spawnSync('sqlite3', [copy], { input: script }).status, 0);
+  t.match(await undo('conflicts', id, '--yes', '--skip-conflicts'), {
+    code: 0,
+    err: /except for 4/,
+  });
+  t.equal(await sql('conflicts', users, posts), '1new,3cy,4bob\n1');
+  t.equal(contentOfFile(copy), await contentOf('conflicts'));
+});
+
+t.test(
+  'the script is exact, and commits nothing if a shell carries on after an error',
+  async (t) => {
+    const values = `(1, -0.0), (2, 1/3.0), (3, CAST(x'ff001b0d' AS TEXT)), (4, randomblob(2500000))`;
+    const setup = `${shop}; CREATE TABLE odd (id INTEGER PRIMARY KEY, v); INSERT INTO odd VALUES ${values}`;
+    const id = await mistaken(
+      'script',
+      setup,
+      'BEGIN; DELETE FROM users WHERE id = 1; UPDATE users SET score = 5; DROP TABLE odd; COMMIT',
+    );
+    const { out: script } = await undo('script', id, '--sql');
+    const shell = async (later, input = script) => {
+      const copy = await site.dump('script');
+      sqlite(copy, later);
+      const before = contentOfFile(copy);
+      const { status } = spawnSync('sqlite3', [copy], { input });
+      return { status, isUnchanged: contentOfFile(copy) === before, copy };
+    };
+    const refused = { status: 1, isUnchanged: true };
+    t.match(await shell('UPDATE users SET score = 5.0 WHERE id = 2'), refused);
+    t.match(await shell('ALTER TABLE users DROP COLUMN score'), refused);
+    t.match(
+      await shell('CREATE TRIGGER later AFTER DELETE ON users BEGIN DELETE FROM log; END'),
+      refused,
+    );
+    for (const start of [
+      'DELETE FROM main',
+      'INSERT OR IGNORE',
+      'DROP TRIGGER',
+      'CREATE TRIGGER posted',
+      'CREATE TABLE odd',
+      'INSERT INTO temp.dqlited_dump',
+      'INSERT INTO temp.dqlited_undo_changes',
+    ]) {
+      t.match(
+        await shell('SELECT 1', script.replace(`\n${start}`, `\nBROKEN ${start}`)),
+        refused,
+        start,
+      );
+    }
+    const { copy, status } = await shell('SELECT 1');
+    t.equal(status, 0);
+    writeFileSync(join(site.directory, 'undo.sql'), script);
+    await sql('script', `.read ${join(site.directory, 'undo.sql')}`);
+    t.equal(await contentOf('script'), contentOfFile(copy));
+    const odd =
+      'SELECT atan2(v, -1) < 0 FROM odd WHERE id = 1 UNION ALL SELECT v = 1/3.0 FROM odd WHERE id = 2';
+    t.equal(
+      sqlite(copy, odd, users, 'SELECT hex(v) FROM odd WHERE id = 3'),
+      '1\n1\n1ann,2bob,3cy\nFF001B0D\n',
+    );
+  },
+);
+
+t.test('a value that differs only in case, type or sign is a later write', async (t) => {
+  const setup =
+    'CREATE TABLE t (id INTEGER PRIMARY KEY, a COLLATE NOCASE); INSERT INTO t VALUES (1, 7), (2, 7), (3, 7)';
+  const id = await mistaken('values', setup, "REPLACE INTO t VALUES (1, 'a'), (2, 1), (3, 0.0)");
+  await sql('values', "DELETE FROM t; INSERT INTO t VALUES (1, 'A'), (2, 1.0), (3, -0.0)");
+  t.match(await undo('values', id, '--yes'), { code: 1, err: /conflict with 3 rows/ });
+});
+
+t.test(
+  'a dropped table comes back with its counter, and goes again unless it was used',
+  async (t) => {
+    const id = await mistaken('dropped', shop, 'DROP TABLE users');
+    const period = await site.period(() => undo('dropped', id, '--yes'));
+    t.equal(
+      await sql('dropped', "INSERT INTO users (name) VALUES ('di')", users, posts),
+      '1ann,2bob,3cy,10di\n3',
+    );
+    const [again] = await site.history('dropped', ...period);
+    const refusal = { code: 1, err: /holds later writes.*dqlited restore/s };
+    t.match(await undo('dropped', again.id, '--yes', '--skip-conflicts'), refusal);
+  },
+);
+
+t.test('the child rows that a migration lost come back without the migration', async (t) => {
+  const migration = `BEGIN; CREATE TEMP TABLE kept AS SELECT id, name FROM users; DELETE FROM users; DROP TABLE users;
+    CREATE TABLE users (id INTEGER PRIMARY KEY, name TEXT NOT NULL); INSERT INTO users SELECT * FROM kept; COMMIT`;
+  const id = await mistaken('migrated', shop, migration);
+  const { code, err } = await undo('migrated', id, '--yes');
+  t.match({ code, err }, { code: 1, err: /it altered the table users/ });
+  const { time } = (await site.history('migrated')).at(-1);
+  t.match(err, `restore ${from.join(' ')} --at ${time} --database migrated --as migrated_before\n`);
+  t.equal((await undo('migrated', id, '--yes', '--table', 'posts')).code, 0);
+  t.equal(
+    await sql('migrated', posts, 'SELECT * FROM users LIMIT 1', 'SELECT count(*) FROM log'),
+    '3\n1|ann\n3',
+  );
+});
+
+t.test('--kind narrows a commit, with reserved ids and the change feed on', async (t) => {
+  const id = await mistaken(
+    'narrowed',
+    shop,
+    "BEGIN; DELETE FROM users WHERE id = 1; INSERT INTO users VALUES (4, 'di', 0); COMMIT",
+  );
+  for (const setting of [
+    ['changes', 'on'],
+    ['transactions', 'concurrent'],
+    ['ids', 'reserved'],
+  ]) {
+    t.equal((await dqlited(['database', 'set', 'narrowed', ...setting, ...site.servers])).code, 0);
+  }
+  const database = await connect({ servers: [site.daemon.address], database: 'narrowed' });
+  t.teardown(() => database.close());
+  const feed = database.changes({ initial: 'rows' });
+  await feed.next();
+  t.equal((await undo('narrowed', id, '--yes', '--kind', 'delete')).code, 0);
+  t.equal(await sql('narrowed', users), '1ann,2bob,3cy,4di');
+  const { changes } = (await feed.next()).value;
+  t.strictSame(
+    changes.map(({ op, table }) => `${op} ${table}`),
+    ['insert users', 'insert posts'],
+  );
+  await feed.return();
+});
+
+t.test('what cannot be reversed exactly is refused by name', async (t) => {
+  const docs = `CREATE TABLE docs (id INTEGER PRIMARY KEY, body); INSERT INTO docs VALUES (1, 'a'), (2, 'b'), (3, 'c')`;
+  const partial = `${docs}; CREATE VIRTUAL TABLE s USING fts5 (body, content = docs, content_rowid = id);
+    INSERT INTO s (rowid, body) VALUES (1, 'a')`;
+  const unindex = "INSERT INTO s (s, rowid, body) VALUES ('delete', 1, 'a')";
+  const cases = [
+    [docs, 'ALTER TABLE docs DROP COLUMN body', '', /it altered the table docs/],
+    [
+      docs,
+      'DELETE FROM docs',
+      'ALTER TABLE docs ADD c',
+      /table docs has been altered or dropped since/,
+    ],
+    [docs, 'DROP TABLE docs', 'CREATE TABLE DOCS (a)', /the name docs is in use again/],
+    [docs, 'CREATE TABLE t (a)', 'CREATE INDEX i ON t (a)', /the later index i refers to t/],
+    [docs, 'BEGIN; DELETE FROM docs; PRAGMA user_version = 2; COMMIT', '', /PRAGMA user_version/],
+    [
+      `${docs}; CREATE UNIQUE INDEX u ON docs (body)`,
+      'DROP INDEX u',
+      "UPDATE docs SET body = 'a'",
+      /UNIQUE constraint failed: docs.body/,
+    ],
+    [
+      "CREATE VIRTUAL TABLE s USING fts5 (a, content = '')",
+      "INSERT INTO s VALUES ('a')",
+      '',
+      /s, a contentless/,
+    ],
+    [
+      'CREATE VIRTUAL TABLE r USING rtree (id, a, b)',
+      'INSERT INTO r VALUES (1, 2, 3)',
+      '',
+      /r, a virtual table other/,
+    ],
+    [partial, `BEGIN; ${unindex}; DELETE FROM docs; COMMIT`, '', /does not mirror the table docs/],
+    [
+      partial,
+      `BEGIN; ${unindex}; DELETE FROM docs WHERE id = 1; COMMIT`,
+      '',
+      /does not match its content/,
+    ],
+  ];
+  for (const [at, [setup, mistake, later, reason]] of cases.entries()) {
+    const name = `refused${at}`;
+    const id = await mistaken(name, setup, mistake);
+    await sql(name, later || 'SELECT 1');
+    const before = await contentOf(name);
+    t.match(await undo(name, id, '--yes'), { code: 1, err: reason }, mistake);
+    t.equal(await contentOf(name), before);
+  }
+});
+
+t.test('names and values with control characters stay text', async (t) => {
+  const name = '"a\u001b[2J\n.quit ""\'b"';
+  const setup = `CREATE TABLE ${name} (${name} PRIMARY KEY, rowid); INSERT INTO ${name} VALUES (char(27), 1), ('b', 2)`;
+  const id = await mistaken('names', setup, `DELETE FROM ${name}`);
+  await sql('names', `INSERT INTO ${name} (_rowid_, ${name}) VALUES (9, char(27))`);
+  const outputs = [
+    await dqlited(['history', 'names', ...from]),
+    await dqlited(['history', 'names', id, ...from]),
+    await undo('names', id, '--yes', '--skip-conflicts'),
+  ];
+  for (const { code, err, out } of outputs) {
+    t.equal(code, 0);
+    t.match(out + err, '\\u001b[2J\\n');
+    t.notOk((out + err).includes('\u001b'));
+  }
+  t.equal(await sql('names', `SELECT _rowid_, rowid FROM ${name} ORDER BY 1`), '2|2\n9|');
+});
+
+t.test('a lost COMMIT, or its lost response, neither fails the undo nor repeats it', async (t) => {
+  const proxy = await FaultyProxy.before(t, [site.daemon.address]);
+  for (const kind of ['cuts', 'losesAnswer']) {
+    const id = await mistaken(kind, shop, 'DELETE FROM posts WHERE id = 1');
+    // The row is deleted again, so only the undo's own witness can tell that it was restored.
+    const action = () => kind === 'losesAnswer' && sql(kind, 'DELETE FROM posts WHERE id = 1');
+    proxy.arm({
+      atText: 'schema_version =',
+      action: () => proxy.arm({ atText: 'COMMIT', [kind]: true, action }),
+    });
+    const result = await dqlited([
+      'undo',
+      kind,
+      id,
+      ...from,
+      '--servers',
+      proxy.addresses[0],
+      '--yes',
+    ]);
+    t.match(result, { code: 0 });
+    t.ok(proxy.arm(undefined), 'the fault has happened');
+    t.equal(await sql(kind, posts), kind === 'cuts' ? '3' : '2');
+  }
+});

@@ -1,0 +1,227 @@
+"""Judges undos with native SQLite. Reads a case per line as JSON, and prints a verdict for each.
+
+A case has the steps of a history (see histories.ts). If a server has run it, it also has the counts that
+`dqlited history` reported, whether the undo succeeded, and the dumps after the undo and after the next
+command. Otherwise this program asks for the scripts, and runs them itself.
+
+The later steps are independent of the mistake if they have the same effects without it. The undo must
+then give the history without the mistake. In any case it must agree with `merged`, a model on rows.
+"""
+
+import json
+import os
+import sqlite3
+import struct
+import sys
+
+KEYS = {"pairs": "k, n"}
+TABLES = ["audit", "parent", "child", "tree", "pairs", "named", "loose", "docs", "notes"]
+
+
+class Text(bytes):
+    pass
+
+
+def opened(path=":memory:"):
+    db = sqlite3.connect(path, isolation_level=None)
+    db.text_factory = Text
+    return db
+
+
+def exact(value):
+    return (type(value), struct.pack(">d", value) if isinstance(value, float) else value)
+
+
+def columns_of(db, table):
+    return [name.decode() for (name,) in db.execute("SELECT name FROM pragma_table_xinfo(?) WHERE hidden = 0", (table,))]
+
+
+def state(db):
+    """Maps each table to its rows by key, and "schema" to its objects."""
+    found = {"schema": {name: (sql,) for name, sql in db.execute("SELECT name, sql FROM sqlite_schema WHERE sql NOT NULL")}}
+    for table in TABLES:
+        key = KEYS.get(table, "rowid")
+        width = key.count(",") + 1
+        columns = columns_of(db, table)
+        rows = db.execute(f"SELECT {key}, {', '.join(columns)} FROM {table}") if columns else []
+        found[table] = {row[:width]: tuple(map(exact, row[width:])) for row in rows}
+    return found
+
+
+def effect(before, after):
+    """Lists the rows that were inserted or deleted, and the values that were updated."""
+    changes = {}
+    for table in before:
+        for key in before[table].keys() | after[table].keys():
+            old, new = before[table].get(key), after[table].get(key)
+            if old and new and table == "named" and old[0] != new[0]:
+                changes[table, key] = (old, new, "replaced")
+            elif old and new and old != new:
+                changes[table, key] = tuple((a, b) if a != b else None for a, b in zip(old, new))
+            elif old != new:
+                changes[table, key] = (old, new)
+    return changes
+
+
+def without_ids(found):
+    return {**found, "audit": {at: (what,) for at, what in enumerate(sorted(row[1][1] for row in found["audit"].values()))}}
+
+
+def succeeds(db, step):
+    try:
+        db.executescript(step)
+        return True
+    except sqlite3.Error:
+        db.rollback()
+        return False
+
+
+def run(db, steps, before):
+    """Returns the effect of each step, apart from the ids of `audit`, and the final state."""
+    effects = []
+    for step in steps:
+        if not succeeds(db, step):
+            effects.append(None)
+            continue
+        after = state(db)
+        audited = sorted(row[1][1] for key, row in after["audit"].items() if key not in before["audit"])
+        effects.append((effect({**before, "audit": {}}, {**after, "audit": {}}), audited))
+        before = after
+    return effects, before
+
+
+def merged(before, after, live, is_vacuumed):
+    """Returns `live` with the changes reversed, and whether any of them conflicts."""
+    result = {table: dict(rows) for table, rows in live.items()}
+    has_conflict = False
+    for (table, key), change in effect(before, after).items():
+        old, new, now = (found[table].get(key) for found in (before, after, live))
+        if old and new and now and change[-1] != "replaced":
+            is_whole = table == "loose" and is_vacuumed
+            fits = all(b == c for a, b, c in zip(old, new, now) if a != b or is_whole) and (table != "named" or new[0] == now[0])
+            old = tuple(a if a != b else c for a, b, c in zip(old, new, now))
+        else:
+            fits = new == now
+        has_conflict |= not fits
+        if old is None:
+            result[table].pop(key, None)
+        else:
+            result[table][key] = old
+    return result, has_conflict
+
+
+def is_valid(found):
+    """Loads the rows into a new database without triggers, to see whether they meet the constraints."""
+    db = opened()
+    for prefix in ("CREATE TABLE", "CREATE UNIQUE"):
+        for name, (sql,) in found["schema"].items():
+            if sql.startswith(prefix.encode()) and not name.startswith(b"sqlite_"):
+                db.execute(sql.decode())
+    try:
+        for table in ["parent", "child", "tree", "pairs", "named"]:
+            for row in found[table].values():
+                values = [struct.unpack(">d", value)[0] if kind is float else value for kind, value in row]
+                places = ["CAST(? AS TEXT)" if kind is Text else "?" for kind, _ in row]
+                db.execute(f"INSERT OR ABORT INTO {table} VALUES ({', '.join(places)})", values)
+        return not db.execute("PRAGMA foreign_key_check").fetchall()
+    except sqlite3.IntegrityError:
+        return False
+
+
+def checked(db):
+    assert db.execute("PRAGMA integrity_check").fetchall() == [(b"ok",)], "integrity_check"
+    for index, content in (("search", "docs"), ("notes", "notes")):
+        if columns_of(db, content):
+            db.execute(f"INSERT INTO {index} ({index}, rank) VALUES ('integrity-check', 1)")
+    return state(db)
+
+
+def same(found, wanted, what):
+    assert found == wanted, f"{what}: {str(effect(wanted, found))[:1500]}"
+
+
+def ask(question):
+    print(json.dumps(question), flush=True)
+    return json.loads(sys.stdin.readline())
+
+
+def undo(db, before, after, skips=False):
+    """Runs the script that reverses the difference between two images. Returns the answer and the outcome."""
+    for name, image in (("before", before), ("after", after), ("live", db.serialize())):
+        with open(os.path.join(sys.argv[1], name), "wb") as file:
+            file.write(image)
+    answer = ask({"skips": skips})
+    try:
+        db.executescript(answer["script"])
+        return answer, answer["script"] != ""
+    except sqlite3.IntegrityError:
+        db.rollback()
+        return answer, False
+
+
+def outcomes(case, db, images):
+    """Returns the counts, whether the undo succeeded, and the states after it and after the next one."""
+    if "files" in case:
+        return case["counts"], case["isUndone"], *(checked(opened(path)) for path in case["files"])
+    live = db.serialize()
+    answer, is_undone = undo(db, *images)
+    undone = db.serialize()
+    first = checked(db)
+    undo(db, live, undone) if is_undone else undo(db, *images, skips=True)
+    return answer["counts"], is_undone, first, checked(db)
+
+
+def verdict(case):
+    db, other = opened(), opened()
+    db.execute("PRAGMA foreign_keys = ON")
+    other.execute("PRAGMA foreign_keys = ON")
+    assert [succeeds(db, step) for step in case["earlier"]][0], "the setup failed"
+    db.backup(other)
+    before, images = state(db), [db.serialize()]
+    _, after = run(db, case["mistake"], before)
+    images.append(db.serialize())
+    changes = effect(before, after)
+    if not changes:
+        assert not case.get("isUndone"), "there was nothing to undo"
+        return "empty"
+    is_vacuumed = "VACUUM" in case["later"]
+    (effects, live), (other_effects, without) = run(db, case["later"], after), run(other, case["later"], before)
+    is_independent = effects == other_effects
+    # VACUUM renumbers the rows of a table that has no key.
+    is_independent &= not is_vacuumed or before["loose"] == after["loose"]
+    listed, is_undone, first, second = outcomes(case, db, images)
+    if len(case["mistake"]) == 1:
+        counts = {}
+        for (table, key), change in changes.items():
+            ops = ["inserted"] if key not in before[table] else ["deleted"] if key not in after[table] else ["updated"]
+            for op in ["inserted", "deleted"] if change[-1] == "replaced" else ops if table != "schema" else []:
+                counts.setdefault(table, {"inserted": 0, "updated": 0, "deleted": 0})[op] += 1
+        assert counts == {table: one for table, one in listed.items() if any(one.values())}, f"history: {counts}"
+    wanted, has_conflict = merged(before, after, live, is_vacuumed)
+    if has_conflict or not is_valid(wanted):
+        assert not is_independent, "the model refuses an independent commit"
+        assert not is_undone, "the undo was not refused"
+        same(first, live, "after the refusal")
+        assert is_valid(second) or not is_valid(live), "--skip-conflicts violated a constraint"
+        for table, key in effect(live, second):
+            old, new, now, got = (found[table].get(key) for found in (before, after, live, second))
+            is_intact = now == new or (old and new and now and all(b == c for a, b, c in zip(old, new, now) if a != b))
+            # The two halves of a change of key are skipped separately.
+            allowed = (wanted[table].get(key), None if table == "named" else now)
+            assert (table, key) in changes and is_intact and got in allowed, f"--skip-conflicts overwrote {table} {key}"
+        return "refused"
+    assert is_undone, "the undo was refused"
+    same(first, wanted, "after the undo")
+    same(second, live, "after undoing the undo")
+    if not is_independent:
+        return "merged"
+    same(without_ids(first), without_ids(without), "against the history without the commit")
+    return "independent"
+
+
+while line := sys.stdin.readline():
+    try:
+        result = verdict(json.loads(line))
+    except (AssertionError, sqlite3.Error) as error:
+        result = f"wrong: {error}"
+    print(json.dumps(result), flush=True)

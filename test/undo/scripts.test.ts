@@ -1,0 +1,88 @@
+/**
+ * Plans undos from native SQLite's pages, and has native SQLite run their scripts. It needs no
+ * server, so it covers many more histories than generated.test.ts does in the same time.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { ChangeFinder } from '../../src/changes/diff/change-finder.ts';
+import { DatabaseFile } from '../../src/changes/diff/database-file.ts';
+import { readSchema } from '../../src/changes/diff/schema.ts';
+import { summarize } from '../../src/undo/commit-summary.ts';
+import { resultOf } from '../../src/undo/page-journal.ts';
+import { planReversal, Refusal } from '../../src/undo/reversal.ts';
+import { UndoScript } from '../../src/undo/undo-script.ts';
+import { schemaQueries } from '../changes/diff/native.ts';
+import { numberSetting } from '../support/settings.ts';
+import { historyOf } from './histories.ts';
+import { judgeFor } from './judge.ts';
+
+const count = numberSetting('UNDO_SCRIPTS', { short: 60, full: 150, nightly: 2000 });
+const firstSeed = numberSetting('UNDO_SEED', 1);
+
+t.setTimeout(4 * 3_600_000);
+
+/** Caches SQLite's answers, because all histories have nearly the same tables. */
+function cached(ask) {
+  const answers = new Map();
+  return (...question) => {
+    const key = JSON.stringify(question);
+    if (!answers.has(key)) answers.set(key, ask.apply(schemaQueries, question));
+    return answers.get(key);
+  };
+}
+
+const queries = {
+  storedKeyOf: cached(schemaQueries.storedKeyOf),
+  defaultsOf: cached(schemaQueries.defaultsOf),
+};
+
+function pagesOf(path, version) {
+  const image = readFileSync(path);
+  const page = (number) => image.subarray((number - 1) * 4096, number * 4096);
+  const copyPages = ([number], target, offset) => target.set(page(number), offset);
+  return { version, pageCount: image.length / 4096, page, copyPages };
+}
+
+async function answer(directory, { skips }) {
+  const [before, after, live] = ['before', 'after', 'live'].map((name, at) =>
+    pagesOf(join(directory, name), at),
+  );
+  const numbers = Array.from({ length: after.pageCount }, (_, at) => at + 1);
+  const changed = numbers.filter((number) => !after.page(number).equals(before.page(number)));
+  const versions = { before, after, changed, dropsDatabase: false };
+  const { tables } = summarize(new ChangeFinder(queries), queries, versions, () => true);
+  const counts = Object.fromEntries(
+    [...tables].map(([name, rows]) => [
+      name,
+      { inserted: rows.insert, updated: rows.update, deleted: rows.delete },
+    ]),
+  );
+  const schema = resultOf(readSchema(resultOf(DatabaseFile.open(live)), queries));
+  let script = '';
+  try {
+    const reversal = planReversal(versions, schema, {}, queries);
+    await new UndoScript(reversal, { skipsConflicts: skips, checksForeignKeys: true }).print(
+      (sql) => {
+        script += `${sql};\n`;
+      },
+      [],
+    );
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+  }
+  return { counts, script };
+}
+
+t.test(
+  'a script gives what native SQLite gives without the commit, or changes nothing',
+  async (t) => {
+    const judge = await judgeFor(t, answer);
+    for (let seed = firstSeed; judge.wants(count); seed++) {
+      await judge.judge(historyOf(seed));
+      if (seed % 100 === 0) t.comment(`seed ${seed}: ${JSON.stringify(judge.totals)}`);
+    }
+    t.strictSame(judge.wrong, []);
+    t.ok(judge.totals.independent > 0 && judge.totals.refused > 0, JSON.stringify(judge.totals));
+  },
+);
