@@ -9,7 +9,7 @@ import { onlyReads } from '../../base/sql-kinds.ts';
 import { escaped, escapedLines } from '../../base/terminal-text.ts';
 import { explainOnThread } from '../../observe/explain/explain-thread.ts';
 import { type Explanation, type PlanStep, planLines } from '../../observe/explain/explanation.ts';
-import { readSchema, type Schema } from '../../observe/explain/schema.ts';
+import { type Query, readSchema } from '../../observe/explain/schema.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
 import { SqlRunner } from '../sql-runner.ts';
@@ -32,6 +32,7 @@ export function addExplainCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The statement is never executed. It is planned on this machine, on an empty copy of the database's schema.
+A small sample of each table shows whether an index narrows the search.
 Parameters need no values, so you can paste a statement from \`dqlited statements\`.
 
 Examples:
@@ -43,12 +44,12 @@ Examples:
       const given = statementOf(database, words);
       const sql = given === '-' ? await text(terminal.in) : given;
       const signal = AbortSignal.timeout(options.timeout);
-      const schema = await schemaOf(database, options, signal);
-      const job = { schema, sql, heapBytes, limits: { statementBytes: heapBytes } };
-      const explanation = await explainOnThread(job, signal).catch((error: unknown) => {
-        if (error !== signal.reason) throw error;
-        throw new Failure('the statement was not explained in time: allow more with --timeout');
-      });
+      const explanation = await explained(database, sql, options, signal).catch(
+        (error: unknown) => {
+          if (error !== signal.reason) throw error;
+          throw new Failure('the statement was not explained in time: allow more with --timeout');
+        },
+      );
       if (!options.json) return printExplanation(terminal, explanation);
       await print(terminal, `${escapedBreaks(JSON.stringify(explanation, null, 2))}\n`);
     },
@@ -67,16 +68,24 @@ function statementOf(database: string, [sql = '', ...others]: readonly string[])
   return sql;
 }
 
-async function schemaOf(
+async function explained(
   database: string,
+  sql: string,
   { dial, servers }: ServersOptions,
   signal: AbortSignal,
-): Promise<Schema> {
+): Promise<Explanation> {
   // This comes first because opening a missing database would create it.
   await checkExists(new Databases(new LeaderAccess(servers, dial, signal)), database);
   const runner = new SqlRunner(servers, database, dial);
   try {
-    return await readSchema((sql, onRow) => runner.query(sql, onRow, signal));
+    const query: Query = (text, onRow) => runner.query(text, onRow, signal);
+    const job = {
+      schema: await readSchema(query),
+      sql,
+      heapBytes,
+      limits: { statementBytes: heapBytes },
+    };
+    return await explainOnThread(job, query, signal);
   } finally {
     runner.close();
   }

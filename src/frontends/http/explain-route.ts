@@ -4,7 +4,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { lengthOf } from '../../formats/cells.ts';
 import { explainOnThread } from '../../observe/explain/explain-thread.ts';
 import type { Explanation } from '../../observe/explain/explanation.ts';
-import { readSchema, type Schema } from '../../observe/explain/schema.ts';
+import { type Query, readSchema, type Schema } from '../../observe/explain/schema.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { memoryMarks } from '../../runtime/process/memory-guard.ts';
 import { type Config, memoryBudget } from '../../settings/config.ts';
@@ -47,10 +47,9 @@ export function explainRoute(deps: ExplainDependencies): Route {
     const timer = setTimeout(end, explainTimeout);
     exchange.response.once('close', end);
     try {
-      const explanation = await queue.run(async () => {
-        const schema = await schemaOf(exchange, target, ended.signal, deps);
-        return explained(schema, sql, ended.signal, deps.config);
-      });
+      const explanation = await queue.run(() =>
+        explainFor(exchange, target, sql, ended.signal, deps),
+      );
       exchange.json(explanation);
     } finally {
       clearTimeout(timer);
@@ -59,39 +58,40 @@ export function explainRoute(deps: ExplainDependencies): Route {
   return { method: 'POST', path: '/api/explain', needs: 'login', handle };
 }
 
-/** Reads the schema with the client's permissions. */
-async function schemaOf(
+/** Reads the schema and the samples with the client's permissions. */
+async function explainFor(
   exchange: Exchange,
   target: SessionTarget,
+  statement: string,
   signal: AbortSignal,
   deps: ExplainDependencies,
-): Promise<Schema> {
+): Promise<Explanation> {
   signal.throwIfAborted();
   const session = new ClientSession(deps.sessions, target);
   const abort = (): void => session.abort();
   const checkDatabase = (): Promise<void> =>
     withDatabases(exchange, deps, (databases) => checkExists(databases, target.database));
+  const query: Query = (sql, onRow) =>
+    session.run(sql, noParameters, {
+      take({ rows }) {
+        for (const row of rows) {
+          exchange.memory.take(row.reduce((bytes, value) => bytes + lengthOf(value), 0));
+          onRow(row);
+        }
+      },
+      restart: () => false,
+    });
   signal.addEventListener('abort', abort);
   try {
-    const schema = await readSchema((sql, onRow) =>
-      session.run(sql, noParameters, {
-        take({ rows }) {
-          for (const row of rows) {
-            exchange.memory.take(row.reduce((bytes, value) => bytes + lengthOf(value), 0));
-            onRow(row);
-          }
-        },
-        restart: () => false,
-      }),
-    );
+    const schema = await readSchema(query).catch(async (error: unknown) => {
+      signal.throwIfAborted();
+      const failure = failureOf(error);
+      // Opening a missing database would create it, which a read-only client may not do.
+      if (failure.code === 'SQLITE_READONLY') await checkDatabase();
+      throw failure;
+    });
     if (schema.objects.length === 0) await checkDatabase();
-    return schema;
-  } catch (error) {
-    signal.throwIfAborted();
-    const failure = failureOf(error);
-    // Opening a missing database would create it, which a read-only client may not do.
-    if (failure.code === 'SQLITE_READONLY') await checkDatabase();
-    throw failure;
+    return await explained(schema, statement, query, signal, deps.config);
   } finally {
     signal.removeEventListener('abort', abort);
     session.close();
@@ -101,6 +101,7 @@ async function schemaOf(
 async function explained(
   schema: Schema,
   sql: string,
+  query: Query,
   signal: AbortSignal,
   config: Config,
 ): Promise<Explanation> {
@@ -112,7 +113,7 @@ async function explained(
   }
   const limits = { doubleQuotedStrings: config.doubleQuotedStrings };
   try {
-    return await explainOnThread({ schema, sql, heapBytes, limits }, signal);
+    return await explainOnThread({ schema, sql, heapBytes, limits }, query, signal);
   } catch (error) {
     if (error instanceof UsageError) throw malformed(error.message);
     throw error instanceof Failure ? new HttpError(400, 'SQLITE_ERROR', error.message) : error;

@@ -7,28 +7,36 @@ import { quotedName } from '../../sql/own-sql.ts';
 import type { Candidates } from './candidates.ts';
 import { costOf, type IndexUse, type KnownIndex, type PlanCost } from './plan-cost.ts';
 import { createIndexSql, type Index, type SchemaCopy, type Term } from './schema-copy.ts';
+import type { Selectivity } from './selectivity.ts';
 
 /** A set of new indexes, all of which the planner uses, and its rating. */
 interface Trial {
   readonly indexes: readonly KnownIndex[];
   readonly cost: PlanCost;
-  /** The weight of the scans and sorts. Only a reduction of this justifies an index. */
+  /** See `wasteOf`. Only a reduction of this justifies an index. */
   readonly waste: number;
 }
 
 export interface Advice {
-  /** Empty if no index would replace a scan or a sort. */
+  /** Empty if no index would replace a scan, a weak search or a sort. */
   readonly indexes: readonly Index[];
   readonly before: PlanCost;
   readonly after: PlanCost;
 }
 
-/** The weight of a scan, relative to a sort. */
-const scanWeight = 2;
+/** Weighs what a plan does badly. A weak search beats a scan, because its value may be a rare one. */
+function wasteOf({ openRanges, scans, sorts, weakSearches }: PlanCost): number {
+  return 2 * scans + weakSearches.length + sorts + openRanges / 4;
+}
 
 /** Finds the indexes to create, and leaves the copy as it was. */
-export function advise(copy: SchemaCopy, sql: string, tables: readonly Candidates[]): Advice {
-  const search = new Search(copy, sql, tables);
+export function advise(
+  copy: SchemaCopy,
+  sql: string,
+  tables: readonly Candidates[],
+  selectivity: Selectivity,
+): Advice {
+  const search = new Search(copy, sql, tables, selectivity);
   try {
     return search.run();
   } finally {
@@ -41,18 +49,25 @@ class Search {
   readonly #sql: string;
   readonly #tables: ReadonlyMap<string, Candidates>;
   readonly #existing: readonly KnownIndex[];
+  readonly #selectivity: Selectivity;
   readonly #start: Trial;
   /** The trial indexes that exist in the copy, by `keyOf`. */
   readonly #installed = new Map<string, KnownIndex>();
   #created = 0;
 
-  constructor(copy: SchemaCopy, sql: string, tables: readonly Candidates[]) {
+  constructor(
+    copy: SchemaCopy,
+    sql: string,
+    tables: readonly Candidates[],
+    selectivity: Selectivity,
+  ) {
+    this.#selectivity = selectivity;
     this.#copy = copy;
     this.#sql = sql;
     this.#tables = new Map(tables.map((one) => [one.table.name, one]));
     this.#existing = tables.flatMap(({ table }) => table.indexes);
-    const cost = costOf(copy.plan(sql), this.#existing);
-    this.#start = { indexes: [], cost, waste: scanWeight * cost.scans + cost.sorts };
+    const cost = costOf(copy.plan(sql), this.#existing, selectivity);
+    this.#start = { indexes: [], cost, waste: wasteOf(cost) };
   }
 
   run(): Advice {
@@ -104,9 +119,13 @@ class Search {
   #try(indexes: readonly Index[]): Trial {
     this.install(indexes);
     const installed = [...this.#installed.values()];
-    const cost = costOf(this.#copy.plan(this.#sql), [...installed, ...this.#existing]);
+    const cost = costOf(
+      this.#copy.plan(this.#sql),
+      [...installed, ...this.#existing],
+      this.#selectivity,
+    );
     const used = installed.filter((index) => cost.uses.some((use) => use.index === index));
-    const waste = this.#isWorse(cost) ? Infinity : scanWeight * cost.scans + cost.sorts;
+    const waste = this.#isWorse(cost) ? Infinity : wasteOf(cost);
     return { indexes: used, cost, waste };
   }
 
@@ -137,7 +156,9 @@ class Search {
   #variantsOf({ equalities, index }: IndexUse, isNew: boolean): (readonly Term[])[] {
     const { lists = [], terms = [] } = this.#tables.get(index.table) ?? {};
     const head = index.terms.slice(0, equalities);
-    const tail = isNew ? index.terms.slice(equalities) : [];
+    // An existing index keeps its tail only for a range, which a new equality has to precede.
+    const keepsTail = isNew || this.#start.cost.openRanges > 0;
+    const tail = keepsTail ? index.terms.slice(equalities) : [];
     const shorterHeads = head.map((_, at) => head.toSpliced(at, 1));
     const variants = [
       ...terms.map((term) => [...head, term]),
@@ -153,7 +174,7 @@ class Search {
     );
   }
 
-  /** Drops every index that removes no scan or sort. */
+  /** Drops every index that removes no waste. */
   #prune(from: Trial): Trial {
     for (const index of from.indexes) {
       const trial = this.#try(from.indexes.filter((other) => other !== index));

@@ -1,4 +1,4 @@
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { system } from '../../runtime/native/system.ts';
 import { loadEngine } from '../../runtime/sql-threads/engine-loader.ts';
@@ -19,9 +19,23 @@ export interface ExplainJob {
   readonly limits: Partial<Pick<EngineLimits, 'doubleQuotedStrings' | 'statementBytes'>>;
 }
 
-/** The only message that the thread sends. */
+/** Asks the parent to run queries. It sends their results, and then sets `answered` to 1. */
+export interface MeasureRequest {
+  readonly queries: readonly string[];
+  readonly answered: Int32Array;
+}
+
+/** The last message that the thread sends. */
 export type ExplainOutcome =
   { readonly explanation: Explanation } | { readonly problem: string; readonly isUsage: boolean };
+
+function measure(queries: readonly string[]): readonly (readonly number[])[] {
+  if (queries.length === 0 || parentPort === null) return [];
+  const answered = new Int32Array(new SharedArrayBuffer(4));
+  parentPort.postMessage({ queries, answered } satisfies MeasureRequest);
+  Atomics.wait(answered, 0, 0);
+  return receiveMessageOnPort(parentPort)?.message;
+}
 
 function outcomeOf({ heapBytes, limits, schema, sql }: ExplainJob): ExplainOutcome {
   let lacksMemory = false;
@@ -31,7 +45,7 @@ function outcomeOf({ heapBytes, limits, schema, sql }: ExplainJob): ExplainOutco
   };
   try {
     const engine = loadEngine('sqlite-wasm', { ...limits, mayGrow })();
-    return { explanation: explain(engine, schema, sql) };
+    return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };
     const isUsage = error instanceof UsageError;

@@ -3,11 +3,13 @@ import { mainKeyword, skipExplain } from '../../base/sql-kinds.ts';
 import { isSingle } from '../../base/sql-statements.ts';
 import type { Engine } from '../../sql/engine.ts';
 import { type Advice, advise } from './advisor.ts';
+import { withAssumedValues } from './assumed-values.ts';
 import { candidatesOf } from './candidates.ts';
 import type { Explanation, PlanStep, Suggestion } from './explanation.ts';
 import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
 import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
-import { folded, type Token, tokensOf } from './tokens.ts';
+import { probeOf, selectivityOf } from './selectivity.ts';
+import { folded, isLiteral, type Token, tokensOf } from './tokens.ts';
 
 /**
  * The statements that have no query plan. They are not even compiled, because a PRAGMA takes effect
@@ -18,17 +20,26 @@ const unplanned =
 
 const maxNameLength = 60;
 
+/** Runs queries that return one row of numbers each. A query that fails returns none. */
+export type Measure = (queries: readonly string[]) => readonly (readonly number[])[];
+
 /**
  * Plans a statement on an empty copy of a schema, and suggests indexes for it.
  * @param engine an engine that nothing else uses, and that the caller discards afterward
+ * @param measure runs queries on the real database. Without it, no index is found to be weak
  * @throws UsageError unless the text is one statement, and Failure if it does not compile
  */
-export function explain(engine: Engine, schema: Schema, text: string): Explanation {
-  const sql = statementIn(text);
-  const keyword = mainKeyword(sql);
+export function explain(
+  engine: Engine,
+  schema: Schema,
+  text: string,
+  measure: Measure = () => [],
+): Explanation {
+  const given = statementIn(text);
+  const keyword = mainKeyword(given);
   const nothing = { plan: [], indexes: [], planWithIndexes: null, notes: [] };
   if (unplanned.test(keyword)) return { ...nothing, summary: `${keyword} has no query plan.` };
-  const tokens = tokensOf(sql);
+  const tokens = tokensOf(given);
   const objects = objectsFor(tokens, schema, keyword !== 'SELECT');
   // The plan of an insert lists a scan of each child table, which runs only while a foreign key is
   // violated. An index would not speed it up.
@@ -37,18 +48,34 @@ export function explain(engine: Engine, schema: Schema, text: string): Explanati
   );
   const onlyInserts = keyword === 'INSERT' && !replaces;
   const copy = new SchemaCopy(engine, { ...schema, objects }, !onlyInserts);
-  const plan = planOf(copy, sql);
-  if (plan.length === 0) return { ...nothing, summary: 'The statement searches no table.' };
+  if (planOf(copy, given).length === 0)
+    return { ...nothing, summary: 'The statement searches no table.' };
+  const { indexes: assumed, sql } = withAssumedValues(copy, given, objects);
+  const plan = copy.plan(sql);
   const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
-  const allTokens = [...tokens, ...bodies.flatMap((object) => tokensOf(object.sql))];
+  const allTokens = [...tokensOf(sql), ...bodies.flatMap((object) => tokensOf(object.sql))];
   const candidates = copy
     .tablesOf(sql)
     .map((table) => candidatesOf(table, allTokens, (name) => copy.spelled(name)));
-  const advice = advise(copy, sql, candidates);
+  const probes = candidates.flatMap(({ table }) => probeOf(table, allTokens) ?? []);
+  const selectivity = selectivityOf(probes, measure(probes.map((probe) => probe.sql)));
+  const advice = advise(copy, sql, candidates, selectivity);
   const indexes = create(copy, advice.indexes, schema);
   const planWithIndexes = indexes.length === 0 ? null : copy.plan(sql);
   const isFine = advice.before.scans + advice.before.sorts === 0;
-  const notes = isFine ? [] : notesOn(tokens, objects);
+  const notes = [
+    ...assumed.map(
+      (name) => `The index ${name} applies only to certain values, which the plan assumes: ${sql}`,
+    ),
+    ...missingIndexNotes(copy, objects),
+    ...weaknessNotes(advice, schema),
+    ...(isFine
+      ? []
+      : notesOn(
+          tokensOf(sql),
+          objects.filter(({ name }) => !assumed.includes(name)),
+        )),
+  ];
   if (advice.indexes.some(({ terms }) => terms.some((term) => term.isExpression))) {
     notes.push(
       'An index on an expression makes a write fail if the expression does, as on malformed JSON.',
@@ -97,18 +124,46 @@ function create(copy: SchemaCopy, indexes: readonly Index[], { objects }: Schema
 }
 
 function summaryOf({ after, before }: Advice, indexCount: number): string {
-  if (before.scans + before.sorts === 0) {
+  if (indexCount === 0 && before.scans + before.sorts + before.weakSearches.length === 0) {
     return 'No index is suggested: the plan has no full scan and no sort.';
   }
   if (indexCount === 0) return 'No index was found that would improve this plan.';
-  const counted = (count: number, what: string): string[] =>
-    count <= 0 ? [] : [count > 1 ? `${Math.ceil(count)} ${what}s` : `a ${what}`];
+  const counted = (count: number, what: string, plural = `${what}s`): string[] =>
+    count <= 0 ? [] : [count > 1 ? `${Math.ceil(count)} ${plural}` : `a ${what}`];
   const gains = [
     ...counted(before.scans - after.scans, 'full scan'),
+    ...counted(
+      before.weakSearches.length - after.weakSearches.length,
+      'search through a weak index',
+      'searches through weak indexes',
+    ),
+    ...counted(
+      before.openRanges - after.openRanges,
+      'search of an open range',
+      'searches of open ranges',
+    ),
     ...counted(before.sorts - after.sorts, 'sort'),
   ];
   const subject = indexCount === 1 ? 'This index' : 'Together, these indexes';
   return `${subject} would replace ${gains.join(' and ')}.`;
+}
+
+function weaknessNotes({ before }: Advice, { statistics }: Schema): string[] {
+  return before.weakSearches.map(({ index: { name, table }, share }) => {
+    const isAnalyzed = statistics.some(([, index]) => index === name);
+    const hint = isAnalyzed
+      ? ''
+      : ' Until you run ANALYZE, SQLite may prefer it to a better index.';
+    return `The index ${name} is weak: the search may read about ${Math.round(100 * share)} % of ${table}.${hint}`;
+  });
+}
+
+/** Names the indexes that could not be copied, such as one on a function that a program defines. */
+function missingIndexNotes(copy: SchemaCopy, objects: readonly SchemaObject[]): string[] {
+  return objects.flatMap(({ name, type }) => {
+    const failure = type === 'index' ? copy.failures.get(folded(name)) : undefined;
+    return failure === undefined ? [] : `The plan lacks the index ${name}: ${failure}.`;
+  });
 }
 
 /** Lists the ways in which the values of parameters could change the plan. */
@@ -133,8 +188,4 @@ function notesOn(tokens: readonly Token[], objects: readonly SchemaObject[]): st
     }
   }
   return notes;
-}
-
-function isLiteral({ kind, word }: Token): boolean {
-  return kind === 'string' || kind === 'number' || word === 'TRUE' || word === 'FALSE';
 }

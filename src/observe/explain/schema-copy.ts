@@ -33,6 +33,7 @@ export interface ExistingIndex extends Index {
 export interface Table {
   readonly name: string;
   readonly columns: readonly string[];
+  readonly hasRowid: boolean;
   /** The columns that refer to other tables. */
   readonly foreignKeys: readonly string[];
   /** The first column of the primary key. */
@@ -127,6 +128,7 @@ export class SchemaCopy {
     return names.map((name) => ({
       name,
       columns: this.#column('SELECT name FROM pragma_table_xinfo(?)', name),
+      hasRowid: this.#column('SELECT wr FROM pragma_table_list(?)', name)[0] === '0',
       foreignKeys: this.#column('SELECT "from" FROM pragma_foreign_key_list(?)', name),
       leadingKey: this.#column('SELECT name FROM pragma_table_xinfo(?) WHERE pk = 1', name)[0],
       indexes: this.#run('SELECT name, partial, origin FROM pragma_index_list(?)', name).map(

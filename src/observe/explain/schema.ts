@@ -20,7 +20,7 @@ export interface Schema {
 /** Runs a query on the database, and calls `onRow` with each row. */
 export type Query = (sql: string, onRow: (row: readonly Value[]) => void) => Promise<unknown>;
 
-/** Reads a database's schema. This is all that explaining a statement asks of the database. */
+/** Reads a database's schema and planner statistics. */
 export async function readSchema(query: Query): Promise<Schema> {
   const rowsOf = async (sql: string): Promise<string[][]> => {
     const rows: string[][] = [];

@@ -4,6 +4,7 @@ import { SqlLexer, type TokenKind } from '../../base/sql-lexer.ts';
 export interface Token {
   readonly kind: TokenKind;
   readonly text: string;
+  readonly start: number;
   /** The token in upper case if it is a symbol or could be a keyword, and empty otherwise. */
   readonly word: string;
   /** The folded name, if SQLite could read the token as an identifier. That includes strings. */
@@ -14,13 +15,17 @@ export function tokensOf(sql: string): Token[] {
   const lexer = new SqlLexer(sql);
   const tokens: Token[] = [];
   while (lexer.next()) {
-    const { kind } = lexer;
+    const { kind, start } = lexer;
     const text = lexer.text();
     const isName = kind === 'word' || kind === 'name' || kind === 'string';
     const word = kind === 'symbol' ? text : lexer.keyword();
-    tokens.push({ kind, text, word, name: isName ? folded(lexer.unquoted()) : undefined });
+    tokens.push({ kind, text, start, word, name: isName ? folded(lexer.unquoted()) : undefined });
   }
   return tokens;
+}
+
+export function isLiteral({ kind, word }: Token): boolean {
+  return kind === 'string' || kind === 'number' || word === 'TRUE' || word === 'FALSE';
 }
 
 /** Converts only ASCII letters to lower case, so that names compare as they do in SQLite. */

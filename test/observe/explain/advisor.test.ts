@@ -163,6 +163,98 @@ t.test('an index that the planner ignores as unselective is not suggested again'
   t.equal(creates(explanation), '');
 });
 
+/** Explains a statement with samples of the rows, as the command does. */
+function sampled({ path, schema }: typeof shop, sql: string): Explanation {
+  return explain(engine, schema, sql, (queries) =>
+    queries.map((query) => shell(path, `${query};`).trim().split('|').map(Number)),
+  );
+}
+
+t.test('a search through a weak index gets an index that saves the work', async (t) => {
+  for (const [key, suffix] of [
+    ['id INTEGER PRIMARY KEY', ''],
+    ['id PRIMARY KEY', 'WITHOUT ROWID'],
+  ]) {
+    for (const [column, filter] of [
+      ['deleted_at', 'deleted_at IS NULL'],
+      ['active', 'active = 1'],
+      ['state', "state IN ('s1', 's2')"],
+      ['state, active', "'s1' = state AND active = 1"],
+      ['created', 'created > 5'],
+      ['active, created', 'active = 1 AND created > 5'],
+    ]) {
+      const database =
+        await databaseOf(`CREATE TABLE sample (${key}, email, deleted_at, active, state, created) ${suffix};
+        CREATE INDEX weak ON sample (${column});
+        INSERT INTO sample SELECT value * 7, 'e' || value, iif(value % 9, NULL, value), value % 20 > 0, 's' || (value % 3), value
+        FROM generate_series(1, 3000)`);
+      const sql = `SELECT * FROM sample WHERE email = 'e2998' AND ${filter}`;
+      const explanation = sampled(database, sql);
+      const [before, after] = [
+        workOf(database.path, sql),
+        workOf(database.path, sql, creates(explanation)),
+      ];
+      t.ok(after.steps < before.steps / 20, `${filter} ${suffix}`, { explanation, before, after });
+      shell(database.path, creates(explanation));
+      const objects = [
+        ...database.schema.objects,
+        ...explanation.indexes.map((one) => ({ ...one, type: 'index' })),
+      ];
+      t.equal(creates(sampled({ ...database, schema: { objects, statistics: [] } }, sql)), '');
+    }
+  }
+});
+
+t.test('samples keep the good suggestions, and add none for a selective index', (t) => {
+  for (const sql of needyStatements) {
+    const indexes = creates(sampled(shop, sql));
+    t.ok(workOf(shop.path, sql, indexes).steps < workOf(shop.path, sql).steps, sql);
+  }
+  for (const sql of servedStatements) t.equal(creates(sampled(shop, sql)), '', sql);
+  t.end();
+});
+
+t.test('a column that is mostly NULL is weak only in a search for NULL', async (t) => {
+  const database = await databaseOf(`CREATE TABLE t (parent, name); CREATE INDEX p ON t (parent);
+    INSERT INTO t SELECT iif(value % 10, NULL, value), value FROM generate_series(1, 3000)`);
+  t.same(sampled(database, 'SELECT * FROM t WHERE parent = ? AND name = ?').indexes, []);
+  t.match(sampled(database, 'SELECT * FROM t WHERE parent IS NULL AND name = ?'), {
+    summary: /weak index/,
+    notes: [/The index p is weak: .* (8\d|9\d) % of t/],
+  });
+});
+
+t.test('the plan uses the indexes that need certain values, or says why not', async (t) => {
+  const { schema } = await databaseOf(`CREATE TABLE t (body, done, due);
+    CREATE INDEX by_a ON t (body ->> '$.a'); CREATE INDEX by_b ON t (json_extract(body, '$.b'));
+    CREATE INDEX by_start ON t (substr(body, 1, 3)); CREATE INDEX pending ON t (due) WHERE done = 0`);
+  for (const [filter, index] of [
+    ['t.body ->> ? = ?', 'by_a'],
+    ['json_extract("body", ?) = ?', 'by_b'],
+    ['substr(body, ?, ?) = ?', 'by_start'],
+    ["'é' <> due AND done = :done AND due = ?", 'pending'],
+  ]) {
+    const { indexes, notes, plan } = explain(engine, schema, `SELECT * FROM t WHERE ${filter}`);
+    t.match(
+      [indexes.length, plan[0].detail, notes[0]],
+      [0, `INDEX ${index} `, 'the plan assumes'],
+      filter,
+    );
+  }
+  const own = {
+    type: 'index',
+    name: 'own',
+    table: 't',
+    sql: 'CREATE INDEX own ON t (due COLLATE mine)',
+  };
+  const { notes } = explain(
+    engine,
+    { objects: [...schema.objects, own], statistics: [] },
+    'SELECT * FROM t',
+  );
+  t.match(notes, [/lacks the index own: no such collation/]);
+});
+
 t.test('the plan follows the statistics from ANALYZE', async (t) => {
   const tables = `CREATE TABLE t (a, b, c); CREATE INDEX by_a ON t (a); CREATE INDEX by_b ON t (b);
     INSERT INTO t SELECT`;
