@@ -1,12 +1,13 @@
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { errorTable, Failure } from '../base/errors.ts';
+import { settingsFormats } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 /** A database's settings as reported by the leader, keyed by name. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** Thrown if the leader is a C server, or a release that predates per-database settings. */
+/** Thrown if the leader is a C server, or a release that predates the request. */
 export class SettingsUnknown extends Failure {}
 
 /**
@@ -18,8 +19,9 @@ export function askForSettings(
   leader: LeaderAccess,
   database: string,
   change?: { readonly name: string; readonly value: string },
+  format: keyof typeof settingsFormats = 'effective',
 ): Promise<Settings | undefined> {
-  const named = { format: 0n, filename: nameOfText(database) };
+  const named = { format: settingsFormats[format], filename: nameOfText(database) };
   // Changing a setting is idempotent, so the request is safe to retry.
   return leader.withRetries(() =>
     leader.withConnection(async (connection) => {
@@ -33,6 +35,8 @@ export function askForSettings(
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (error.wire === errorTable.databaseNotFound.wire) return undefined;
+        if (error.message === errorTable.badFormatVersion.message)
+          throw unsupportedBy(connection.address, 'default');
         const isOlder = error.message === errorTable.unrecognizedSchema.message;
         throw isOlder ? unsupportedBy(connection.address) : error;
       }
@@ -40,8 +44,8 @@ export function askForSettings(
   );
 }
 
-function unsupportedBy(leader: string): Failure {
+function unsupportedBy(leader: string, kind = 'database'): Failure {
   return new SettingsUnknown(
-    `the leader ${leader} does not support database settings: upgrade it, or transfer leadership to another server`,
+    `the leader ${leader} does not support ${kind} settings: upgrade it, or transfer leadership to another server`,
   );
 }

@@ -103,6 +103,16 @@ export class Databases {
   }
 
   /**
+   * Fetches the settings of the databases that have none of their own, after applying `change` if it
+   * is given.
+   */
+  async defaults(change?: { readonly name: string; readonly value: string }): Promise<Settings> {
+    const problem = change && problemOfSetting(change.name, change.value);
+    if (problem !== undefined) throw new UsageError(problem);
+    return (await askForSettings(this.#leader, '', change, 'defaults')) ?? {};
+  }
+
+  /**
    * Streams a database as an SQLite file that includes every write acknowledged before the call.
    */
   async *file(name: string): AsyncGenerator<Buffer> {
@@ -258,14 +268,23 @@ export class Databases {
   }
 
   async #copySettings(from: string, to: string): Promise<void> {
-    const defaults: Settings = withDefaults(new Map());
-    const settings = await this.settings(from).catch((error: unknown) => {
-      if (error instanceof SettingsUnknown) return defaults;
-      throw error;
-    });
-    for (const [name, value] of Object.entries(settings)) {
-      if (value !== defaults[name]) await askForSettings(this.#leader, to, { name, value });
+    for (const [name, value] of await this.#ownSettings(from)) {
+      await askForSettings(this.#leader, to, { name, value });
     }
+  }
+
+  async #ownSettings(name: string): Promise<[string, string][]> {
+    const ask = (format: 'own' | 'effective'): Promise<Settings | undefined> =>
+      askForSettings(this.#leader, name, undefined, format).catch((error: unknown) => {
+        if (error instanceof SettingsUnknown) return undefined;
+        throw error;
+      });
+    const own = await ask('own');
+    if (own !== undefined) return Object.entries(own);
+    // A leader before 0.5.0 knows only the built-in defaults.
+    const builtIn: Settings = withDefaults(new Map());
+    const all = Object.entries((await ask('effective')) ?? {});
+    return all.filter(([setting, value]) => value !== builtIn[setting]);
   }
 
   /**

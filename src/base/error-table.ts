@@ -245,6 +245,11 @@ const ownErrors = {
       'this name is reserved for the settings of databases or the commit ledger, or for leases',
     doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits` or `.dqlited-leases`.',
   },
+  noDefaultSettings: {
+    wire: 1,
+    message: 'a member runs a release that would ignore default settings',
+    doc: 'Defaults for the settings of databases need 0.5.0 or later on all members.',
+  },
   badSetting: {
     wire: 1,
     message: 'no such setting or value',

@@ -7,7 +7,23 @@ export const settingsDatabase = '.dqlited-settings';
 /** The only table in the settings database. */
 export const settingsSchema = 'CREATE TABLE settings(database TEXT, name TEXT, value TEXT)';
 
-/** The per-database settings and their allowed values. The first value is the default. */
+/** The cluster's defaults are stored under this name, which no database can have. */
+export const defaultsOwner = '';
+
+/** Setting this value removes a database's own value, so that the cluster's default applies. */
+export const inheritedValue = 'default';
+
+/** What the `format` of a SETTINGS or CHANGE_SETTING request refers to. */
+export const settingsFormats = {
+  /** The values that apply to a database. */
+  effective: 0n,
+  /** The values that apply to the databases that have none of their own. */
+  defaults: 1n,
+  /** The values that have been set for a database. This is for SETTINGS only. */
+  own: 2n,
+} as const;
+
+/** The per-database settings and their allowed values. The first value is the built-in default. */
 export const databaseSettingTable = {
   transactions: {
     values: ['locking', 'concurrent'],
@@ -58,5 +74,7 @@ export function problemOfSetting(name: string, value: string): string | undefine
   const known = databaseSettingNames.find((one) => one === name);
   if (known === undefined) return unknownSetting(databaseSettingNames);
   const { values } = databaseSettingTable[known];
-  return values.some((one) => one === value) ? undefined : `${known} is ${values.join(' or ')}`;
+  return [...values, inheritedValue].includes(value)
+    ? undefined
+    : `${known} is ${values.join(' or ')}`;
 }

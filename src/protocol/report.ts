@@ -76,6 +76,8 @@ export interface Report {
   readonly pageAccess?: boolean | undefined;
   /** Whether the server enforces the leases of `dqlited run --exclusive`. Older versions omit this. */
   readonly leases?: boolean | undefined;
+  /** Whether the server applies `dqlited database set --default`. Older versions omit this. */
+  readonly defaultSettings?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -114,6 +116,19 @@ export interface MemberReport {
   readonly settings?: { readonly [flag: string]: string } | undefined;
   /** Releases before 0.4.0 omit this. */
   readonly deltas?: DeltaReport | undefined;
+  /** The usual latency of recent appends to the member's log. Releases before 0.5.0 omit this. */
+  readonly appendMs?: number | undefined;
+  /** On the leader, the databases that are limited by their write locks, worst first. */
+  readonly contended?: readonly ContendedDatabase[] | undefined;
+}
+
+/** A database whose writers mostly wait for a lock holder that is waiting for its client. */
+export interface ContendedDatabase {
+  readonly database: string;
+  /** The share of the writers' time that they wait like this. */
+  readonly share: number;
+  /** The names of the database settings that would help. */
+  readonly settings: readonly string[];
 }
 
 /** A member's use of page deltas. */
@@ -181,6 +196,7 @@ export function readReport(text: string): Report {
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.pageAccess === true && { pageAccess: true }),
     ...(found.leases === true && { leases: true }),
+    ...(found.defaultSettings === true && { defaultSettings: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     archiveFormat: typeof found.archiveFormat === 'number' ? found.archiveFormat : undefined,
     refuses: optionalText(found.refuses),
@@ -191,7 +207,7 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
-  const { deltas } = objectOf(value);
+  const { appendMs, contended, deltas } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -203,7 +219,15 @@ function memberReportOf(value: unknown): MemberReport {
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),
     ...(deltas !== undefined && { deltas: deltaReportOf(deltas) }),
+    ...(typeof appendMs === 'number' && { appendMs }),
+    ...(contended !== undefined && { contended: arrayOf(contended).map(contendedOf) }),
   };
+}
+
+function contendedOf(value: unknown): ContendedDatabase {
+  const { database, settings, share } = objectOf(value);
+  if (typeof share !== 'number') throw malformed('share');
+  return { database: textOf(database), share, settings: arrayOf(settings).map(textOf) };
 }
 
 function deltaReportOf(value: unknown): DeltaReport {

@@ -337,13 +337,13 @@ export const requestTable = {
   settings: {
     type: 18,
     schemas: [settingsSchema],
-    doc: 'Asks the leader for the settings of a database. The format is 0, as in INQUIRE.',
+    doc: 'Asks the leader for the settings of a database. The format is 0 for the values that apply to it, 1 for the defaults of all databases, and 2 for only its own values.',
     fields: { format: uint64, filename: nameText },
   },
   changeSetting: {
     type: 18,
     schemas: [settingsSchema + 1],
-    doc: 'Changes one setting of a database, and then responds like `settings`.',
+    doc: 'Changes one setting of a database, or its default if the format is 1, and then responds like `settings`. The value `default` removes a value.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
   },
   changes: {

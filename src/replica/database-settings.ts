@@ -1,10 +1,12 @@
 import {
   type DatabaseSettingName,
   type DatabaseSettingValues,
-  databaseSettingTable,
+  defaultsOwner,
+  inheritedValue,
   settingsDatabase,
   withDefaults,
 } from '../protocol/database-settings.ts';
+import { isInternalName } from '../protocol/internal-files.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { type InternalStore, isDropping, isReserved, writeInternal } from './internal-databases.ts';
@@ -20,7 +22,7 @@ export interface SettingsOfDatabase {
 
 const noValues: ReadonlyMap<string, string> = new Map();
 const noRows: StoredSettings = new Map();
-const defaults = settingsOf(noValues);
+const builtIn = settingsOf(noValues);
 
 /**
  * Manages the per-database settings. They are stored as rows in an internal database
@@ -45,19 +47,29 @@ export class DatabaseSettings {
    * changes the settings.
    */
   of(name: string): SettingsOfDatabase {
-    const values = this.#committedValues(name);
-    if (values === undefined) return defaults;
-    let settings = this.#settings.get(values);
-    if (settings === undefined) {
-      settings = settingsOf(values);
-      this.#settings.set(values, settings);
-    }
-    return settings;
+    if (isInternalName(name) && this.isReserved(name)) return builtIn;
+    const exists = this.#deps.replicas.get(name)?.replicated === true;
+    const settings = this.#settingsOf(exists ? name : defaultsOwner);
+    // The defaults apply even to the transaction that creates a database, but a feed has to wait.
+    return exists || !settings.changes ? settings : { ...settings, changes: false };
   }
 
-  /** Like `of`, but returns the values in the textual form that operators use. */
+  /** The settings of a database that has no values of its own. */
+  get defaults(): SettingsOfDatabase {
+    return this.#settingsOf(defaultsOwner);
+  }
+
+  /**
+   * Like `of`, but returns the values in the textual form that operators use.
+   * @param name an existing database, or `defaultsOwner`
+   */
   valuesOf(name: string): DatabaseSettingValues {
-    return withDefaults(this.#committedValues(name) ?? noValues);
+    return withDefaults(new Map([...this.ownValuesOf(defaultsOwner), ...this.ownValuesOf(name)]));
+  }
+
+  /** Like `valuesOf`, but returns only the values that have been set under this name. */
+  ownValuesOf(name: string): ReadonlyMap<string, string> {
+    return this.#rowsAt('committed').get(name) ?? noValues;
   }
 
   /** Returns true if a database with this name must be hidden from clients. */
@@ -74,13 +86,13 @@ export class DatabaseSettings {
   /**
    * Proposes a change to a setting. This server must be a leader that accepts writes. The change
    * takes effect when the newest version of `settingsDatabase` is committed.
+   * @param database an existing database, or `defaultsOwner`
    */
   set(database: string, name: DatabaseSettingName, value: string): void {
     const rows = this.#rowsAt('head');
     const values = new Map(rows.get(database));
-    const [fallback] = databaseSettingTable[name].values;
-    if (value === (values.get(name) ?? fallback)) return;
-    if (value === fallback) values.delete(name);
+    if (value === (values.get(name) ?? inheritedValue)) return;
+    if (value === inheritedValue) values.delete(name);
     else values.set(name, value);
     this.#write(new Map(rows).set(database, values));
   }
@@ -103,14 +115,21 @@ export class DatabaseSettings {
   }
 
   #remove(database: string): void {
-    if (database === settingsDatabase) return;
+    if (database === settingsDatabase || database === defaultsOwner) return;
     const rows = this.#rowsAt('head');
     if (rows.has(database)) this.#write(new Map([...rows].filter(([name]) => name !== database)));
   }
 
-  #committedValues(name: string): ReadonlyMap<string, string> | undefined {
-    const values = this.#rowsAt('committed').get(name);
-    return values && this.#deps.replicas.get(name)?.replicated ? values : undefined;
+  #settingsOf(name: string): SettingsOfDatabase {
+    const rows = this.#rowsAt('committed');
+    const values = rows.get(name) ?? rows.get(defaultsOwner);
+    if (values === undefined) return builtIn;
+    let settings = this.#settings.get(values);
+    if (settings === undefined) {
+      settings = settingsOf(new Map([...(rows.get(defaultsOwner) ?? []), ...values]));
+      this.#settings.set(values, settings);
+    }
+    return settings;
   }
 
   #rowsAt(which: 'committed' | 'head'): StoredSettings {

@@ -1,4 +1,4 @@
-// The file format of the database settings: one row for each setting that is not at its default.
+// The file format of the database settings: one row for each setting that has been given a value.
 
 import { settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
 import { isInternalFile } from '../protocol/internal-files.ts';
@@ -6,8 +6,8 @@ import type { ReadPage } from '../vfs/table-reader.ts';
 import { pagesOfTextRows, readTextRows } from './text-table.ts';
 
 /**
- * The settings that differ from their defaults, keyed by database name and then by setting name.
- * All strings are decoded as Latin-1.
+ * The settings that have been given a value, keyed by database name (or `defaultsOwner`) and then by
+ * setting name. All strings are decoded as Latin-1.
  */
 export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
 

@@ -63,6 +63,23 @@ t.test('settings in format 1 are read', async (t) => {
   t.strictSame(machine.settings.of('other'), defaults, 'rows of a database that does not exist');
 });
 
+t.test('stored defaults apply to the databases that have no value of their own', async (t) => {
+  const file = readFileSync(
+    join(import.meta.dirname, '../fixtures/database-settings/defaults.sqlite'),
+  );
+  const pages = [1, 2].map((number) => {
+    return { number, content: file.subarray((number - 1) * 4096, number * 4096) };
+  });
+  const { consensus, machine } = new Harness({ following: true });
+  for (const name of ['app', 'plain', '.dqlited-settings'])
+    consensus.commitForeign(encodeFrames(name, pages));
+  const inherited = { ...defaults, transactions: 'concurrent', changes: true };
+  t.strictSame(machine.settings.of('plain'), inherited);
+  t.strictSame(machine.settings.of('app'), { ...inherited, transactions: 'locking' });
+  t.strictSame(machine.settings.of('new'), { ...inherited, changes: false });
+  t.strictSame(machine.settings.of('.dqlited-settings'), defaults);
+});
+
 t.test('a setting holds, and is acknowledged, when its entry is committed', async (t) => {
   const { harness, client } = await leaderWithSetting();
   const { consensus, machine } = harness;

@@ -115,7 +115,10 @@ export class Feeds implements CommitSubscriber {
   }
 
   needsEachEntry(name: string): boolean {
-    return this.#feeds.get(name)?.isOn === true;
+    const { replicas, settings } = this.#deps.machine;
+    // The feed of a new database must begin at the same entry on every server.
+    const mayBegin = replicas.get(name)?.replicated !== true && settings.defaults.changes;
+    return mayBegin || this.#feeds.get(name)?.isOn === true;
   }
 
   committed(commit: Commit): void {

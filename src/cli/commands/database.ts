@@ -7,7 +7,11 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { releaseLease } from '../../admin/leases.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import { databaseSettingTable, unknownSetting } from '../../protocol/database-settings.ts';
+import {
+  databaseSettingTable,
+  inheritedValue,
+  unknownSetting,
+} from '../../protocol/database-settings.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
@@ -88,47 +92,93 @@ function addList(group: Command, terminal: Terminal): void {
     });
 }
 
+interface SettingsOptions extends ServersOptions, ConfirmOptions {
+  readonly default?: boolean;
+  readonly json?: boolean;
+}
+
 function addSettings(group: Command, terminal: Terminal): void {
-  withJson(withServers(group.command('get'), readTimeoutMs))
+  const get = withJson(withServers(group.command('get'), readTimeoutMs))
     .description('show the settings of a database')
-    .argument('<name>', 'the database')
+    .argument('[name]', 'the database')
     .argument('[setting]', 'print only the value of this setting')
-    .action(
-      async (
-        name: string,
-        setting: string | undefined,
-        options: ServersOptions & { readonly json?: boolean },
-      ) => {
-        const all = await databases(options).settings(name);
-        await print(terminal, textOfSettings(all, setting, options.json === true));
-      },
-    );
+    .option('--default', "show the cluster's defaults instead, and take no name")
+    .action(async () => {
+      const options: SettingsOptions = get.opts();
+      const [name, setting] = argumentsOf(get, []);
+      const all = await (name === undefined
+        ? databases(options).defaults()
+        : databases(options).settings(name));
+      await print(terminal, textOfSettings(all, setting, options.json === true));
+    });
   const help = Object.entries(databaseSettingTable).map(
     ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(33)}${doc}`,
   );
-  withServers(group.command('set'), setTimeoutMs)
+  const set = withServers(group.command('set'), setTimeoutMs)
     .description('change a setting of a database across the cluster')
-    .argument('<name>', 'the database')
-    .argument('<setting>', 'see below')
-    .argument('<value>', 'the new value')
+    .usage('[options] <name | --default> <setting> <value>')
+    .argument('[name]', 'the database')
+    .argument('[setting]', 'see below')
+    .argument('[value]', `the new value, or "${inheritedValue}" to remove the one that was set`)
+    .option('--default', 'set the value for all databases that have none of their own')
     .addOption(yesOption('deleting a change feed'))
-    .addHelpText('after', `\nSettings (the first value is the default):\n${help.join('\n')}`)
-    .action(
-      async (
-        name: string,
-        setting: string,
-        value: string,
-        options: ServersOptions & ConfirmOptions,
-      ) => {
-        const mayEndFeed = setting === 'changes' && value === 'off' && wouldAsk(terminal, options);
-        if (mayEndFeed && (await databases(options).settings(name)).changes === 'on') {
-          const warning = `This deletes the change feed of ${name}, so its readers cannot resume.`;
-          await confirm(terminal, options, { warning, declined: 'nothing was changed' });
-        }
-        await databases(options).set(name, setting, value);
-        say(terminal, `${name} has ${setting} ${value} now`);
-      },
-    );
+    .addHelpText(
+      'after',
+      `\nSettings (the first value is the built-in default):\n${help.join('\n')}`,
+    )
+    .action(() => {
+      const [name, setting = '', value = ''] = argumentsOf(set, ['setting', 'value']);
+      return changeSetting(terminal, name, { name: setting, value }, set.opts());
+    });
+}
+
+/**
+ * Returns a command's arguments. The first is the name of the database, or undefined if `--default`
+ * takes its place.
+ * @param required the arguments that must follow the name
+ */
+function argumentsOf(command: Command, required: readonly string[]): (string | undefined)[] {
+  const all = command.opts().default ? [undefined, ...command.args] : command.args;
+  if (all.length > command.registeredArguments.length)
+    throw new UsageError('--default stands for all databases: leave out the name');
+  const missing = ['name', ...required][all.length];
+  if (missing !== undefined) command.error(`error: missing required argument '${missing}'`);
+  return all;
+}
+
+/** @param database undefined to change the default */
+async function changeSetting(
+  terminal: Terminal,
+  database: string | undefined,
+  { name, value }: { readonly name: string; readonly value: string },
+  options: SettingsOptions,
+): Promise<void> {
+  const subject = database ?? 'every database without a value of its own';
+  if (
+    name === 'changes' &&
+    wouldAsk(terminal, options) &&
+    (await endsFeed(database, value, options))
+  ) {
+    const warning = `This deletes the change feed of ${subject}, so its readers cannot resume.`;
+    await confirm(terminal, options, { warning, declined: 'nothing was changed' });
+  }
+  const cluster = databases(options);
+  const after = await (database === undefined
+    ? cluster.defaults({ name, value })
+    : cluster.set(database, name, value));
+  say(terminal, `${subject} has ${name} ${after[name]} now`);
+}
+
+async function endsFeed(
+  database: string | undefined,
+  value: string,
+  options: ServersOptions,
+): Promise<boolean> {
+  const cluster = databases(options);
+  if (value !== 'off' && value !== inheritedValue) return false;
+  if (database === undefined) return (await cluster.defaults()).changes === 'on';
+  if ((await cluster.settings(database)).changes !== 'on') return false;
+  return value === 'off' || (await cluster.defaults()).changes === 'off';
 }
 
 function textOfSettings(all: Settings, only: string | undefined, asJson: boolean): string {

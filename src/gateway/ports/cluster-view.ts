@@ -41,7 +41,11 @@ export interface ClusterView {
    */
   serverAt(
     address: string,
-  ): Promise<Pick<Report, 'id' | 'address' | 'formats' | 'leases'> | 'stalled' | undefined>;
+  ): Promise<
+    | Pick<Report, 'id' | 'address' | 'formats' | 'leases' | 'defaultSettings'>
+    | 'stalled'
+    | undefined
+  >;
   /**
    * Returns whether the member `id` currently has a connection open to this server. A follower
    * needs such a connection to send its Raft responses to the leader.

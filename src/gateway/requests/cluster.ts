@@ -106,6 +106,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
       archiveFormat: knownArchiveFormat,
       pageAccess: true,
       leases: true,
+      defaultSettings: true,
     });
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);

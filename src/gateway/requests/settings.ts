@@ -1,47 +1,68 @@
 import { DqliteError } from '../../base/errors.ts';
 import {
   type DatabaseSettingName,
+  defaultsOwner,
+  inheritedValue,
   problemOfSetting,
   settingsDatabase,
+  settingsFormats,
 } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { checkReserved } from '../../replica/internal-databases.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
+import { resultOf } from '../waiting/waits.ts';
 
 /** Responds with a database's settings, reflecting every change acknowledged before the request. */
 export function* settings(session: Session, { filename, format }: RequestOf<'settings'>): Steps {
-  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  if (format > settingsFormats.own) throw DqliteError.of('badFormatVersion');
   yield* untilProvenLeader(session);
-  checkExists(session, filename);
-  respond(session, filename);
+  const owner = ownerOf(session, filename, format);
+  const { settings } = session.shared.machine;
+  const isOwn = format === settingsFormats.own;
+  respond(session, isOwn ? settings.ownValuesOf(owner) : Object.entries(settings.valuesOf(owner)));
 }
 
 /**
- * Changes one setting of a database, and responds with all its settings once the change is
- * committed.
+ * Changes one setting of a database, or its default, and responds with all settings once the change
+ * is committed.
  */
 export function* changeSetting(session: Session, request: RequestOf<'changeSetting'>): Steps {
   const { filename, format, name, value } = request;
   const { machine } = session.shared;
-  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  if (format > settingsFormats.defaults) throw DqliteError.of('badFormatVersion');
   const problem = problemOfSetting(name, value);
   if (problem !== undefined) throw DqliteError.of('badSetting', problem);
+  if (format === settingsFormats.defaults && value !== inheritedValue) yield* checkMembers(session);
   yield* untilProvenLeader(session);
   if (machine.transferring) throw DqliteError.of('notLeader');
   if (machine.refusesWrites) throw DqliteError.of('diskFull');
-  checkExists(session, filename);
+  const owner = ownerOf(session, filename, format);
   checkReserved(machine, settingsDatabase);
-  machine.settings.set(filename, name as DatabaseSettingName, value);
+  machine.settings.set(owner, name as DatabaseSettingName, value);
   const replica = machine.replicas.get(settingsDatabase);
   if (replica !== undefined && replica.database.speculativeCount > 0) {
     const version = replica.database.headVersion;
     yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
   }
-  const database = textOfName(filename);
+  const database = textOfName(owner);
   session.login.audit('cluster changed', { kind: 'setting', database, setting: name, value });
-  respond(session, filename);
+  respond(session, Object.entries(machine.settings.valuesOf(owner)));
+}
+
+/**
+ * Checks that no running member would ignore a default, which would change how databases behave
+ * whenever that member became the leader.
+ * @throws DqliteError `noDefaultSettings`
+ */
+function* checkMembers({ shared: { cluster, consensus, server }, task }: Session): Steps {
+  const others = consensus.latest.configuration.servers.filter(({ id }) => id !== server.id);
+  const reports = Promise.all(others.map(({ address }) => cluster.serverAt(address)));
+  for (const report of yield* resultOf(task, reports)) {
+    if (typeof report === 'object' && report.defaultSettings !== true)
+      throw DqliteError.of('noDefaultSettings', `upgrade ${report.address}`);
+  }
 }
 
 /** @throws DqliteError `notLeader` */
@@ -54,12 +75,14 @@ export function* untilProvenLeader(session: Session): Steps {
   if (machine.leadingTerm === undefined) throw DqliteError.of('notLeader');
 }
 
-function checkExists({ shared }: Session, database: string): void {
+/** Returns the name under which the settings that a request refers to are stored. */
+function ownerOf({ shared }: Session, database: string, format: bigint): string {
+  if (format === settingsFormats.defaults) return defaultsOwner;
   if (!shared.machine.settings.mayHaveSettings(database)) throw DqliteError.of('databaseNotFound');
+  return database;
 }
 
-function respond(session: Session, database: string): void {
-  const values = session.shared.machine.settings.valuesOf(database);
-  const settings = Object.entries(values).map(([name, value]) => ({ name, value }));
+function respond(session: Session, values: Iterable<readonly [string, string]>): void {
+  const settings = Array.from(values, ([name, value]) => ({ name, value }));
   session.reply({ kind: 'settings', settings });
 }
