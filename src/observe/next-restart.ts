@@ -6,7 +6,7 @@ import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
  */
 export type NextRestart = {
   readonly safe: boolean;
-  /** The server to restart next. Undefined if no member responds. */
+  /** The server to restart next. Undefined if no member responds, or none is to be restarted. */
   readonly next: { readonly id: bigint; readonly address: string } | undefined;
   /** A sentence that says what to restart now, or why nothing should be restarted yet. */
   readonly reason: string;
@@ -24,9 +24,15 @@ const deltasSince = '0.4.0-0';
 /**
  * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.
  * @param to the version that all servers are to run, which may be older than theirs
+ * @param installed the version of the program that is asking
  */
-export function nextRestart(overview: ClusterOverview, to?: string): NextRestart {
-  if (to === undefined) return restartOf(overview, nextOf(overview));
+export function nextRestart(
+  overview: ClusterOverview,
+  to?: string,
+  installed?: string,
+): NextRestart {
+  if (to === undefined)
+    return finished(overview, installed) ?? restartOf(overview, nextOf(overview));
   const { leader, members } = overview;
   const leaderLast = (some: readonly MemberOverview[]): MemberOverview | undefined =>
     some.find(({ id }) => id !== leader?.id) ?? some[0];
@@ -58,6 +64,27 @@ export function nextRestart(overview: ClusterOverview, to?: string): NextRestart
     return restart.safe ? { ...restart, reason: `${restart.reason}; ${keep}` } : restart;
   }
   return restartOf(overview, next, to);
+}
+
+/**
+ * Returns the verdict for a sound cluster in which every server runs the installed version. That is
+ * the state both after an upgrade and before the next, so it also says where to begin one.
+ */
+function finished(
+  overview: ClusterOverview,
+  installed: string | undefined,
+): NextRestart | undefined {
+  const { members } = overview;
+  const isCurrent =
+    installed !== undefined && members.every(({ version }) => version === installed);
+  if (!isCurrent || obstacleOf(overview, undefined) !== undefined) return undefined;
+  const done = `all servers run ${installed}, so none is left to upgrade`;
+  const { next, safe } = restartOf(overview, nextOf(overview));
+  if (safe)
+    return { safe, next, reason: `${done}; a later upgrade can begin with ${next?.address}` };
+  if (members.filter(({ role }) => role === 'voter').length >= 3) return undefined;
+  const reason = `${done}; with fewer than three voters, writes wait whenever one is stopped`;
+  return { safe: true, next: undefined, reason };
 }
 
 function restartOf(

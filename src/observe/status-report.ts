@@ -6,6 +6,16 @@ import type { Transition } from '../raft/events.ts';
 import type { RaftStatus } from '../raft/status.ts';
 import type { ServerStatus } from './status.ts';
 
+/**
+ * Returns a member's position in the log, or undefined if it has acknowledged nothing to this
+ * leader. A leader starts from 0 for every member, even one that has the whole log.
+ */
+export function knownProgress(
+  log: MemberLog | undefined,
+): Pick<MemberLog, 'lag' | 'lastIndex'> | undefined {
+  return log?.lastIndex === 0 ? undefined : log;
+}
+
 /** Returns the cluster's members in the order in which they were added. */
 export function serverStatuses(
   self: ServerId,
@@ -19,7 +29,7 @@ export function serverStatuses(
       address,
       role,
       connected: id === self ? undefined : isConnected(id, peers),
-      matchIndex: log?.lastIndex,
+      matchIndex: knownProgress(log)?.lastIndex,
       answeredMs: log?.answeredMs,
       followedMs: log?.followedMs,
       problem: log?.problem || undefined,

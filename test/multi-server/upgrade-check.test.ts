@@ -9,7 +9,8 @@ t.test('upgrade-check says whether the next server can be restarted', async (t) 
   const check = (node: Node, ...more: string[]) =>
     dqlited(['cluster', 'upgrade-check', '--data-dir', node.directory, ...more]);
 
-  const alone = await check(first);
+  t.match(await check(first), { code: 0, out: /none is left to upgrade; with fewer than three/ });
+  const alone = await check(first, '--to', '99.0.0');
   t.equal(alone.code, 1);
   t.match(alone.err, /^dqlited: not safe now: without 127\S+ there is no quorum[^\n]+\n$/);
 
@@ -39,5 +40,9 @@ t.test('upgrade-check says whether the next server can be restarted', async (t) 
 
   await cluster.start(second);
   await untilSafe();
-  t.match((await check(first)).out, `safe: restart ${second.address} next (standby)`);
+  t.match(
+    (await check(first)).out,
+    `none is left to upgrade; a later upgrade can begin with ${second.address}`,
+  );
+  t.match((await check(first, '--to', '99.0.0')).out, `safe: restart ${second.address} next`);
 });

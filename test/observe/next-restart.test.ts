@@ -187,6 +187,26 @@ for (const { name, members, overview, safe, next, reason } of cases) {
   });
 }
 
+t.test('an upgrade is complete when a sound cluster runs the installed version', (t) => {
+  const advise = (installed: string, members: MemberOverview[], survives = 1) =>
+    nextRestart(
+      { cluster: 'a', leader: members[0], members, survives, advice: [] },
+      undefined,
+      installed,
+    );
+  const three = [member(1), member(2), member(3)];
+  t.match(advise('1.9.0', three), {
+    safe: true,
+    reason: /^all servers run 1.9.0, so none is left/,
+  });
+  t.match(advise('1.10.0', three), { safe: true, reason: /^restart/ });
+  t.match(advise('1.9.0', three.with(1, member(2, { lag: 5000 }))), { safe: false });
+  t.match(advise('1.9.0', three, 0), { safe: false }, 'a voter has a full disk');
+  t.hasStrict(advise('1.9.0', [member(1)], 0), { safe: true, next: undefined });
+  t.match(advise('1.10.0', [member(1)], 0), { safe: false });
+  t.end();
+});
+
 t.test('a downgrade past page deltas waits until no server writes or stores them', (t) => {
   const advise = (to: string, ...states: Partial<MemberOverview>[]) => {
     const members = states.map((state, at) => member(at + 1, { version: '0.4.0', ...state }));

@@ -1,10 +1,13 @@
 import type { Command } from 'commander';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { ClientError } from '../../../packages/client/src/errors.ts';
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
-import { UsageError } from '../../base/errors.ts';
+import { afterOtherChanges, ensureRole } from '../../admin/member-changes.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
+import { knownProgress } from '../../observe/status-report.ts';
 import type { Role } from '../../protocol/log.ts';
 import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
@@ -127,8 +130,16 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     .action(async (id: bigint, at: string, wanted: Role | undefined, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const members = new Cluster(options.servers, options.dial);
-      await members.add(id, at, signal);
-      if (wanted !== undefined && wanted !== 'spare') await members.assign(id, wanted, signal);
+      await afterOtherChanges(() => members.add(id, at, signal));
+      try {
+        if (wanted !== undefined && wanted !== 'spare')
+          await ensureRole(members, id, wanted, signal);
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error;
+        throw new Failure(
+          `server ${id} at ${at} was added, but is not a ${wanted} yet (${error.message}): check that it is running, then run \`dqlited cluster assign ${id} ${wanted}\``,
+        );
+      }
       say(terminal, `server ${id} at ${at} is now a ${wanted ?? 'spare'}`);
     });
   withServers(cluster.command('remove'), changeTimeoutMs)
@@ -157,12 +168,8 @@ function addChanges(cluster: Command, terminal: Terminal): void {
         say(terminal, `server ${member.id} at ${member.address} is already a ${wanted}`);
         return;
       }
-      await new Cluster(options.servers, options.dial).assign(
-        member.id,
-        wanted,
-        signal,
-        options.force,
-      );
+      const members = new Cluster(options.servers, options.dial);
+      await ensureRole(members, member.id, wanted, signal, options.force);
       say(terminal, `server ${member.id} at ${member.address} is now a ${wanted}`);
     });
   withServers(cluster.command('transfer'), changeTimeoutMs)
@@ -230,8 +237,8 @@ function membersJson(
       leader: address === leader,
       reachable,
       follows: log && log.problem === '',
-      lastIndex: log?.lastIndex,
-      lag: log?.lag,
+      lastIndex: knownProgress(log)?.lastIndex,
+      lag: knownProgress(log)?.lag,
       answeredMs: log?.answeredMs,
       followedMs: log?.followedMs,
       problem: log?.problem || undefined,

@@ -3,6 +3,7 @@ import { Failure } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { nextRestart } from '../../observe/next-restart.ts';
+import { packageVersion } from '../../runtime/process/package-version.ts';
 import { textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { type RunningServerOptions, withRunningServer } from '../running-server.ts';
@@ -35,7 +36,8 @@ export function addUpgradeCheckCommand(cluster: Command, terminal: Terminal): vo
     .addHelpText(
       'after',
       `
-The command queries one server, which queries all others. The exit code is 0 if the next restart is safe, and 1 otherwise.
+The command queries one server, which queries all others. The exit code is 0 if the next restart is safe
+or the upgrade is complete, and 1 otherwise.
 
 Examples:
   dqlited cluster upgrade-check
@@ -45,7 +47,7 @@ Examples:
   withJson(withRunningServer(command, timeoutMs)).action(async (options: UpgradeCheckOptions) => {
     const { cluster: overview } = await serverOverview(options, terminal.environment);
     const { leader } = overview;
-    const { next, reason, safe } = nextRestart(overview, options.to);
+    const { next, reason, safe } = nextRestart(overview, options.to, packageVersion());
     const members = overview.members.map(({ id, address, role, version }) => {
       return { id, address, role, leader: id === leader?.id, version: version || undefined };
     });

@@ -1,4 +1,5 @@
 import type { Member } from '../../admin/cluster.ts';
+import { knownProgress } from '../../observe/status-report.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
@@ -75,7 +76,8 @@ function problemLines(
 function logCells(log: MemberLog | undefined, isLeader: boolean): string[] {
   if (log === undefined) return ['-', '-', '-', '-'];
   const lastResponse = isLeader ? '-' : `${duration(log.answeredMs)} ago`;
-  return [log.problem === '' ? 'yes' : 'no', String(log.lastIndex), String(log.lag), lastResponse];
+  const { lag, lastIndex } = knownProgress(log) ?? {};
+  return [log.problem === '' ? 'yes' : 'no', shown(lastIndex), shown(lag), lastResponse];
 }
 
 function shown(value: bigint | number | undefined): string {

@@ -1,0 +1,42 @@
+// The leader promotes and demotes members on its own, so an operator's change can collide with one
+// of the leader's.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { errorTable } from '../base/errors.ts';
+import type { Role } from '../protocol/log.ts';
+import type { Cluster } from './cluster.ts';
+
+const retryAfterMs = 100;
+
+/** Repeats a change for as long as another is in progress. The change must have a deadline. */
+export async function afterOtherChanges(change: () => Promise<void>): Promise<void> {
+  for (;;) {
+    try {
+      return await change();
+    } catch (error) {
+      if (!isRefusal(error, 'changeInProgress')) throw error;
+      await sleep(retryAfterMs);
+    }
+  }
+}
+
+/** Like `Cluster.assign`, but also succeeds if the leader has assigned the role first. */
+export async function ensureRole(
+  cluster: Cluster,
+  id: bigint,
+  role: Role,
+  signal: AbortSignal | undefined,
+  force = false,
+): Promise<void> {
+  try {
+    await afterOtherChanges(() => cluster.assign(id, role, signal, force));
+  } catch (error) {
+    // This is how the protocol says that a member already has a role.
+    if (!isRefusal(error, 'badServerRole')) throw error;
+  }
+}
+
+function isRefusal(error: unknown, name: 'badServerRole' | 'changeInProgress'): boolean {
+  return error instanceof ClientError && error.message === errorTable[name].message;
+}
