@@ -70,7 +70,7 @@ const imports = {
     'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
   'cluster/members':
     'protocol raft storage replica gateway/ports client admin settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
-  console: 'observe/explain formats observe',
+  console: 'protocol observe/explain formats observe',
   embedded: 'runtime/native client',
   'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',

@@ -84,6 +84,21 @@ export function selectedServers(
 }
 
 /**
+ * Returns the options with which a suggested command reaches the same cluster as this one. A token
+ * is left out, because it is a secret.
+ * @param address the address of a member, for commands that cannot use a control socket
+ */
+export function connectionOptions(command: Command, address: string | undefined): string[] {
+  const given = command.options.flatMap((option) => {
+    const name = option.attributeName();
+    const isGiven = /^(servers$|tls)/.test(name) && command.getOptionValueSource(name) === 'cli';
+    return isGiven ? [String(option.long), String(command.getOptionValue(name))] : [];
+  });
+  const needsAddress = command.getOptionValueSource('dataDir') === 'cli' && address !== undefined;
+  return needsAddress ? ['--servers', address, ...given] : given;
+}
+
+/**
  * Runs `ask` on each server in turn, and returns the first result.
  * @throws an error that names each server's failure, if all of them fail
  */

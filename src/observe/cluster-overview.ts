@@ -1,4 +1,5 @@
 import type { DeltaReport } from '../protocol/report.ts';
+import type { Bottleneck } from './bottlenecks.ts';
 import type { Condition } from './condition-table.ts';
 
 /** The state of one member, combined from the reports of all servers. */
@@ -27,7 +28,7 @@ export type MemberOverview = {
   readonly deltas?: Pick<DeltaReport, 'areStored' | 'isOn'>;
   /**
    * The number of log entries that the member is missing, according to the leader or, failing that,
-   * to the member itself.
+   * to the member itself. Undefined if neither knows.
    */
   readonly lag: number | undefined;
   /**
@@ -58,6 +59,8 @@ export type ClusterOverview = {
    * this field.
    */
   readonly conditions?: readonly Condition[];
+  /** What limits the cluster's speed. Absent if nothing is known to. */
+  readonly bottlenecks?: readonly Bottleneck[];
   /** The operator's next steps, most urgent first. Empty if the cluster is healthy. */
   readonly advice: readonly string[];
 };

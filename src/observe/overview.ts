@@ -4,10 +4,12 @@ import type { MemberLog } from '../protocol/responses.ts';
 import { majority } from '../raft/quorum.ts';
 import { adviceFor } from './advice.ts';
 import { differingArchives } from './archive-conditions.ts';
+import { bottlenecksOf } from './bottlenecks.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 import { byUrgency, type Condition, condition } from './condition-table.ts';
 import { dataSetAside, expiredElsewhere } from './own-conditions.ts';
 import { differingSettings } from './shared-settings.ts';
+import { knownProgress } from './status-report.ts';
 
 /** The inputs to `overviewOf`. */
 export interface OverviewDependencies {
@@ -85,7 +87,10 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
     found.filter((one) => one.severity === severity).map(({ next }) => next);
   const advice = [...new Set([...stepsOf('critical'), ...ofMembership, ...stepsOf('warning')])];
   const conditions = byUrgency([...found, ...quorumConditions(overview, advice[0] ?? '')]);
-  return { ...overview, conditions, advice };
+  const bottlenecks = servers.flatMap(({ address, id }) =>
+    bottlenecksOf(address, reports.get(id)?.member),
+  );
+  return { ...overview, conditions, ...(bottlenecks.length > 0 && { bottlenecks }), advice };
 }
 
 function conditionsOf(
@@ -183,7 +188,9 @@ function memberOf(
     ...(report?.member?.deltas && {
       deltas: { isOn: report.member.deltas.isOn, areStored: report.member.deltas.areStored },
     }),
-    lag: log?.lag ?? (logs.length === 0 && role !== 'spare' ? report?.member?.lag : undefined),
+    lag:
+      knownProgress(log)?.lag ??
+      (logs.length === 0 && role !== 'spare' ? report?.member?.lag : undefined),
     behindMs: isBehind ? log.followedMs : report === undefined ? log?.answeredMs : undefined,
     problem: isBehind ? log.problem : undefined,
     cannotReach: servers

@@ -40,7 +40,7 @@ export type Status = {
   readonly isWitness?: boolean;
   readonly term: number;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
-  /** Whether this server is the leader and accepts writes. For any server's readiness, see `Health`. */
+  /** Whether this server passes the checks of `/readyz`. See `Health`. */
   readonly ready: boolean;
   /** A one-sentence explanation of why this server has no leader. Undefined if it has one. */
   readonly noLeaderBecause: string | undefined;
@@ -181,7 +181,8 @@ export type ServerStatus = {
   /** Whether this server is connected to the member. Undefined for this server itself. */
   readonly connected: boolean | undefined;
   /**
-   * The newest log entry that the member has on disk. Undefined unless this server is the leader.
+   * The newest log entry that the member has on disk. Undefined unless this server is the leader
+   * and the member has acknowledged an entry to it.
    */
   readonly matchIndex: number | undefined;
   /** The time since the member's last response. Undefined unless this server is the leader. */

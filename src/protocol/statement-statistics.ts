@@ -13,6 +13,8 @@ export type StatementTotals = {
   sorts: number;
   /** The rows that SQLite inserted into automatic indexes. */
   autoIndexRows: number;
+  /** The instructions that SQLite's virtual machine executed. Releases before 0.5.0 omit this. */
+  vmSteps: number;
 };
 
 export const noTotals: Readonly<StatementTotals> = {
@@ -25,6 +27,7 @@ export const noTotals: Readonly<StatementTotals> = {
   fullScanSteps: 0,
   sorts: 0,
   autoIndexRows: 0,
+  vmSteps: 0,
 };
 
 type Statement = Readonly<StatementTotals> & {
@@ -52,6 +55,17 @@ export type StatementRow = Statement & {
   readonly p99Ms: number;
 };
 
+/**
+ * Returns true if a statement works through many rows for each that it returns or changes, and
+ * `fullScanSteps` does not show it. SQLite counts no scan while it follows an index, even if every
+ * row has the value that it searches for.
+ */
+export function hidesScan(row: StatementRow): boolean {
+  const { calls, canExplain, fullScanSteps, rowsChanged, rowsReturned, sql, vmSteps } = row;
+  const isWasteful = vmSteps > 5000 * (calls + rowsReturned + rowsChanged);
+  return canExplain && isWasteful && vmSteps > 1000 * fullScanSteps && / (WHERE|ON) /.test(sql);
+}
+
 /** A member whose statistics are missing from a result, or were not reset. */
 export type UnreachableMember = {
   readonly address: string;
@@ -76,6 +90,7 @@ export const statementSorts = {
   wait: 'lockWaitMs',
   rows: 'rowsReturned',
   changed: 'rowsChanged',
+  steps: 'vmSteps',
   scans: 'fullScanSteps',
   sorts: 'sorts',
   indexes: 'autoIndexRows',

@@ -104,6 +104,7 @@ export class ClusterEntry {
       unreachable: members.map((one) => one.address),
       hasSetAside,
       awaitsAdmission,
+      appendMs: node?.typicalAppendMs,
       deltas: {
         isOn: config.pageDeltas === 'on',
         areStored: node?.hasDeltas !== false,

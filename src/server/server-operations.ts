@@ -43,6 +43,7 @@ import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import { ClusterStatements } from './cluster-statements.ts';
+import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
@@ -97,7 +98,7 @@ export class ServerOperations implements Operations {
   }
 
   async status(): Promise<Status> {
-    return this.#statusOf(await this.#modules.replication.raft.status());
+    return (await this.#statusOf(await this.#modules.replication.raft.status())).status;
   }
 
   /** Extends this server's report with what other members need to build their cluster overview. */
@@ -106,7 +107,9 @@ export class ServerOperations implements Operations {
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
     const settings = sharedSettings(this.#deps.config);
     const writesArchive = this.#modules.archive()?.status.isSoleWriter;
-    return { ...report, member: { ...report.member, conditions, settings, writesArchive } };
+    const contended = contendedDatabases(this.#modules.gateway.shared);
+    const member = { ...report.member, conditions, settings, writesArchive, contended };
+    return { ...report, member };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {
@@ -224,8 +227,7 @@ export class ServerOperations implements Operations {
     const { metricsText, ProcessMeter } = await this.loadMetrics();
     this.#meter ??= new ProcessMeter();
     const node = await raft.status();
-    const status = await this.#statusOf(node);
-    const health = await this.#healthOf(node);
+    const { health, status } = await this.#statusOf(node);
     return metricsText({
       status,
       health,
@@ -382,17 +384,18 @@ export class ServerOperations implements Operations {
     });
   }
 
-  async #statusOf(node: RaftThreadStatus): Promise<Status> {
+  async #statusOf(node: RaftThreadStatus): Promise<{ status: Status; health: Health }> {
     const { config } = this.#deps;
     const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
     const { machine, raft, scrub } = this.#modules.replication;
     const { archive, gateway, sql } = this.#modules;
     const setAside = await asideDirectories(directory.path);
+    const health = await this.#healthOf(node);
     const { latest: transition } = raft.consensus;
     const { id, address } = identity;
     const { servers } = transition.configuration;
     const members = serverStatuses(id, node, memberLogs(config, node));
-    return {
+    const status: Status = {
       version: this.#deps.version,
       processId: process.pid,
       uptimeMs: Math.round(performance.now() - this.#startedAt),
@@ -412,7 +415,7 @@ export class ServerOperations implements Operations {
       isWitness: config.witness,
       term: transition.term,
       leader: transition.leader,
-      ready: transition.ready,
+      ready: health.ready,
       noLeaderBecause: this.#noLeaderBecause(node),
       stoppedBecause: machine.stopped,
       setAside: setAside.map(({ at, isDamaged, path, server, why }) => ({
@@ -436,5 +439,6 @@ export class ServerOperations implements Operations {
       servers: members,
       toleratedFailures: transition.state === 'leader' ? toleratedFailures(members) : undefined,
     };
+    return { status, health };
   }
 }

@@ -358,6 +358,7 @@ export interface Work {
   fullScanSteps: number;
   sorts: number;
   autoIndexRows: number;
+  vmSteps: number;
 }
 
 export interface Prepared {

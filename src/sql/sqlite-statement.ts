@@ -29,7 +29,14 @@ const transient = -1;
  * SQLITE_STMTSTATUS_REPREPARE counts how often a schema change made SQLite recompile the statement.
  * SQLITE_STMTSTATUS_MEMUSED is the memory used by the statement and its SQL.
  */
-const status = { fullScanStep: 1, sort: 2, autoIndex: 3, reprepare: 5, memoryUsed: 99 } as const;
+const status = {
+  fullScanStep: 1,
+  sort: 2,
+  autoIndex: 3,
+  vmStep: 4,
+  reprepare: 5,
+  memoryUsed: 99,
+} as const;
 
 /**
  * A statement caches its SQL text if it is no longer than this, because an explicit transaction
@@ -42,6 +49,7 @@ export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
   readonly parameterCount: number;
   connectionBound: boolean;
+  #takenVmSteps = 0;
   readonly controls: boolean;
   readonly volatile: boolean;
   readonly analyzes: boolean;
@@ -171,6 +179,10 @@ export class SqliteStatement implements Statement {
     work.fullScanSteps = api.sqlite3_stmt_status(pointer, status.fullScanStep, 1) >>> 0;
     work.sorts = api.sqlite3_stmt_status(pointer, status.sort, 1) >>> 0;
     work.autoIndexRows = api.sqlite3_stmt_status(pointer, status.autoIndex, 1) >>> 0;
+    // This counter is not reset, because SQLite also uses it to schedule the progress handler.
+    const vmSteps = api.sqlite3_stmt_status(pointer, status.vmStep, 0);
+    work.vmSteps = (vmSteps - this.#takenVmSteps) >>> 0;
+    this.#takenVmSteps = vmSteps;
   }
 
   get columnCount(): number {

@@ -132,7 +132,7 @@ t.test('statement statistics on three servers', async (t) => {
       [count, statements.map(({ sql }) => sql)],
       [11, ['UPDATE orders SET note = ? WHERE id = ?']],
     );
-    t.match(await dqlited(['statements', 'absent', ...remote]), { code: 0, err: /no statements/ });
+    t.match(await dqlited(['statements', 'absent', ...remote]), { code: 1, err: /no database/ });
     t.match(await dqlited(['statements', 'absent', '--reset', ...remote]), {
       code: 1,
       err: /no database/,

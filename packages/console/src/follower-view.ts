@@ -22,6 +22,11 @@ export function knownConditions(): NonNullable<ClusterOverview['conditions']> {
   return last?.overview.conditions ?? [];
 }
 
+/** Returns what limits the cluster's speed, as of the last cluster overview that was fetched. */
+export function knownBottlenecks(): NonNullable<ClusterOverview['bottlenecks']> {
+  return last?.overview.bottlenecks ?? [];
+}
+
 /**
  * Fetches a new overview if the cached one is stale. Concurrent callers share the request in
  * flight.

@@ -8,12 +8,13 @@ import {
   RequestFailed,
   type Status,
 } from './api.ts';
-import { knownConditions, withClusterView } from './follower-view.ts';
+import { knownBottlenecks, knownConditions, withClusterView } from './follower-view.ts';
 
 /** The console's latest view of the server. */
 export interface Live {
   readonly status: Status;
   readonly conditions: ReturnType<typeof knownConditions>;
+  readonly bottlenecks: ReturnType<typeof knownBottlenecks>;
   readonly load: Load;
   /** The load history, oldest first. */
   readonly moments: readonly HistorySample[];
@@ -73,7 +74,14 @@ async function next(before: Live | undefined): Promise<Live | string> {
     const now = Date.now();
     const moments = earlier.filter(({ at }) => at > now - shownMs);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
-    return { status, conditions: knownConditions(), load, moments, problem: undefined };
+    return {
+      status,
+      conditions: knownConditions(),
+      bottlenecks: knownBottlenecks(),
+      load,
+      moments,
+      problem: undefined,
+    };
   } catch (error) {
     if (!(error instanceof RequestFailed)) throw error;
     return before === undefined ? error.message : { ...before, problem: error.message };

@@ -1,7 +1,9 @@
 import { type Command, Option } from 'commander';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
+import { escaped } from '../../base/terminal-text.ts';
 import {
+  hidesScan,
   type StatementQuery,
   type StatementReport,
   type StatementRow,
@@ -10,9 +12,11 @@ import {
 } from '../../protocol/statement-statistics.ts';
 import { integer } from '../../settings/setting-kinds.ts';
 import { duration } from '../duration.ts';
+import { bottleneckText } from '../output/bottleneck-text.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import {
+  connectionOptions,
   firstReply,
   type RunningServer,
   type RunningServerOptions,
@@ -51,7 +55,8 @@ export function addStatementsCommand(program: Command, terminal: Terminal): void
       `
 Statements that differ only in their values count as one. WAIT is the time spent waiting for the
 write lock. SCANS counts the steps of full scans, and INDEXES the rows put into automatic indexes:
-if either is far above ROWS, an index is probably missing. Columns that are all zero are left out.
+if either is far above ROWS, an index is probably missing. STEPS counts all of SQLite's work, and also
+reveals a scan through a weak index. Columns that are all zero are left out.
 
 Examples:
   dqlited statements
@@ -61,7 +66,7 @@ Examples:
   withJson(withRunningServer(command, timeoutMs, { variable: true })).action(
     (database: string | undefined, options: StatementsOptions) => {
       if (database === '') throw new UsageError('the name of the database is empty');
-      return (options.reset ? reset : show)(terminal, database, options);
+      return options.reset ? reset(terminal, database, options) : show(terminal, database, command);
     },
   );
 }
@@ -69,15 +74,35 @@ Examples:
 async function show(
   terminal: Terminal,
   database: string | undefined,
-  options: StatementsOptions,
+  command: Command,
 ): Promise<void> {
+  const options: StatementsOptions = command.opts();
   const { json, limit, sort } = options;
-  const { value: report } = await firstReply(
+  const { value } = await firstReply(
     selectedServers(options, terminal.environment),
-    (server) => server.ask('statements', { database, limit, sort }),
+    async (server) => {
+      const both = await Promise.all([
+        server.ask('statements', { database, limit, sort }),
+        server.ask('overview'),
+      ]);
+      if (database !== undefined && both[0].count === 0) await checkKnown(server, database);
+      return both;
+    },
   );
-  if (json) await print(terminal, `${toJson(report)}\n`);
-  else await printReport(terminal, report, database);
+  const [report, { bottlenecks: all = [], leader }] = value;
+  const bottlenecks = all.filter(
+    (one) => (one.database ?? database) === (database ?? one.database),
+  );
+  if (json) {
+    await print(
+      terminal,
+      `${toJson({ ...report, ...(bottlenecks.length > 0 && { bottlenecks }) })}\n`,
+    );
+  } else {
+    await printReport(terminal, report, database);
+    const connection = connectionOptions(command, leader?.address);
+    for (const one of bottlenecks) await print(terminal, `\n${bottleneckText(one, connection)}`);
+  }
   for (const member of report.unanswered) {
     say(terminal, `${describe(member)}; its statements are missing`);
   }
@@ -96,6 +121,13 @@ async function printReport(
   await print(terminal, statementsTable(statements, database === undefined));
   if (count > statements.length) {
     say(terminal, `showing ${statements.length} of ${count} statements: see --limit`, 'dim');
+  }
+  for (const { calls, sql, vmSteps } of statements.filter(hidesScan)) {
+    const cause = `it takes ${Math.round(vmSteps / calls)} steps per call and yields few rows, so its index may be weak`;
+    await print(
+      terminal,
+      `\nADVICE: run \`dqlited explain\` on this statement; ${cause}:\n  ${escaped(sql)}\n`,
+    );
   }
 }
 
@@ -120,7 +152,7 @@ async function reset(
   say(terminal, `the statistics were reset${exception ?? ''}`);
 }
 
-/** @throws Failure if the name is probably mistyped, so that a reset would do nothing */
+/** @throws Failure if the name is probably mistyped */
 async function checkKnown(server: RunningServer, database: string): Promise<void> {
   const { databases, isWitness } = await server.ask('status');
   if (isWitness || databases.includes(database)) return;

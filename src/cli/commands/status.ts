@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { toJson } from '../../base/json.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import type { AsideStatus } from '../../observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
@@ -7,7 +8,11 @@ import { duration } from '../duration.ts';
 import { clusterText } from '../output/cluster-text.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
-import { type RunningServerOptions, withRunningServer } from '../running-server.ts';
+import {
+  connectionOptions,
+  type RunningServerOptions,
+  withRunningServer,
+} from '../running-server.ts';
 import { type AnyStatus, serverOverview } from '../server-overview.ts';
 import { withJson } from '../shared-options.ts';
 
@@ -18,6 +23,8 @@ interface StatusOptions extends RunningServerOptions {
 const timeoutMs = 5000;
 /** Statements are truncated to this many characters. `--json` shows more. */
 const sqlShown = 60;
+/** Lists that grow with the number of databases or clients are cut off after this many items. */
+const itemsShown = 10;
 /**
  * When a server's data diverges from the cluster's, it is moved to a separate directory. `dqlited
  * status` suggests this address for a temporary server with which to inspect that data.
@@ -44,7 +51,7 @@ Examples:
     const { cluster, status } = await serverOverview(options, terminal.environment);
     const text = options.json
       ? `${toJson({ ...status, conditions: cluster.conditions, cluster })}\n`
-      : `${clusterText(cluster)}\n${statusText(status)}`;
+      : `${clusterText(cluster, connectionOptions(command, status.address))}\n${statusText(status)}`;
     await print(terminal, text);
   });
 }
@@ -73,7 +80,7 @@ function statusText(status: AnyStatus): string {
     ['archive', archiveText(status)],
     ['longest turns', turnsText(status)],
     ['connections', String(status.connections)],
-    ['databases', status.databases.join(', ') || 'none'],
+    ['databases', databasesText(status)],
   ]);
   return `${fields}${leasesText(status)}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
 }
@@ -84,7 +91,7 @@ function statusText(status: AnyStatus): string {
  * a new name, so that the real cluster won't talk to it.
  */
 function asideText({ at, isDamaged, path, server, why }: AsideStatus): string {
-  const directory = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
+  const directory = shellWord(path);
   if (isDamaged) {
     return `
 DAMAGED FILES set aside at ${at}: ${escaped(why)}
@@ -183,21 +190,32 @@ function turnsText({ longestTurns }: AnyStatus): string | undefined {
   return `${turns.join(', ')}, in the last minute`;
 }
 
+function databasesText({ databases }: AnyStatus): string {
+  const names = databases.slice(0, itemsShown).join(', ') || 'none';
+  if (databases.length <= itemsShown) return names;
+  return `${databases.length} (${names}, ...): see \`dqlited database list\``;
+}
+
+/** Renders the first rows of a table after a blank line, or nothing if there are none. */
+function shortTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
+  if (rows.length === 0) return '';
+  const rest = rows.length > itemsShown ? `and ${rows.length - itemsShown} more: see --json\n` : '';
+  return `\n${textTable(header, rows.slice(0, itemsShown))}${rest}`;
+}
+
 /** Renders a table of the holders and standbys of `dqlited run --exclusive`. */
 function leasesText({ leases = [] }: AnyStatus): string {
-  if (leases.length === 0) return '';
   const rows = leases.map(({ database, holder, standbys }) => [
     database,
     holder?.name ?? 'none',
     holder?.state ?? '-',
     standbys.join(', ') || 'none',
   ]);
-  return `\n${textTable(['LEASED DATABASE', 'HOLDER', 'STATE', 'STANDBYS'], rows)}`;
+  return shortTable(['LEASED DATABASE', 'HOLDER', 'STATE', 'STANDBYS'], rows);
 }
 
 /** Renders a table of the SQL requests in flight. */
 function statementsText({ statements = [] }: AnyStatus): string {
-  if (statements.length === 0) return '';
   const rows = statements.map(({ client, database, forMs, waitsFor, sql }) => [
     duration(forMs),
     client,
@@ -205,5 +223,5 @@ function statementsText({ statements = [] }: AnyStatus): string {
     waitsFor ?? '-',
     (sql ?? '-').replaceAll(/\s+/g, ' ').slice(0, sqlShown),
   ]);
-  return `\n${textTable(['FOR', 'CLIENT', 'DATABASE', 'WAITS FOR', 'STATEMENT'], rows)}`;
+  return shortTable(['FOR', 'CLIENT', 'DATABASE', 'WAITS FOR', 'STATEMENT'], rows);
 }

@@ -2,20 +2,28 @@ import { escaped } from '../../base/terminal-text.ts';
 import type { ClusterOverview, MemberOverview } from '../../observe/cluster-overview.ts';
 import type { Condition } from '../../observe/condition-table.ts';
 import { duration } from '../duration.ts';
+import { bottleneckText } from './bottleneck-text.ts';
 import { textTable } from './table.ts';
 
 /** The next step for a cluster that needs no attention. */
 export const allIsWell = 'nothing: all is well';
 
-/** Renders the cluster overview: the leader, lagging members, broken links and the next steps. */
-export function clusterText({
-  advice,
-  cluster,
-  conditions = [],
-  leader,
-  members,
-  survives,
-}: ClusterOverview): string {
+/**
+ * Renders the cluster overview: the leader, lagging members, broken links and the next steps.
+ * @param options the options with which suggested commands reach the cluster
+ */
+export function clusterText(
+  {
+    advice,
+    bottlenecks = [],
+    cluster,
+    conditions = [],
+    leader,
+    members,
+    survives,
+  }: ClusterOverview,
+  options: readonly string[] = [],
+): string {
   const name = cluster === undefined ? 'cluster' : `cluster ${cluster}`;
   const led = leader === undefined ? 'no leader' : `${escaped(leader.address)} leads`;
   const rows = members.map((member) => [
@@ -29,9 +37,10 @@ export function clusterText({
   ]);
   const heads = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'LAG', 'BEHIND FOR', 'CANNOT REACH'];
   const table = members.length === 0 ? '' : textTable(heads, rows);
-  const next = advice.length === 0 ? [allIsWell] : advice;
+  const next = advice.length + bottlenecks.length === 0 ? [allIsWell] : advice;
+  const limits = bottlenecks.map((one) => bottleneckText(one, options)).join('');
   const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
-  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}`;
+  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}${limits}`;
 }
 
 function conditionText({ address, cause, name, severity }: Condition): string {

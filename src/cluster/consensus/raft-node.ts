@@ -72,6 +72,8 @@ export interface RaftNodeStatus {
   readonly backlogBytes: number;
   /** The current latency of appends to this server's log. Undefined before the first append. */
   readonly appendMs: number | undefined;
+  /** See `AppendTimes.typicalMs`. */
+  readonly typicalAppendMs: number | undefined;
   readonly counts: RaftCounts;
 }
 
@@ -192,6 +194,7 @@ export class RaftNode {
       peers: this.#peers.status(),
       backlogBytes: this.#backlog.bytes,
       appendMs: this.#appendTimes.milliseconds(this.#deps.clock.now()),
+      typicalAppendMs: this.#appendTimes.typicalMs(this.#deps.clock.now()),
       counts: this.#counter.read(),
     };
   }
@@ -229,7 +232,7 @@ export class RaftNode {
         this.#counter.appendedBytes += size;
         const isAppend = write.append.length > 0 && write.snapshot === undefined;
         this.#backlog.add(bytes);
-        if (isAppend) this.#appendTimes.began(clock.now());
+        if (isAppend) this.#appendTimes.began(clock.now(), size);
         await store.persist(write);
         if (isAppend) this.#appendTimes.ended(clock.now());
         this.#backlog.remove(bytes);

@@ -75,7 +75,13 @@ function readingRoutes(operations: Operations): readonly Route[] {
         statements: status.statements.filter(({ database }) => sees(identity, database)),
       };
     }),
-    read('/api/overview', 'login', () => operations.overview()),
+    read('/api/overview', 'login', async (identity) => {
+      const overview = await operations.overview();
+      const bottlenecks = overview.bottlenecks?.filter(
+        ({ database }) => database === undefined || sees(identity, database),
+      );
+      return { ...overview, bottlenecks };
+    }),
     read('/api/load', 'login', () => operations.load()),
     read('/api/history', 'login', () => operations.history()),
     read('/api/databases', 'login', async (identity) =>

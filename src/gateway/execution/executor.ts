@@ -12,6 +12,7 @@ import type { Done } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
+import type { LockRemedy } from '../writes/lock-waits.ts';
 import { admit, admitElsewhere, tryAdmit } from './admission.ts';
 import type {
   Attempt,
@@ -30,6 +31,7 @@ import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
 import { MovedTransaction } from './moved-transaction.ts';
 import { PageFaults } from './page-faults.ts';
+import { RemedyTracker } from './remedy-tracker.ts';
 import type { PausedRead } from './streamed-reads.ts';
 import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';
@@ -56,12 +58,19 @@ export class Executor {
   readonly #mainThread: MainThread;
   readonly #reads: StreamedReads;
   readonly #concurrent: ConcurrentTransaction;
+  readonly #remedies: RemedyTracker;
 
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
     this.#mainThread = new MainThread(context);
     this.#reads = new StreamedReads(context, this.#mainThread, readers, engine);
     this.#concurrent = new ConcurrentTransaction(context);
+    this.#remedies = new RemedyTracker(context);
+  }
+
+  /** The settings with which the open transaction would not hold the write lock. */
+  get lockRemedy(): LockRemedy {
+    return this.#remedies.remedy;
   }
 
   /**
@@ -242,6 +251,7 @@ export class Executor {
   *#run(call: OwnCall, control: Control): Steps<StatementResult> {
     if (!this.#context.transaction.admit(control)) return withoutRows;
     const plan = this.#concurrent.planFor(call, control);
+    this.#remedies.beforeStatement(call, control, plan);
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
     if (plan === 'commit') return yield* this.#commitConcurrent(call);
     const reserved = plan === 'reserve' ? this.#context.ids.reserve(call) : undefined;
@@ -250,7 +260,11 @@ export class Executor {
     }
     if (plan !== 'run') yield* this.#takeLock(call.statement.sql);
     const thread = this.#context.transaction.thread();
-    if (thread === undefined) return (yield* this.#runToCompletion(call, undefined)) ?? withoutRows;
+    if (thread === undefined) {
+      const result = yield* this.#runToCompletion(call, undefined);
+      this.#remedies.afterStatement(call.statement);
+      return result ?? withoutRows;
+    }
     if (call.wantsRows) return yield* thread.query(textOf(call));
     yield* thread.execute(textOf(call));
     return withoutRows;

@@ -47,6 +47,11 @@ export class ReservedIds implements IdHolder {
     this.#inserts = new ReservableInserts(deps.connection, deps.kept);
   }
 
+  /** True if the database has the setting `ids reserved`. */
+  get isEnabled(): boolean {
+    return this.#deps.isEnabled();
+  }
+
   /**
    * Reserves the ids for a statement and consumes its parameters, or returns undefined if that is
    * not safe. The session must hold the write lock or be in a concurrent transaction, and must run

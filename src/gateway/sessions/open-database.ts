@@ -54,6 +54,7 @@ export class OpenDatabase {
   readonly #createPages: () => PageTransaction;
   #pages: PageTransaction | undefined;
   #isClosed = false;
+  #beganWithLock = false;
 
   /**
    * Opens the named database. If it does not exist, the first write creates it.
@@ -247,6 +248,21 @@ export class OpenDatabase {
     this.tally.writes = false;
     this.meter.lockWaitMs = 0;
     this.commits.hasProposed = false;
+    this.#beganWithLock = this.holdsLock;
+    if (this.#beganWithLock) this.#common.locks.lock.waits.holderContinued();
+  }
+
+  /** Called after each response, when the session begins to wait for its client. */
+  responded(): void {
+    if (!this.holdsLock) return;
+    const remedy = this.#writeAccess.holdsLock ? this.executor.lockRemedy : 'none';
+    this.#common.locks.lock.waits.holderPaused(remedy);
+  }
+
+  /** Counts an SQL request toward the time of the database's writers, if it is a writer's. */
+  countWriterTime(durationMs: number, endedAt: number): void {
+    if (this.tally.writes || this.#beganWithLock)
+      this.#common.locks.lock.waits.addRequest(durationMs, endedAt);
   }
 
   /**

@@ -113,6 +113,7 @@ export class RequestMonitor {
     if (startedAt === undefined) return;
     const durationMs = endedAt - startedAt;
     count(times, open, durationMs);
+    open.countWriterTime(durationMs, endedAt);
     // Most requests are short reads that never wait, and need no further accounting.
     if (!waited) times.addRunning(durationMs);
     const isSlow = limits.slowStatementMs > 0 && durationMs >= limits.slowStatementMs;

@@ -320,7 +320,9 @@ export class Session implements MemoryHolder, Requester {
   /** Called after each response. */
   responded(): void {
     this.input.endUpload();
-    if (this.#database !== undefined) this.#transactionMonitor.responded(this.#database);
+    if (this.#database === undefined) return;
+    this.#transactionMonitor.responded(this.#database);
+    this.#database.responded();
   }
 
   /**

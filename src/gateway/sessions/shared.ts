@@ -29,6 +29,7 @@ import {
 import { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
+import type { WriterTimes } from '../writes/lock-waits.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
@@ -225,6 +226,14 @@ export class Shared {
       if (table !== undefined && (only ?? name) === name) tables.push([name, table]);
     }
     return tables;
+  }
+
+  /** Lists the databases that have had writers on this server, and how those spent their time. */
+  *writerTimes(): Generator<[name: string, times: WriterTimes]> {
+    for (const [name, replica] of this.machine.replicas) {
+      const times = this.#databases.get(replica)?.locks.lock.waits.recent();
+      if (times !== undefined) yield [name, times];
+    }
   }
 
   /** Returns the request counters of a database. */

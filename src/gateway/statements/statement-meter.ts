@@ -28,6 +28,7 @@ export class StatementMeter implements Call {
   fullScanSteps = 0;
   sorts = 0;
   autoIndexRows = 0;
+  vmSteps = 0;
   readonly #deps: StatementMeterDependencies;
   readonly #isEnabled: boolean;
   #fingerprint: Fingerprint | undefined;
@@ -117,5 +118,6 @@ export class StatementMeter implements Call {
     this.fullScanSteps = 0;
     this.sorts = 0;
     this.autoIndexRows = 0;
+    this.vmSteps = 0;
   }
 }

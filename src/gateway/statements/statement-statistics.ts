@@ -36,6 +36,7 @@ class Entry {
   fullScanSteps = 0;
   sorts = 0;
   autoIndexRows = 0;
+  vmSteps = 0;
   endedAt = 0;
   readonly durations = new Array<number>(durationBuckets).fill(0);
 
@@ -56,6 +57,7 @@ class Entry {
     this.fullScanSteps += call.fullScanSteps;
     this.sorts += call.sorts;
     this.autoIndexRows += call.autoIndexRows;
+    this.vmSteps += call.vmSteps;
     this.endedAt = call.endedAt;
     (this.durations[durationBucket(durationMs)] as number)++;
   }

@@ -48,6 +48,11 @@ export class WriteAccess {
     return this.#holdsLock;
   }
 
+  /** True if this session holds the lock while others are waiting for it. */
+  get blocksOthers(): boolean {
+    return this.#holdsLock && this.#lock.waiting > 0;
+  }
+
   /** True if another session holds the lock, or if a lease keeps this one from taking it. */
   get isLockedOut(): boolean {
     return !this.#holdsLock && (this.#lock.held || this.#leaseHolder()?.id !== this.lease);

@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import { TimedWait } from '../waiting/waits.ts';
+import { LockWaits } from './lock-waits.ts';
 
 /** The locks of one database. */
 export interface WriteLocks {
@@ -21,6 +22,7 @@ export interface WriteLocks {
  * waiting to be committed.
  */
 export class WriteLock {
+  readonly waits: LockWaits;
   readonly #replica: Pick<Replica, 'hasCapacity'>;
   readonly #clock: Clock;
   readonly #queue = new Set<QueuedWriter>();
@@ -30,6 +32,7 @@ export class WriteLock {
   constructor(replica: Pick<Replica, 'hasCapacity' | 'onCapacity'>, clock: Clock) {
     this.#replica = replica;
     this.#clock = clock;
+    this.waits = new LockWaits(clock);
     replica.onCapacity = () => this.#handOut();
   }
 
@@ -72,13 +75,14 @@ export class WriteLock {
    * `timeoutMs`. A timeout of 0 means no limit.
    */
   wait(waiter: Waiter, timeoutMs: number): Wait {
-    return new QueuedWriter(this.#queue, waiter, this.#clock, timeoutMs);
+    return new QueuedWriter(this.#queue, this.waits, waiter, this.#clock, timeoutMs);
   }
 
   /** Releases the lock, granting it immediately to the next session in the queue. */
   release(): void {
     assert(this.#held, 'only the holder releases the lock');
     this.#held = false;
+    this.waits.holderContinued();
     this.#handOut();
   }
 
@@ -103,15 +107,25 @@ export class WriteLock {
 
 class QueuedWriter extends TimedWait {
   readonly #queue: Set<QueuedWriter>;
+  readonly #waits: LockWaits;
 
-  constructor(queue: Set<QueuedWriter>, waiter: Waiter, clock: Clock, timeoutMs: number) {
+  constructor(
+    queue: Set<QueuedWriter>,
+    waits: LockWaits,
+    waiter: Waiter,
+    clock: Clock,
+    timeoutMs: number,
+  ) {
     super(waiter, clock, timeoutMs, 'busy', 'the write lock');
     this.#queue = queue;
+    this.#waits = waits;
     queue.add(this);
+    waits.queueChanged(queue.size);
   }
 
   protected override ended(): void {
     super.ended();
     this.#queue.delete(this);
+    this.#waits.queueChanged(this.#queue.size);
   }
 }

@@ -30,7 +30,7 @@ export class ExecutionLog {
 
   /** Called when a statement has been compiled. */
   begin(statement: Statement): void {
-    const work = { fullScanSteps: 0, sorts: 0, autoIndexRows: 0 };
+    const work = { fullScanSteps: 0, sorts: 0, autoIndexRows: 0, vmSteps: 0 };
     this.#last = { fingerprint: statement.fingerprint, work };
     if (this.#earlier.length === 0) this.#startedAt = this.#now();
   }

@@ -205,3 +205,19 @@ t.test('an append that has not ended counts as soon as it is slower than the oth
   t.same(measured, [2, 5000]);
   t.end();
 });
+
+t.test('the typical append ignores a single stall, large writes and the distant past', (t) => {
+  const times = new AppendTimes(() => {});
+  let now = 0;
+  const append = (ms: number, bytes = 100, count = 1) => {
+    for (let i = 0; i < count; i++) times.began(now as Instant, bytes);
+    now += ms;
+    for (let i = 0; i < count; i++) times.ended(now as Instant);
+    return times.typicalMs(now as Instant);
+  };
+  t.same([append(2000, 100, 9), append(1), append(1)], [undefined, 1, 1]);
+  t.same([append(900, 1e7), append(900, 1e7), append(900, 1e7)], [1, 1, 1]);
+  t.same([append(2000), append(2000)], [1, 2000]);
+  t.equal(times.typicalMs((now + 60_000) as Instant), undefined);
+  t.end();
+});

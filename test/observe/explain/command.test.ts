@@ -77,6 +77,27 @@ t.test('every text that `dqlited statements` prints can be explained', async (t)
   t.ok(advised.length >= 40, `${advised.length} of ${statements.length} get a suggestion`);
 });
 
+t.test('the statistics and the plan reveal a scan through a weak index', async (t) => {
+  await api(
+    '/db/shop',
+    `CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT, deleted_at DATETIME);
+    CREATE INDEX users_deleted_at ON users (deleted_at);
+    INSERT INTO users (email) SELECT 'user' || value FROM generate_series(1, 5000)`,
+  );
+  const sql = 'SELECT * FROM users WHERE email = ? AND deleted_at IS NULL ORDER BY id LIMIT ?';
+  const statistics = async () => {
+    await command(['statements', 'shop', '--reset'], owner);
+    for (let i = 0; i < 3; i++) await api('/db/shop', { sql, args: ['user5000', 1] });
+    return (await command(['statements', 'shop'])).out;
+  };
+  t.match(await statistics(), /STEPS.+index may be weak:\n {2}SELECT \* FROM users/s);
+  const explanation = JSON.parse((await command(['explain', 'shop', sql, '--json'])).out);
+  t.match(explanation.indexes, [{ sql: / ON users \(email, deleted_at\);$/ }]);
+  t.same(JSON.parse((await overHttp(sql)).body), explanation);
+  await api('/db/shop', explanation.indexes[0].sql);
+  t.match(await statistics(), /^[^\n]+STEPS[^\n]+\n[^\n]+ FROM users [^\n]+\n$/);
+});
+
 t.test('nothing is executed, even for a user who may write', async (t) => {
   const lastIndex = async () => JSON.parse((await api('/api/status')).body).lastIndex;
   const before = await lastIndex();

@@ -33,7 +33,7 @@ export function Conditions({ conditions }: Pick<Live, 'conditions'>) {
 }
 
 /** Renders text between backticks as code. The server marks commands this way. */
-function WithCode({ text }: { text: string }) {
+export function WithCode({ text }: { text: string }) {
   const parts = text.split('`');
   return <>{parts.map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</>;
 }

@@ -32,7 +32,7 @@ export function Activity({ live, viewer }: PageProps) {
   return (
     <>
       <Sessions mayEnd={viewer.mayChange} />
-      <Statements status={live.status} />
+      <Statements bottlenecks={live.bottlenecks} status={live.status} />
     </>
   );
 }

@@ -1,4 +1,5 @@
 import type { LogEntry, Status } from '../api.ts';
+import { Bottlenecks } from '../components/bottlenecks.tsx';
 import { Chart } from '../components/chart.tsx';
 import { ClusterPicture } from '../components/cluster-picture.tsx';
 import { Conditions } from '../components/conditions.tsx';
@@ -29,6 +30,7 @@ export function Overview({ live }: PageProps) {
         </div>
         <ClusterPicture status={status} writesPerSecond={last?.writes.perSecond ?? 0} />
         <Conditions conditions={live.conditions} />
+        <Bottlenecks bottlenecks={live.bottlenecks} />
       </section>
       <section class="panel">
         <Chart

@@ -22,6 +22,7 @@ export const measures: readonly Measure[] = [
   { sort: 'scans', title: 'Scanned', text: (row) => compact(row.fullScanSteps) },
   { sort: 'sorts', title: 'Sorts', text: (row) => compact(row.sorts) },
   { sort: 'errors', title: 'Errors', text: (row) => compact(row.errors) },
+  { sort: 'steps', title: 'VM steps', text: (row) => compact(row.vmSteps), isDetail: true },
   {
     sort: 'indexes',
     title: 'Auto-indexed',

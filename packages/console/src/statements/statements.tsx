@@ -1,10 +1,12 @@
 import { useState } from 'preact/hooks';
-import { type StatementReport, type StatementRow, type Status, sendCommand } from '../api.ts';
+import { hidesScan } from '../../../../src/protocol/statement-statistics.ts';
+import { type StatementReport, type StatementRow, sendCommand } from '../api.ts';
+import { Bottlenecks } from '../components/bottlenecks.tsx';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { number } from '../format.ts';
-import { usePolled } from '../live.ts';
+import { type Live, usePolled } from '../live.ts';
 import { StatementDetails } from './details.tsx';
 import { measures } from './measures.ts';
 
@@ -13,7 +15,8 @@ const maxShown = 50;
 const everyMs = 5000;
 
 /** Shows the cluster's statement statistics. The server sorts them, since it sends only the top. */
-export function Statements({ status: { databases, isWitness } }: { status: Status }) {
+export function Statements({ bottlenecks, status }: Pick<Live, 'bottlenecks' | 'status'>) {
+  const { databases, isWitness } = status;
   const [sort, setSort] = useState('total');
   const [database, setDatabase] = useState('');
   const [opened, setOpened] = useState<StatementRow>();
@@ -29,6 +32,7 @@ export function Statements({ status: { databases, isWitness } }: { status: Statu
         <code class="text">{row.sql}</code>
         <small>
           {row.database} · {shareOf(row, totalMs)} of the time
+          {hidesScan(row) && ' · reads many rows, perhaps through a weak index'}
         </small>
       </button>
     ),
@@ -75,6 +79,11 @@ export function Statements({ status: { databases, isWitness } }: { status: Statu
           The statements that ran on {address} are missing: {reason}.
         </Notice>
       ))}
+      <Bottlenecks
+        bottlenecks={bottlenecks.filter(
+          (one) => database === '' || (one.database ?? database) === database,
+        )}
+      />
       <Table
         label="Statements"
         rows={statements}

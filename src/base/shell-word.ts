@@ -1,0 +1,4 @@
+/** Quotes a text as one argument for a POSIX shell, if it needs quotes. */
+export function shellWord(text: string): string {
+  return /^[\w/.,:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}
