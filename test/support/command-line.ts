@@ -7,11 +7,13 @@ import { bufferedText } from './buffered-text.ts';
  */
 export async function dqlited(
   args: readonly string[],
-  environment: Readonly<Record<string, string>> = {},
+  variables: Readonly<Record<string, string>> = {},
 ): Promise<{ code: number; out: string; err: string }> {
   // Nothing reads the output until the command ends, so the streams must never exert backpressure.
   const unlimited = { highWaterMark: 2 ** 30 };
   const [out, err] = [new PassThrough(unlimited), new PassThrough(unlimited)];
+  // A command that lacks credentials for S3 must not ask the machine's metadata service.
+  const environment = { AWS_EC2_METADATA_DISABLED: 'true', ...variables };
   const code = await run(args, { in: Readable.from(['']), out, err, environment });
   return { code, out: bufferedText(out), err: bufferedText(err) };
 }
