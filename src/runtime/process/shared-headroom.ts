@@ -18,13 +18,19 @@ const fillMs = 200;
  * merely because a snapshot has briefly raised memory usage.
  */
 const ordinaryGrowth = { stepBytes: 8 * kib * kib, heapBytes: 40 * kib * kib } as const;
+/** SQLite holds a value once as a parameter, and once in the record that it builds. */
+const copiesInHeap = 2;
 
 /**
  * Returns the threshold, as a fraction of the memory limit, up to which a SQLite heap may grow by
  * `bytes` to a new size of `sizeBytes`.
+ * @param requestBytes the size of the statement's request. Room for its values counts as ordinary,
+ * because the request was admitted with it, and only the end of the statement frees them
  */
-export function markForGrowth(bytes: number, sizeBytes: number): number {
-  const isOrdinary = bytes <= ordinaryGrowth.stepBytes && sizeBytes <= ordinaryGrowth.heapBytes;
+export function markForGrowth(bytes: number, sizeBytes: number, requestBytes = 0): number {
+  const isOrdinary =
+    bytes <= ordinaryGrowth.stepBytes + requestBytes &&
+    sizeBytes <= ordinaryGrowth.heapBytes + copiesInHeap * requestBytes;
   return isOrdinary ? memoryMarks.stop : memoryMarks.throttle;
 }
 
@@ -92,23 +98,32 @@ function neededFor(bytes: number): number {
 /**
  * Returns a form of `takeHeadroom` for an SQL thread, which blocks for a while before it gives up.
  * @param block runs a function that blocks, and lets other threads use the CPU meanwhile
+ * @param requestBytes returns the size of the running statement's request
  */
 export function headroomWaiter(
   headroom: SharedHeadroom,
   turn: LargeHeapTurn,
   block: (wait: () => void) => void,
-): (bytes: number, sizeBytes: number) => boolean {
+  requestBytes: () => number,
+): (bytes: number, sizeBytes: number, spareBytes: number) => boolean {
   const neverSignaled = new Int32Array(new SharedArrayBuffer(4));
   let gaveUpAt = Number.NEGATIVE_INFINITY;
-  return (bytes, sizeBytes) => {
+  return (bytes, sizeBytes, spareBytes) => {
     const isLarge =
       bytes > ordinaryGrowth.stepBytes && sizeBytes > largeHeapShare * headroom.limitBytes;
+    const mark = markForGrowth(bytes - spareBytes, sizeBytes - spareBytes, requestBytes());
+    // A statement may hold the write lock, so it must not wait for memory that it can do without.
+    if (spareBytes > 0 && mark === memoryMarks.stop) {
+      if (takeHeadroom(headroom, bytes, memoryMarks.throttle)) return true;
+      Atomics.store(headroom.demand, 0, 1);
+      return false;
+    }
     if (isLarge && !turn.tryTake()) block(() => turn.take());
     const start = performance.now();
     const canFit = sizeBytes - bytes + neededFor(bytes) < memoryMarks.reclaim * headroom.limitBytes;
     // After a refusal, SQLite's allocator asks again for less.
     const mayWait = canFit && start - gaveUpAt > headroomWait.maxMs;
-    while (!takeHeadroom(headroom, bytes, markForGrowth(bytes, sizeBytes))) {
+    while (!takeHeadroom(headroom, bytes, mark)) {
       if (!mayWait) return false;
       if (performance.now() - start > headroomWait.maxMs) {
         // Nothing is left to reclaim. A full page cache must not make a stored value unreadable.

@@ -50,8 +50,9 @@ function run(port: MessagePort, data: SqlThreadData): void {
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
   const turn = headroom && new LargeHeapTurn(headroom.turn);
-  const mayGrow =
-    headroom && turn && headroomWaiter(headroom, turn, (wait) => slice.withoutCpu(wait));
+  let requestBytes = 0;
+  const block = (wait: () => void): void => slice.withoutCpu(wait);
+  const mayGrow = headroom && turn && headroomWaiter(headroom, turn, block, () => requestBytes);
   const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
@@ -67,6 +68,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
     onProgress: () => slice.await(),
   });
   port.on('message', (message: ToSqlThread) => {
+    if (message.type === 'run') requestBytes = message.job.sql.length + message.job.values.length;
     slice.work(() => {
       if (message.type === 'more') runner.more(message.id);
       else if (message.type === 'rollBack') runner.rollBack();

@@ -155,8 +155,8 @@ export class SqliteCore {
     this.replayableHost = new RepeatableHost(host);
     const space = new TemporarySpace(limits.temporaryBytes, limits.temporaryUse);
     if (limits.countsMemory) memory.growWithin(space);
-    memory.mayGrow = (moreBytes, sizeBytes) => {
-      const isAllowed = limits.mayGrow?.(moreBytes, sizeBytes) ?? true;
+    memory.mayGrow = (moreBytes, sizeBytes, spareBytes) => {
+      const isAllowed = limits.mayGrow?.(moreBytes, sizeBytes, spareBytes) ?? true;
       if (!isAllowed) space.refuse('memoryLimit');
       return isAllowed;
     };

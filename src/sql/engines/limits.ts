@@ -37,9 +37,12 @@ export interface EngineLimits {
   readonly countsMemory: boolean;
   /**
    * Returns whether the engine's memory may grow by `moreBytes` to `sizeBytes`. If not, the
-   * statement fails with `memoryLimit`.
+   * engine asks again without the `spareBytes` that it does not need yet, and then fails the
+   * statement with `memoryLimit`.
    */
-  readonly mayGrow?: ((moreBytes: number, sizeBytes: number) => boolean) | undefined;
+  readonly mayGrow?:
+    | ((moreBytes: number, sizeBytes: number, spareBytes: number) => boolean)
+    | undefined;
   /**
    * The page cache size of a session's SQL connection. It is small because there may be ten
    * thousand idle connections, and a cache miss costs less than a microsecond.

@@ -14,10 +14,8 @@ const minStepBytes = 16 * 1024 * 1024;
 export class WasmMemory implements LinearMemory {
   /** The underlying memory, for other WebAssembly modules to import. */
   readonly shared: WebAssembly.Memory;
-  /**
-   * Returns whether the memory may grow by `moreBytes` to `sizeBytes`. See `EngineLimits.mayGrow`.
-   */
-  mayGrow: (moreBytes: number, sizeBytes: number) => boolean = () => true;
+  /** See `EngineLimits.mayGrow`. */
+  mayGrow: (moreBytes: number, sizeBytes: number, spareBytes: number) => boolean = () => true;
   readonly #limitBytes: number;
   #bytes: Uint8Array;
   #view: DataView;
@@ -107,12 +105,12 @@ export class WasmMemory implements LinearMemory {
     if (neededBytes > this.#limitBytes) return false;
     const step = Math.max(minStepBytes, Math.floor(now / 4));
     const wanted = Math.min(this.#limitBytes, Math.max(neededBytes, now + step));
-    return this.#tryGrow(wanted) || this.#tryGrow(neededBytes);
+    return this.#tryGrow(wanted, wanted - neededBytes) || this.#tryGrow(neededBytes, 0);
   }
 
-  #tryGrow(sizeBytes: number): boolean {
+  #tryGrow(sizeBytes: number, spareBytes: number): boolean {
     const missing = sizeBytes - this.shared.buffer.byteLength;
-    if (!this.mayGrow(missing, sizeBytes)) return false;
+    if (!this.mayGrow(missing, sizeBytes, spareBytes)) return false;
     if (this.#space?.take(missing) === false) return false;
     try {
       this.shared.grow(Math.ceil(missing / pageBytes));
