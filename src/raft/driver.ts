@@ -187,8 +187,8 @@ export class Driver implements TransportEvents {
   }
 
   /**
-   * Reports that log or snapshot files are corrupt. A new snapshot replaces them as soon as
-   * possible.
+   * Reports that log or snapshot files are corrupt, or take too much space. A new snapshot replaces
+   * them as soon as possible.
    */
   filesDamaged(): void {
     this.#handle({ type: 'filesDamaged' });

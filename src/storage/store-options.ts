@@ -65,6 +65,8 @@ export interface DiskRaftStoreOptions {
   readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
   /** Called when an early checkpoint is due. */
   readonly onCheckpointDue?: (() => void) | undefined;
+  /** Called when a snapshot would free disk space, even if nothing has changed since the last one. */
+  readonly onOversized?: (() => void) | undefined;
   /**
    * Databases of this size or more may not fit in memory, so they are restored from a checkpoint
    * instead of a snapshot.

@@ -27,7 +27,8 @@ export function watchSpace(
   };
 }
 
-function spaceOf(processId: number, directory: string): number {
+/** Returns the disk usage of one server. */
+export function spaceOf(processId: number, directory: string): number {
   const { dev } = statSync(directory);
   const sizes = new Map<number, number>();
   for (const dir of [directory, `/proc/${processId}/fd`]) {

@@ -92,6 +92,7 @@ class RaftWorker implements RaftThreadService {
       committedIndex: committedBefore?.index,
       keepsAppendNote: true,
       keepsReserve: true,
+      onOversized: () => this.#node.driver.filesDamaged(),
     };
     const store = openRaftStore(storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;

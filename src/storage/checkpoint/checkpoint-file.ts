@@ -143,6 +143,10 @@ export class CheckpointFile {
       : (system.pathOfDescriptor(descriptor) ?? this.#path);
   }
 
+  get sizeBytes(): number {
+    return this.#blocks.length * checkpointBlockBytes;
+  }
+
   /** The latest checkpoint. */
   get generation(): Generation {
     return this.#current;

@@ -114,6 +114,11 @@ export class CheckpointKeeper {
     return this.#file?.heldShare ?? 0;
   }
 
+  /** The size of the file, including its free blocks. */
+  get fileBytes(): number {
+    return this.#file?.sizeBytes ?? 0;
+  }
+
   /** The total size of the databases in the latest checkpoint. */
   get sizeBytes(): number {
     return snapshotBytes([...(this.#file?.generation.databases.values() ?? [])]);
@@ -216,11 +221,13 @@ export class CheckpointKeeper {
    * @param state the state to write (see `stateOf`). If it is undefined, no checkpoint is needed,
    * and an existing one is removed (see `dropUnneeded`)
    * @param precedesSnapshot whether a full snapshot is about to need space beside the file
+   * @param shrinks whether to compact the file, because no large checkpoint will need its free blocks
    */
   async writeIncremental(
     meta: SnapshotMeta,
     state: PinnedState | undefined,
     precedesSnapshot = false,
+    shrinks = false,
   ): Promise<number | undefined> {
     if (state === undefined) {
       await this.dropUnneeded();
@@ -234,8 +241,10 @@ export class CheckpointKeeper {
         // Blocks that the state machine reads from cannot be given back, even if their pages move.
         const makesRoom = precedesSnapshot && this.#needed === 0;
         const file = this.#file;
-        if (file?.isMostlyFree || (makesRoom && file?.isOversizedFor(written)))
-          await file.compact();
+        const isOversized = shrinks
+          ? file?.isOversizedFor(0)
+          : makesRoom && file?.isOversizedFor(written);
+        if (file?.isMostlyFree || isOversized) await file?.compact();
         await this.#reportLocations(state);
         return written;
       } catch (error) {

@@ -15,6 +15,7 @@ import type { Recovered } from '../recovery/recover.ts';
 import type { Damage, Repaired } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { ArrivingFiles } from './arriving-files.ts';
+import { type Footprint, Settling } from './settling.ts';
 import { SnapshotFiles, StoredSnapshot } from './snapshot-files.ts';
 import { SnapshotPace } from './snapshot-pace.ts';
 import { leavingSpace } from './snapshot-space.ts';
@@ -67,6 +68,10 @@ export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDependencies;
   readonly #arriving: ArrivingFiles;
   readonly #pace: SnapshotPace;
+  /** Undefined if the store cannot ask for a snapshot. */
+  readonly #settling: Settling | undefined;
+  /** The size of the databases when they were last saved. */
+  #dataBytes = 0;
   /** Ensures that only one snapshot at a time is published, that is, renamed to its final name. */
   readonly #publishing = new SerialQueue();
   #files: SnapshotFiles;
@@ -99,6 +104,15 @@ export class SnapshotKeeper {
     this.#arriving = new ArrivingFiles(deps.disk, deps.directory);
     this.#pace = new SnapshotPace(deps.clock);
     this.#files = new SnapshotFiles(deps.disk, deps.directory, []);
+    this.#settling =
+      deps.onOversized &&
+      new Settling({
+        clock: deps.clock,
+        dataBytes: () => this.#dataBytes,
+        isWriting: () => this.isWriting,
+        trim: () => this.#trim(),
+        save: deps.onOversized,
+      });
   }
 
   /**
@@ -112,6 +126,7 @@ export class SnapshotKeeper {
     const whole = snapshots.filter(({ damage }) => !damage).map(({ id }) => id);
     this.#files = new SnapshotFiles(disk, directory, lostSnapshot ? [lostSnapshot] : whole);
     this.#started = true;
+    this.#dataBytes = checkpoint.sizeBytes;
     this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
     if (meta !== undefined && lostSnapshot !== undefined) {
       this.#markCorrupt(lostSnapshot);
@@ -132,6 +147,7 @@ export class SnapshotKeeper {
     for (const entry of entries)
       this.#appended[isDelta(entry) ? 'deltas' : 'pages'] += weightOf(entry);
     this.#pace.recordAppend(entries);
+    this.#settling?.recordAppend(entries);
     this.#deps.checkpointPace.recordAppend(entries);
   }
 
@@ -148,11 +164,14 @@ export class SnapshotKeeper {
     const { checkpoint, checkpointPace, queue } = this.#deps;
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
+    this.#dataBytes = data.sizeBytes;
+    this.#settling?.watch();
+    const shrinks = this.#settling?.isCompacting === true;
     const state = checkpoint.stateOf(data);
     if (state !== undefined && this.#shouldWait(state)) await this.#untilWholeEnds();
     const isWhole = state === undefined || (await this.#isFullSnapshotDue(snapshot));
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
-      queue.watch(checkpoint.writeIncremental(meta, state, isWhole)),
+      queue.watch(checkpoint.writeIncremental(meta, state, isWhole, shrinks)),
     );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);
@@ -315,6 +334,7 @@ export class SnapshotKeeper {
   /** Makes snapshots in progress fail at their next chunk. */
   stop(): void {
     this.#stopped = true;
+    this.#settling?.stop();
     this.#deps.checkpointPace.close();
   }
 
@@ -325,6 +345,13 @@ export class SnapshotKeeper {
   async close(): Promise<void> {
     await this.#whole;
     await this.#publishing.run(() => this.#deps.checkpoint.close());
+  }
+
+  async #trim(): Promise<Footprint> {
+    const { checkpoint, log, queue } = this.#deps;
+    await queue.watch(this.#publishing.run(() => this.#removeOldLog()));
+    const logBytes = await log().bytesAfter(this.#files.oldest?.index ?? (0 as Index));
+    return { dataBytes: this.#dataBytes, checkpointBytes: checkpoint.fileBytes, logBytes };
   }
 
   #mayNotFit({ sizeBytes }: SnapshotData): boolean {
@@ -449,7 +476,8 @@ export class SnapshotKeeper {
       Math.min(older, this.#neededFrom ?? older) as Index,
     );
     const old = Math.min(newest - trailingEntries, disposable) as Index;
-    await log().removeCovered(old, disposable, trailingBytes);
+    const keepBytes = Math.min(trailingBytes, this.#settling?.trailingBytes ?? trailingBytes);
+    await log().removeCovered(old, disposable, keepBytes);
   }
 
   /** Lowers `disposable`, the last entry that may be removed, so that unarchived entries stay. */
