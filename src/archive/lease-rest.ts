@@ -16,7 +16,8 @@ const consentMs = 5000;
 /**
  * Decides when the writer may *rest*, which is to leave the lease object as it is instead of
  * renewing it. That takes two things: the object says all that there is to say, and every other
- * member has just accepted a heartbeat, so none of them is watching the object for signs of life.
+ * member has just accepted a heartbeat or is down, so none of them is watching the object for signs
+ * of life.
  */
 export class LeaseRest {
   readonly #clock: Clock;
@@ -31,7 +32,7 @@ export class LeaseRest {
     this.#unchangedSince = clock.now();
   }
 
-  /** Records which members have accepted the heartbeat that was sent at `askedAt`. */
+  /** Records which members have accepted the heartbeat that was sent at `askedAt`, or were down. */
   noteConsent(members: readonly string[], askedAt: Instant): void {
     if (askedAt >= (this.#consent?.askedAt ?? askedAt)) this.#consent = { members, askedAt };
   }

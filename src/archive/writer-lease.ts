@@ -83,7 +83,10 @@ export interface LeaseDependencies {
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
-  /** Sends a heartbeat to the other members. Resolves to the ids of those that have accepted it. */
+  /**
+   * Sends a heartbeat to the other members. Resolves to the ids of those that have accepted it, or
+   * are down.
+   */
   readonly sendHeartbeat: (heartbeat: Heartbeat) => Promise<readonly string[]>;
 }
 
@@ -427,7 +430,7 @@ export class WriterLease {
 
   /**
    * Returns how long the holder may be silent because it is resting in another cluster. A member of
-   * this one gets no such allowance, since it renews the lease as soon as a heartbeat goes unanswered.
+   * this one gets no such allowance, since it renews the lease while a live member misses heartbeats.
    */
   #rivalRestMs(): number {
     const holder = this.#holder;

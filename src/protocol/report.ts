@@ -92,6 +92,11 @@ export interface MemberReport {
   /** The addresses of the peers to which the last connection attempt failed. */
   readonly unreachable: readonly string[];
   /**
+   * In a leader's report, the ids of the members that it no longer hears from. Releases before 0.5.0
+   * omit this.
+   */
+  readonly silent?: readonly string[] | undefined;
+  /**
    * The number of committed entries by which the member trails its leader. Undefined if it is not
    * following a leader or runs an older version.
    */
@@ -207,10 +212,11 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
-  const { appendMs, contended, deltas } = objectOf(value);
+  const { appendMs, contended, deltas, silent } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
+    ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
     ...(writesArchive === true && { writesArchive }),

@@ -8,27 +8,40 @@ const maxResponseBytes = 4096;
 /** A member that does not know the request is left alone for this long. */
 const refusedMs = 60_000;
 
+type Answer = 'accepted' | 'refused' | 'none';
+
 /** Sends the archive writer's heartbeats to the other members, over persistent connections. */
 export class ArchiveHeartbeats {
   readonly #dial: Dial;
+  readonly #silentMembers: () => Promise<readonly string[]>;
   /** The connections that no request is using, by address. */
   readonly #idle = new Map<string, Connection>();
   readonly #refusedUntil = new Map<string, number>();
   #isClosed = false;
 
-  constructor(dial: Dial) {
+  /** @param silentMembers returns the ids of the members that the leader no longer hears from */
+  constructor(dial: Dial, silentMembers: () => Promise<readonly string[]>) {
     this.#dial = dial;
+    this.#silentMembers = silentMembers;
   }
 
-  /** Returns the ids of the members that have accepted the heartbeat. */
+  /**
+   * Returns the ids of the members that have accepted the heartbeat, or are down. A member that only
+   * this server cannot reach is not down: it follows the leader, and would take an unchanged lease.
+   */
   async send(members: readonly Server[], heartbeat: string): Promise<string[]> {
-    const accepted = await Promise.all(members.map(({ address }) => this.#ask(address, heartbeat)));
+    const answers = await Promise.all(members.map(({ address }) => this.#ask(address, heartbeat)));
     for (const [address, connection] of this.#idle) {
       if (!this.#isClosed && members.some((member) => member.address === address)) continue;
       connection.close();
       this.#idle.delete(address);
     }
-    return members.filter((_, at) => accepted[at]).map(({ id }) => String(id));
+    const silent = answers.includes('none') && !this.#isClosed ? await this.#silentMembers() : [];
+    return members
+      .map(({ id }) => String(id))
+      .filter(
+        (id, at) => answers[at] === 'accepted' || (answers[at] === 'none' && silent.includes(id)),
+      );
   }
 
   /** Keeps no more connections. A stopping server can still announce that it has released the lease. */
@@ -38,8 +51,8 @@ export class ArchiveHeartbeats {
     this.#idle.clear();
   }
 
-  async #ask(address: string, heartbeat: string): Promise<boolean> {
-    if (performance.now() < (this.#refusedUntil.get(address) ?? 0)) return false;
+  async #ask(address: string, heartbeat: string): Promise<Answer> {
+    if (performance.now() < (this.#refusedUntil.get(address) ?? 0)) return 'refused';
     const signal = AbortSignal.timeout(timeoutMs);
     let connection = this.#idle.get(address);
     this.#idle.delete(address);
@@ -51,11 +64,12 @@ export class ArchiveHeartbeats {
       const { report } = await connection.ask(request, 'report', signal);
       this.#idle.get(address)?.close();
       this.#idle.set(address, connection);
-      return JSON.parse(report).accepted === true;
+      return JSON.parse(report).accepted === true ? 'accepted' : 'refused';
     } catch (error) {
       connection?.close();
-      if (isUnknownRequest(error)) this.#refusedUntil.set(address, performance.now() + refusedMs);
-      return false;
+      if (!isUnknownRequest(error)) return 'none';
+      this.#refusedUntil.set(address, performance.now() + refusedMs);
+      return 'refused';
     }
   }
 }

@@ -3,10 +3,12 @@ import {
   ClusterSearch,
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
+import { silentMembers } from '../cluster/members/follower-monitor.ts';
 import { joinCluster } from '../cluster/members/join.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -102,6 +104,7 @@ export class ClusterEntry {
       state,
       lag,
       unreachable: members.map((one) => one.address),
+      silent: node?.raft && silentMembers(node.raft, nodeClock.now()).map(String),
       hasSetAside,
       awaitsAdmission,
       appendMs: node?.typicalAppendMs,

@@ -21,7 +21,7 @@ import { readKnownArchive, writeKnownArchive } from '../storage/directory/known-
 import { ArchiveHeartbeats } from './archive-heartbeats.ts';
 import { garbageBytes } from './daemon-options.ts';
 
-/** The timeout for asking a member which archive format it supports. */
+/** The timeout for asking a member for its report. */
 const reportTimeoutMs = 2000;
 
 export interface ArchiveDependencies {
@@ -65,7 +65,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   // to query it.
   const questions = new NewestEntryQueries(deps);
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
-  const heartbeats = new ArchiveHeartbeats(deps.dial);
+  const heartbeats = new ArchiveHeartbeats(deps.dial, () => silentMembers(deps));
   deps.signal.addEventListener('abort', () => heartbeats.close());
   const responses = {
     sendHeartbeat: (heartbeat: Heartbeat) =>
@@ -91,6 +91,15 @@ async function membersKnowFormat(deps: ArchiveDependencies): Promise<boolean> {
     ),
   );
   return reports.every((report) => (report?.archiveFormat ?? 1) >= knownArchiveFormat);
+}
+
+/** Asks the leader which members it no longer hears from. Returns none if it does not say. */
+async function silentMembers({ consensus, dial }: ArchiveDependencies): Promise<readonly string[]> {
+  const { leader } = consensus.latest;
+  if (leader === undefined) return [];
+  const signal = AbortSignal.timeout(reportTimeoutMs);
+  const report = await reportOf(leader.address, undefined, signal, dial).catch(() => undefined);
+  return report?.member?.silent ?? [];
 }
 
 function otherMembers({ consensus, identity }: ArchiveDependencies): Server[] {

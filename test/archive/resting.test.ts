@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/holder.ts';
+import { ArchiveHeartbeats } from '../../src/server/archive-heartbeats.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -69,6 +70,32 @@ t.test('an idle cluster leaves its archive alone, and still restores and fails o
   t.equal(lease().end.timeline, '000001');
 });
 
+t.test('the writer rests while a member is down, which is no rival when it returns', async (t) => {
+  const { cluster, lease, untilLease } = await site(t, 3);
+  await untilLease(({ idleUntilMs, leads }) => idleUntilMs && !leads, 'a follower rests');
+  const { address, run } = lease();
+  const leader = await cluster.leader();
+  const other = cluster.nodes.find((node) => node !== leader && node.address !== address);
+  await other.process.kill();
+  await untilLease(({ restMs }) => restMs === undefined, 'the writer misses the member');
+  await untilLease(({ restMs }) => restMs > 0, 'the writer rests again');
+  await cluster.start(other);
+  await until(
+    async () => (await cluster.status(other)).archive.ageMs < 5000,
+    () => 'the member knows that the archive is current',
+  );
+  t.match((await cluster.status(other)).archive, { writer: address, problem: undefined });
+  t.equal(lease().run, run);
+});
+
+t.test('a member that still follows the leader does not count as down', async (t) => {
+  const dial = () => {
+    throw new Error('there is no route to the member');
+  };
+  const members = [2n, 3n].map((id) => ({ id, address: `127.0.0.1:${id}` }));
+  t.same(await new ArchiveHeartbeats(dial, async () => ['3']).send(members, ''), ['3']);
+});
+
 t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (t) => {
   const { cluster, lease, restore, sql, untilLease, values } = await site(t, 1);
   await cluster.add();
@@ -81,6 +108,14 @@ t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (
   await untilLease((now) => now.run !== run || now.renewal > renewal + 7, 'time has passed');
   t.match(lease(), { run, restMs: undefined }, 'the old member leaves the lease alone');
   t.match((await cluster.status(old)).archive, { writer: lease().address });
+
+  await old.process.kill();
+  await untilLease(({ restMs }) => restMs > 0, 'the writer rests while the old member is down');
+  await cluster.start(old);
+  await untilLease(({ restMs }) => restMs === undefined, 'and renews once it is back');
+  const back = lease().renewal;
+  await untilLease((now) => now.run !== run || now.renewal > back + 4, 'time has passed');
+  t.equal(lease().run, run, 'the old member has not taken over');
 
   await sql('INSERT INTO t VALUES (2)');
   const writtenMs = Date.now();

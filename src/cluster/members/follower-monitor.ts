@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Instant } from '../../base/ids.ts';
+import type { Instant, ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
 import type { PeerStatus, RaftStatus } from '../../raft/status.ts';
@@ -9,6 +9,8 @@ import type { PeerStatus, RaftStatus } from '../../raft/status.ts';
  * election timeouts.
  */
 const behindAfterTimeouts = 3;
+/** A member that the leader has not heard from for this long is down, or cut off from the cluster. */
+const silentAfterMs = 10_000;
 
 /**
  * Returns how closely each member's log tracks this server's. Empty unless this server is the
@@ -34,6 +36,12 @@ export function logsOfMembers(
       problem: problemOf(peer, now, electionTimeoutMs),
     })),
   ];
+}
+
+/** Returns the members that are out of touch with this server. Empty unless it is the leader. */
+export function silentMembers({ peers, state }: RaftStatus, now: Instant): ServerId[] {
+  if (state !== 'leader') return [];
+  return peers.filter(({ heardAt }) => now - heardAt >= silentAfterMs).map(({ id }) => id);
 }
 
 function since(at: Instant, now: Instant): number {
