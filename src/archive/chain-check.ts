@@ -1,5 +1,5 @@
 import type { Index } from '../base/ids.ts';
-import { firstTimeline, precedes, type SnapshotName } from './names.ts';
+import { precedes, type SnapshotName } from './names.ts';
 import { spanAfter, spansOf } from './periods.ts';
 import type { TenurePlan } from './tenure-planner.ts';
 import { listingsToConfirm } from './timeline.ts';
@@ -15,9 +15,6 @@ export async function findBreak(
   known: SnapshotName | undefined,
 ): Promise<string | undefined> {
   const { timeline } = plan;
-  if (timeline.name !== firstTimeline && !(await timeline.isPublished())) {
-    return 'the record of the timeline is missing';
-  }
   const newest = (await timeline.snapshots()).at(-1);
   if (known !== undefined && (newest === undefined || precedes(newest, known))) {
     return missingSnapshot(known);

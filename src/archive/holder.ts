@@ -13,6 +13,8 @@ export interface ArchiveHealth {
   createdMs?: number | undefined;
   /** When the last complete verification began. */
   verifiedMs?: number | undefined;
+  /** What the last verification could not read. The newest state depends on none of it. */
+  unreadable?: { readonly count: number; readonly example: string } | undefined;
   /** Set until a new timeline has replaced the damaged one. */
   damage?: { readonly timeline: TimelineName; readonly what: string } | undefined;
   /** When damage was last found in any timeline. */

@@ -39,6 +39,18 @@ export class Damage extends Failure {
 /** Thrown when an object that the archive refers to does not exist. */
 export class MissingObject extends Failure {}
 
+/** Thrown when a working store does not hand out one object, for example from cold storage. */
+export class Unreadable extends Failure {
+  constructor(name: string, cause: Error) {
+    super(`${name} in the archive cannot be read: ${cause.message}`);
+  }
+}
+
+/** Rethrows any error other than `Unreadable`. */
+export function unlessUnreadable(error: unknown): undefined {
+  if (!(error instanceof Unreadable)) throw error;
+}
+
 /** Thrown when an object cannot be decrypted. Corruption and a wrong key look the same. */
 export class Undecryptable extends Failure {}
 

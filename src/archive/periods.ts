@@ -3,6 +3,7 @@ import { timeOf } from '../protocol/commands.ts';
 import type { Archive } from './archive.ts';
 import { holderOf } from './holder.ts';
 import { numberOf, type SnapshotName } from './names.ts';
+import { unlessUnreadable } from './packing.ts';
 import { extentOf } from './restore-plan.ts';
 import type { Timeline, TimelineCause } from './timeline.ts';
 
@@ -32,7 +33,11 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
   const timelines = await archive.timelines();
   const ranges: RestorableRange[] = [];
   for (const timeline of timelines) {
-    const { cause = 'first', currentFromMs = 0, previous } = (await timeline.start()) ?? {};
+    const {
+      cause = 'first',
+      currentFromMs = 0,
+      previous,
+    } = (await timeline.start().catch(unlessUnreadable)) ?? {};
     const { completeMs, index, isClosed } = await extentOf(timeline, timelines, holder);
     // Where two timelines hold the same history, a restore uses the earlier one.
     const isShadowed =

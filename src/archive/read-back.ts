@@ -1,7 +1,7 @@
 import type { Index } from '../base/ids.ts';
 import type { Chain } from './chain.ts';
 import type { LogName, MarkName, SnapshotName } from './names.ts';
-import { Damage, isEncrypted } from './packing.ts';
+import { Damage, isEncrypted, Unreadable } from './packing.ts';
 import { sleep } from './repeated-work.ts';
 import type { Timeline } from './timeline.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
@@ -17,6 +17,8 @@ export interface ReadBackListener {
   throwIfCancelled(): void;
   /** Called after a damaged object has been set aside. */
   setAside(what: string): void;
+  /** Called for an object that the store does not hand out. It stays where it is. */
+  unreadable(object: LogName | SnapshotName | MarkName, what: string): void;
   /** Called for each intact object that is not encrypted. */
   unencrypted(): void;
 }
@@ -87,7 +89,7 @@ export class ReadBack {
     }
   }
 
-  /** Returns undefined if the object is damaged or gone. */
+  /** Returns undefined if the object is damaged, unreadable or gone. */
   async #read<T>(
     object: LogName | SnapshotName | MarkName,
     read: () => Promise<T>,
@@ -103,8 +105,13 @@ export class ReadBack {
         return result;
       } catch (error) {
         failure = error;
+        if (error instanceof Unreadable) break;
       }
       await sleep(clock, retryMs);
+    }
+    if (failure instanceof Unreadable) {
+      this.#listener.unreadable(object, failure.message);
+      return undefined;
     }
     if (!(await this.#timeline.isDamage(failure))) throw failure;
     if (await this.#timeline.setAside(object, wallClockMs())) {

@@ -5,6 +5,7 @@ import type { Archive } from './archive.ts';
 import { type Stretch, stretchesOf } from './clock-jumps.ts';
 import { type Holder, holderOf } from './holder.ts';
 import { type ClockJump, firstTimeline, numberOf, textOf } from './names.ts';
+import { unlessUnreadable } from './packing.ts';
 import type { Timeline, TimelineStart } from './timeline.ts';
 import { type UnfinishedTimeline, unfinishedAfter } from './unfinished-timeline.ts';
 
@@ -150,7 +151,7 @@ export async function extentOf(
     return { index: end?.index ?? (0 as Index), completeMs, idleUntilMs };
   }
   for (const later of timelines.filter(({ name }) => name > timeline.name).reverse()) {
-    const previous = (await later.start())?.previous;
+    const previous = (await later.start().catch(unlessUnreadable))?.previous;
     if (previous?.timeline === timeline.name) {
       return { ...previous, isClosed: previous.index > 0 && previous.completeMs > 0 };
     }

@@ -8,6 +8,7 @@ import { readAhead } from './ahead.ts';
 import type { Archive } from './archive.ts';
 import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
 import { type DatabaseDigest, firstDifference } from './page-digests.ts';
+import { restorableRanges } from './periods.ts';
 import { type Databases, Replay } from './replay.ts';
 import { planRestore, type RestorePlan, type RestoreTarget } from './restore-plan.ts';
 import type { UnfinishedTimeline } from './unfinished-timeline.ts';
@@ -63,6 +64,8 @@ export interface Restored {
   readonly idleSinceMs: number | undefined;
   /** A later timeline, whose writes the restore lacks. */
   readonly unfinished: UnfinishedTimeline | undefined;
+  /** If the target time precedes the cluster's first write, the earliest time that includes it. */
+  readonly earliestMs?: number | undefined;
 }
 
 /** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
@@ -71,6 +74,7 @@ class SnapshotDamage extends Failure {
 
   constructor({ id }: SnapshotName, cause: Error) {
     super(cause.message);
+    this.cause = cause;
     this.id = id;
   }
 }
@@ -89,6 +93,36 @@ class SnapshotDamage extends Failure {
  * @throws Failure if the archive does not cover the target time or is corrupt
  */
 export async function restore(
+  archive: Archive,
+  restoreOptions: RestoreTarget,
+  databases: Databases,
+  clock: Clock,
+): Promise<Restored> {
+  const { beforeMs, timeline } = restoreOptions;
+  /** Returns the start of the archive, if the target time is not after it. */
+  const laterStartMs = async (): Promise<number | undefined> => {
+    if (beforeMs === undefined) return undefined;
+    const ranges = await restorableRanges(archive);
+    const first = ranges.find((range) => range.timeline === (timeline ?? range.timeline));
+    return first !== undefined && beforeMs <= first.fromMs ? first.fromMs : undefined;
+  };
+  try {
+    const restored = await restoreFromTimeline(archive, restoreOptions, databases, clock);
+    const firstWriteMs = restored.timeMs === undefined ? await laterStartMs() : undefined;
+    return firstWriteMs === undefined ? restored : { ...restored, earliestMs: firstWriteMs + 1 };
+  } catch (error) {
+    const startMs = error instanceof GapError ? await laterStartMs() : undefined;
+    if (startMs === undefined) throw error;
+    throw new GapError(beginsLater(startMs), true);
+  }
+}
+
+/** Tells the user that a target time precedes the archive. */
+export function beginsLater(earliestMs: number): string {
+  return `the archive begins later: the earliest time that can be restored is ${textOf(earliestMs)}`;
+}
+
+async function restoreFromTimeline(
   archive: Archive,
   restoreOptions: RestoreTarget,
   databases: Databases,

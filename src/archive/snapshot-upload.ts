@@ -6,7 +6,7 @@ import type { Chain } from './chain.ts';
 import { findAnchor } from './continuity.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
-import { type SnapshotName, uploadTimeOf, writerName } from './names.ts';
+import { firstTimeline, type SnapshotName, uploadTimeOf, writerName } from './names.ts';
 import { MissingObject } from './packing.ts';
 import { sleep } from './repeated-work.ts';
 import type { TenurePlan } from './tenure-planner.ts';
@@ -280,8 +280,8 @@ export class SnapshotUpload {
   /** Keeps the timeline's own record as young as its snapshot, out of reach of lifecycle rules. */
   async #rewriteStart(): Promise<void> {
     const { timeline } = this.#plan;
-    await timeline.repairStart(this.#deps.wallClockMs());
-    const start = (await timeline.isPublished()) ? await timeline.start() : undefined;
+    if (timeline.name === firstTimeline) return;
+    const start = await timeline.repairStart(this.#deps.wallClockMs());
     if (start !== undefined) await timeline.publish(start);
   }
 

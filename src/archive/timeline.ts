@@ -4,9 +4,10 @@ import { loadHashing } from '../base/hashing.ts';
 import type { Index } from '../base/ids.ts';
 import { readAhead } from './ahead.ts';
 import { type Chain, chainAfter } from './chain.ts';
+import { getObject } from './get-object.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
 import * as names from './names.ts';
-import type { ObjectStore } from './object-store.ts';
+import type { ObjectStore, StoredObject } from './object-store.ts';
 import {
   type ArchiveKey,
   Damage,
@@ -14,6 +15,8 @@ import {
   MissingObject,
   pack,
   Undecryptable,
+  Unreadable,
+  unlessUnreadable,
   unpack,
 } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
@@ -128,7 +131,12 @@ export class Timeline {
 
   /** Returns true if restores may use this timeline. Does not apply to the first timeline. */
   async isPublished(): Promise<boolean> {
-    return (await this.#store.get(`${this.#directory}/timeline`)) !== undefined;
+    try {
+      return (await this.#get(`${this.#directory}/timeline`)) !== undefined;
+    } catch (error) {
+      if (error instanceof Unreadable) return true;
+      throw error;
+    }
   }
 
   /** Reads the record of how this timeline started. Returns undefined for the first timeline. */
@@ -153,27 +161,32 @@ export class Timeline {
   /**
    * Repairs the record of how this timeline started from its copy, or the reverse. The whole
    * timeline depends on this one small object. If both are lost, the timeline becomes unpublished.
+   * Returns the record, or undefined if neither can be read.
    */
-  async repairStart(nowMs: number): Promise<void> {
+  async repairStart(nowMs: number): Promise<TimelineStart | undefined> {
     const name = `${this.#directory}/timeline`;
     const read = (one: string): Promise<TimelineStart | undefined> =>
       this.#readJson<TimelineStart>(one).catch(async (error) => {
         if (!(await this.isDamage(error))) throw error;
-        if (!(error instanceof MissingObject)) await this.#setAside(one, nowMs);
+        const hasBytes = !(error instanceof MissingObject || error instanceof Unreadable);
+        if (hasBytes) await this.#setAside(one, nowMs);
         return undefined;
       });
     const [original, copy] = [await read(name), await read(`${name}-copy`)];
     const start = original ?? copy;
     if (start !== undefined && !(original && copy)) await this.publish(start);
+    return start;
   }
 
   /**
-   * Returns true if an error from a read means that the object is lost or corrupt. An object that
-   * cannot be decrypted counts only if the key fits another object of this timeline.
+   * Returns true if an error from a read means that the object is lost, corrupt or unreadable. An
+   * object that cannot be decrypted counts only if the key fits another object of this timeline.
    */
   async isDamage(error: unknown): Promise<boolean> {
     if (!(error instanceof Undecryptable)) {
-      return error instanceof Damage || error instanceof MissingObject;
+      return (
+        error instanceof Damage || error instanceof MissingObject || error instanceof Unreadable
+      );
     }
     const samples = ['timeline', 'timeline-copy'];
     for (const kind of ['snapshots', 'digests', 'log']) {
@@ -184,7 +197,7 @@ export class Timeline {
       samples.push(...all.slice(-keySamples));
     }
     for (const name of samples) {
-      const bytes = (await this.#store.get(`${this.#directory}/${name}`))?.bytes;
+      const bytes = (await this.#get(`${this.#directory}/${name}`).catch(unlessUnreadable))?.bytes;
       if (bytes === undefined || !isEncrypted(bytes)) continue;
       if (await unpack(name, bytes, this.#key).catch(() => undefined)) return true;
     }
@@ -275,7 +288,7 @@ export class Timeline {
 
   /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
   async readLog(piece: names.LogName): Promise<Run | undefined> {
-    const object = await this.#store.get(names.logName(this.#directory, piece));
+    const object = await this.#get(names.logName(this.#directory, piece));
     if (object !== undefined) this.onRead?.(object.bytes);
     return object && this.unpackLog(piece, object.bytes);
   }
@@ -402,6 +415,8 @@ export class Timeline {
     try {
       return found.length >= (await this.describeSnapshot(snapshot)).parts;
     } catch (error) {
+      // Old snapshots must go on replacing older ones in cold storage, or nothing would expire.
+      if (error instanceof Unreadable) return found.length > 0;
       if (await this.isDamage(error)) return false;
       // Listing an archive must work without its key.
       if (error instanceof Undecryptable) return found.length > 0;
@@ -515,8 +530,12 @@ export class Timeline {
     throw new Failure(`${name} in the archive has an unknown format: use a newer dqlited`);
   }
 
+  #get(name: string): Promise<StoredObject | undefined> {
+    return getObject(this.#store, this.#cluster, name);
+  }
+
   async #read(name: string): Promise<Buffer> {
-    const object = await this.#store.get(name);
+    const object = await this.#get(name);
     if (object === undefined) throw new MissingObject(`${name} is missing from the archive`);
     this.onRead?.(object.bytes);
     return unpack(name, object.bytes, this.#key);

@@ -1,7 +1,8 @@
 import type { Clock } from '../base/clock.ts';
 import { findBreak, missingSnapshot } from './chain-check.ts';
 import { removeExpired } from './expiry.ts';
-import type { SnapshotName } from './names.ts';
+import type { ArchiveHealth } from './holder.ts';
+import { firstTimeline, type LogName, type MarkName, type SnapshotName } from './names.ts';
 import { findPredecessor } from './predecessor.ts';
 import { ReadBack } from './read-back.ts';
 import type { Timeline } from './timeline.ts';
@@ -163,12 +164,19 @@ export class Upkeep {
     if (tenure === undefined || last === undefined) return false;
     const { timeline } = tenure.plan;
     const { name } = timeline;
-    for (const later of await archive.laterTimelines()) await later.repairStart(wallClockMs());
+    let hasRecord = name === firstTimeline;
+    for (const later of await archive.laterTimelines()) {
+      const start = await later.repairStart(wallClockMs());
+      hasRecord ||= later.name === name && start !== undefined;
+    }
     // If the store ignores conditional writes, two servers may have started timelines concurrently.
     const isOvertaken = (await archive.newestTimeline()).name > name;
-    const damage = isOvertaken
-      ? undefined
-      : await findBreak(tenure.plan, last, tenure.newestSnapshot);
+    let damage: string | undefined;
+    if (!isOvertaken) {
+      damage = hasRecord
+        ? await findBreak(tenure.plan, last, tenure.newestSnapshot)
+        : 'the record of the timeline is missing';
+    }
     if (isOvertaken || damage !== undefined) this.#host.abandon(tenure, damage);
     if (tenure !== this.#host.tenure()) return false;
     health.damage = undefined;
@@ -229,6 +237,7 @@ export class Upkeep {
     const { health } = lease;
     const beganMs = wallClockMs();
     let hasUnencrypted = false;
+    let unreadable: ArchiveHealth['unreadable'];
     for (const timeline of await archive.laterTimelines()) await timeline.repairStart(beganMs);
     for (const timeline of (await archive.timelines()).reverse()) {
       await new ReadBack(this.#deps, timeline, {
@@ -239,6 +248,13 @@ export class Upkeep {
           this.#report(what);
           this.ensureChecked(clock.now());
         },
+        unreadable: (object, what) => {
+          unreadable = { count: (unreadable?.count ?? 0) + 1, example: what };
+          const tenure = this.#host.tenure();
+          const isCurrent = tenure?.plan.timeline.name === timeline.name;
+          if (isCurrent && isNeededAfter(tenure.newestSnapshot, object))
+            this.#host.abandon(tenure, what);
+        },
         unencrypted: () => {
           hasUnencrypted = archive.hasKey;
           health.hasUnencrypted = hasUnencrypted;
@@ -246,8 +262,19 @@ export class Upkeep {
       }).run();
     }
     health.hasUnencrypted = hasUnencrypted;
+    health.unreadable = unreadable;
     this.#readMs = beganMs;
     this.ensureChecked(clock.now());
     return true;
   }
+}
+
+/** Returns true if a restore of the newest state, which starts from `newest`, reads this object. */
+function isNeededAfter(
+  newest: SnapshotName | undefined,
+  object: LogName | SnapshotName | MarkName,
+): boolean {
+  if (newest === undefined) return true;
+  if ('id' in object) return object.id === newest.id;
+  return 'last' in object ? object.last > newest.index : object.index >= newest.index;
 }

@@ -5,6 +5,7 @@ import { textOfName } from '../protocol/kinds.ts';
 import { restoreDatabases } from '../replica/snapshot-reader.ts';
 import type { DatabaseFiles } from './database-files.ts';
 import { type SnapshotName, textOf } from './names.ts';
+import { Unreadable } from './packing.ts';
 import { firstDifference } from './page-digests.ts';
 import { GapError, restorePlanned } from './restore.ts';
 import type { Timeline } from './timeline.ts';
@@ -15,7 +16,7 @@ export type WithFiles = <T>(use: (files: DatabaseFiles) => Promise<T>) => Promis
 /**
  * Verifies a snapshot by replaying the log from the previous snapshot, which must produce the same
  * pages. The two were created independently, and often by different servers.
- * @returns false if no archived log leads up to the snapshot
+ * @returns false if no readable log leads up to the snapshot
  * @throws Failure if an object is missing or corrupt, or the pages differ
  */
 export async function compareSnapshot(
@@ -48,6 +49,7 @@ export async function compareSnapshot(
       `the snapshot of ${textOf(timeMs)} and the log disagree about the database "${textOfName(name)}": please report this`,
     );
   } catch (error) {
+    if (error instanceof Unreadable || (error as Error).cause instanceof Unreadable) return false;
     if (!(error instanceof GapError)) throw error;
     // In archive format 1, a gap in the log can result from an outage of the store, and is not an
     // error. In format 2, a gap means that objects were lost.

@@ -132,6 +132,11 @@ export type ArchiveStatus = {
    * archive restorable. Releases before 0.4.0 omit this field and the following ones.
    */
   readonly verifiedAgeMs?: number | undefined;
+  /**
+   * How many snapshots and log objects that verification had to skip, such as those in cold storage,
+   * and the error for one of them. Releases before 0.5.0 omit this.
+   */
+  readonly unreadable?: { readonly count: number; readonly example: string } | undefined;
   /** What is wrong with the current timeline, until a new snapshot has replaced it. */
   readonly damage?: string | undefined;
   /** The time since an object was last found missing or corrupt. */

@@ -58,13 +58,16 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
   const restore = ['restore', ...from, '--database', 'app', join(to, 'never.db')];
   t.match(await dqlited([...restore, '--at', '2001-01-01']), {
     code: 2,
-    err: /the databases were: none/,
+    err: /the archive begins later: the earliest time that can be restored is 20/,
   });
   const empty = join(await temporaryDirectory(t), 'data');
   t.match(await dqlited(['restore', ...from, '--at', '2001-01-01', empty]), {
     code: 0,
-    err: /warning: the cluster had no databases at that time/,
+    err: /warning: the cluster had no databases at that time; the earliest time with any data is 20/,
   });
+  const [earliest] = /\S+Z/.exec((await dqlited([...restore, '--at', '2001-01-01'])).err);
+  const first = ['restore', ...from, '--database', 'app', `${empty}.db`, '--at', earliest];
+  t.match(await dqlited(first), { code: 0 }, 'the time that the error names can be restored');
   const later = ['--at', new Date(Date.now() + 3_600_000).toISOString()];
   t.match(await dqlited([...restore, ...later]), { code: 2, err: /is in the future/ });
   t.match(await dqlited(['backup', 'list', '--from', join(to, 'none')]), { code: 2 });

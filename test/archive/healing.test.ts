@@ -186,7 +186,12 @@ t.test('old states expire although nothing is written', async (t) => {
   await site.restore(target);
   const old = site.names(/log|parts|snapshots|digests/);
   await site.run(90_000);
-  await t.rejects(site.restore(target), /begins later/);
+  const { message } = await site.restore(target).catch((error) => error);
+  const [, earliest] = /begins later: the earliest time that can be restored is (\S+)/.exec(
+    message,
+  );
+  t.equal(await site.restore({ beforeMs: Date.parse(earliest) }), 10);
+  await t.rejects(site.restore({ beforeMs: Date.parse(earliest) - 1 }), /begins later/);
   t.same(
     site.names(/./).filter((name) => old.includes(name)),
     [],

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { fenceIndex } from '../../src/archive/names.ts';
 import type { ObjectStore, StoredObject } from '../../src/archive/object-store.ts';
 import type { Clock } from '../../src/base/clock.ts';
+import { Failure } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/random.ts';
 
 /** A bucket's current fault settings. */
@@ -30,6 +31,9 @@ export type Step = `${'list' | 'get' | 'put' | 'replace' | 'remove'} ${string}`;
 
 /** A read-only client, such as the test itself. */
 export const reader: BucketClient = { isAlive: true };
+
+/** The contents that no bucket hands out, as in cold storage. Overwriting an object thaws it. */
+export const frozen = new WeakSet<Buffer>();
 
 /** The objects of a simulated bucket. `seenBy` returns one server's view of it. */
 export class SimulatedBucket {
@@ -83,6 +87,9 @@ export class SimulatedBucket {
         ask(stepOf('get', name), (): StoredObject | undefined => {
           const bytes = objects.get(name);
           return bytes && { bytes, tag: tagOf(bytes) ?? '' };
+        }).then((object) => {
+          if (object && frozen.has(object.bytes)) throw new Failure('403 InvalidObjectState');
+          return object;
         }),
       put: (name, bytes) =>
         ask(stepOf('put', name), () => {

@@ -8,7 +8,7 @@ import {
 } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
 import { textOf } from '../../archive/names.ts';
-import { type Restored, restore } from '../../archive/restore.ts';
+import { beginsLater, type Restored, restore } from '../../archive/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore-plan.ts';
 import { RestoreSpace } from '../../archive/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
@@ -44,7 +44,7 @@ export async function restoreToFile(
   const path = await targetOf(file);
   const workspace = { parent: dirname(path), advice: 'name a file on another disk', database };
   return withRestored(workspace, request, async (files, restored) => {
-    placeSqliteFile(await finishedFile(files, database), path);
+    placeSqliteFile(await finishedFile(files, database, restored), path);
     return restored;
   });
 }
@@ -57,7 +57,7 @@ export function withRestoredFile(
 ): Promise<Restored> {
   const workspace = { parent: tmpdir(), advice: 'name another directory in TMPDIR', database };
   return withRestored(workspace, request, async (files, restored) => {
-    await use(await finishedFile(files, database));
+    await use(await finishedFile(files, database, restored));
     return restored;
   });
 }
@@ -66,7 +66,12 @@ export function withRestoredFile(
  * Turns a restored database into a standalone file, and returns its path.
  * @throws UsageError if the database did not exist
  */
-async function finishedFile(files: DatabaseFiles, database: string): Promise<string> {
+async function finishedFile(
+  files: DatabaseFiles,
+  database: string,
+  { earliestMs }: Restored,
+): Promise<string> {
+  if (earliestMs !== undefined) throw new UsageError(beginsLater(earliestMs));
   const name = nameOfText(database);
   const found = files.existing.get(name);
   if (found !== undefined && !(await isInternalDatabase(name, found.path))) {

@@ -99,6 +99,7 @@ export class ArchiveThread {
       damage,
       hasVanished,
       verifiedAgeMs: ageOf(health.verifiedMs),
+      unreadable: health.unreadable,
       damagedAgeMs: ageOf(health.damagedMs),
       hasUnencrypted: health.hasUnencrypted === true,
       predecessor: health.createdMs === undefined ? undefined : health.predecessor,

@@ -127,7 +127,7 @@ function verificationLines(found: Verification): string[] {
       ? 'no server has recorded digests of its databases since the newest snapshot'
       : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,
     ...(compared > 0 ? [`${count(compared)} the same as the log that leads to it`] : []),
-    ...(alone > 0 ? [`${count(alone)} not compared, because no log leads to it`] : []),
+    ...(alone > 0 ? [`${count(alone)} not compared, because no readable log leads to it`] : []),
     ...periods.flatMap(({ untilMs }, i) => gapWarning(untilMs, periods[i + 1]?.fromMs)),
     ...(unfinished ? [unfinishedWarning(unfinished, timeMs)] : []),
   ];

@@ -115,10 +115,12 @@ async function restoreAll(
   const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
   report(terminal, `wrote ${path}`, restored);
   if (restored.databaseCount === 0) {
-    say(
-      terminal,
-      'warning: the cluster had no databases at that time; `dqlited backup list` shows the times that the archive covers',
-    );
+    const { earliestMs } = restored;
+    const hint =
+      earliestMs === undefined
+        ? '`dqlited backup list` shows the times that the archive covers'
+        : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
+    say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
   say(terminal, `start the server: dqlited start --data-dir ${path} --address ${address}`);
   if (!isLocal(address)) {

@@ -163,18 +163,20 @@ function filesText({ scrub }: AnyStatus): string | undefined {
 function archiveText({ archive }: AnyStatus): string | undefined {
   if (archive === undefined) return undefined;
   const { ageMs, lags, problem, timeline = 1, to, writer } = archive;
-  const { damage, damagedAgeMs, verifiedAgeMs } = archive;
+  const { damage, damagedAgeMs, unreadable, verifiedAgeMs } = archive;
   if (damage !== undefined)
     return `DAMAGED: ${to}, ${damage}; ${problem ?? 'uploading a new snapshot'}`;
   const verified =
     verifiedAgeMs === undefined ? 'not verified yet' : `verified ${duration(verifiedAgeMs)} ago`;
+  const skipped =
+    unreadable === undefined ? '' : `, older objects that cannot be read: ${unreadable.count}`;
   const damaged =
     damagedAgeMs === undefined ? '' : `, damage last found ${duration(damagedAgeMs)} ago`;
   const age = ageMs === undefined ? 'age not known yet' : `${duration(ageMs)} old`;
   const by = writer === undefined ? 'no server writes it' : `written by ${writer}`;
   const line = timeline > 1 ? `, timeline ${timeline}` : '';
   const why = problem === undefined ? '' : `; ${problem}`;
-  return `${lags ? 'LAGS: ' : ''}${to}, ${age}, ${by}${line}, ${verified}${damaged}${why}`;
+  return `${lags ? 'LAGS: ' : ''}${to}, ${age}, ${by}${line}, ${verified}${skipped}${damaged}${why}`;
 }
 
 /**

@@ -80,12 +80,13 @@ function Summary({
   archive: NonNullable<Status['archive']>;
   sizeBytes: number | undefined;
 }) {
-  const { ageMs, damagedAgeMs, to, verifiedAgeMs, writer } = archive;
+  const { ageMs, damagedAgeMs, to, unreadable, verifiedAgeMs, writer } = archive;
   return (
     <>
       <p>
         The archive is in <code>{to}</code>, and {writer ?? 'no server'} is writing it.
         {damagedAgeMs !== undefined && ` Damage was last found ${time(damagedAgeMs)} ago.`}
+        {unreadable !== undefined && ` Older objects that cannot be read: ${unreadable.count}.`}
       </p>
       <dl class="figures">
         <Figure name="Lag" value={time(ageMs)} />
