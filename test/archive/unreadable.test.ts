@@ -96,7 +96,7 @@ t.test('a bucket that refuses every read is not taken for damage', async (t) => 
 });
 
 t.test('status and the commands accept an old snapshot in cold storage', async (t) => {
-  // The server inherits the credentials.
+  // biome-ignore lint/style/noProcessEnv: the server inherits the credentials
   Object.assign(process.env, mockEnvironment);
   const bucket = await MockBucket.start(t);
   const where = ['s3://bucket/path', '--backup-endpoint', bucket.endpoint];
