@@ -36,7 +36,7 @@ export async function askAboutLease(
 
 /**
  * Revokes the lease on a database, and waits until its holder has left or the lease has expired.
- * Returns the name of the next holder, if there is one.
+ * Returns the name of the standby that has taken over, if there was one.
  * @param onRevoked called with the name of the holder before the wait
  * @throws UsageError if the database is not leased
  */
@@ -57,7 +57,8 @@ export async function releaseLease(
   onRevoked(holder);
   for (;;) {
     const current = await ask(question);
-    if (current.id !== id) return current.holder || undefined;
+    // The former holder becomes a standby at once, and gets the lease back if it is the only one.
+    if (current.id !== id) return (current.holder !== holder && current.holder) || undefined;
     await pause(pollMs, leader.signal);
   }
 }

@@ -85,7 +85,7 @@ const errorsOfC = {
   badFormatVersion: {
     wire: 15,
     message: 'bad format version',
-    doc: 'A DESCRIBE request asked for a format other than 0.',
+    doc: 'A DESCRIBE request asked for a format that the server does not know.',
   },
   databaseNotFound: {
     wire: 1002,

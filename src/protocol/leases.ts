@@ -16,6 +16,9 @@ export const maxClaimNameLength = 200;
 /** How often a holder renews its lease, and a standby repeats its claim. */
 export const leaseHeartbeatMs = 100;
 
+/** The format of a `renewLease` whose sender knows that its lease is revoked, and is stopping. */
+export const whileStoppingFormat = 1n;
+
 /** Returns true for a valid `Claim.id`. */
 export function isClaimId(id: string): boolean {
   return /^[0-9a-f]{32}$/.test(id);
@@ -35,7 +38,7 @@ export interface Claim {
  * - `standby`: another claim holds the lease on one of the databases.
  * - `draining`: the lease is granted, but a transaction that began before that is still writing.
  * - `held`: the lease is valid for its duration, counted from when the request was sent.
- * - `revoked`: the lease can no longer be renewed, so the holder should stop and leave.
+ * - `revoked`: the holder must stop its program and leave.
  * - `none`: there is no such lease.
  */
 export type LeaseState = 'standby' | 'draining' | 'held' | 'revoked' | 'none';
@@ -58,7 +61,7 @@ export const leaseRequestTable = {
   renewLease: {
     type: 18,
     schemas: [firstSchema + 1],
-    doc: 'Renews a lease. If the state is `held`, the lease is valid for its duration from when the request was sent.',
+    doc: 'Renews a lease. If the state is `held`, the lease is valid for its duration from when the request was sent. With format 1, which a holder sends while its program stops, the same goes for `revoked`.',
     fields: { format: uint64, id: text },
   },
   leaveLease: {
@@ -76,7 +79,7 @@ export const leaseRequestTable = {
   revokeLease: {
     type: 18,
     schemas: [firstSchema + 4],
-    doc: 'Stops the renewal of a lease. It ends when its holder leaves, or when it expires.',
+    doc: 'Tells a holder to stop. The lease ends when the holder leaves, or when it expires.',
     fields: { format: uint64, id: text },
   },
   joinLease: {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { whileStoppingFormat } from '../../src/protocol/leases.ts';
 import { type Request, requests } from '../../src/protocol/requests.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { readLeases } from '../../src/replica/lease-file.ts';
@@ -200,6 +201,16 @@ t.test('a revoked lease passes to the first standby when its holder leaves', asy
   await harness.advance(leaseMs - 1000);
   await b.renew();
   t.equal(await c.waitMs(), 1000, 'a revoked lease is not extended');
+});
+
+t.test('a revoked lease is extended for a holder that says it is stopping', async (t) => {
+  const { a, b, harness } = await setUp();
+  t.strictSame([await a.claim(), await b.claim()], ['held', 'standby']);
+  await a.send('revokeLease');
+  await harness.advance(leaseMs - 1000);
+  const request = { id: a.id, format: whileStoppingFormat };
+  t.has(await ask(harness.connect(), 'renewLease', request), { state: 'revoked' });
+  t.equal(await b.waitMs(), leaseMs);
 });
 
 t.test('a snapshot says whether a commit may be on its way', async (t) => {

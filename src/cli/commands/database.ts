@@ -71,7 +71,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       );
       say(
         terminal,
-        `${name} is ${next === undefined ? 'released, and no standby was waiting' : `now leased to ${next}`}`,
+        `${name} is ${next === undefined ? 'released, and no standby was waiting, so the same instance starts its program again if it is still running' : `now leased to ${next}`}`,
       );
     });
   withServers(group.command('vacuum'), changeTimeoutMs)

@@ -75,9 +75,9 @@ export class LeaseKeeper {
     this.#update(claims, members);
   }
 
-  /** Restarts the countdown of a lease, unless it is revoked. */
-  renew(claim: StoredClaim): void {
-    if (claim.state !== 'held') return;
+  /** Restarts the countdown of a lease. A revoked one is renewed only for a holder that is stopping. */
+  renew(claim: StoredClaim, isStopping = false): void {
+    if (claim.state !== 'held' && !(claim.state === 'revoked' && isStopping)) return;
     if (claim.silentAt > 0) this.#replace(claim, { ...claim, silentAt: 0 });
     this.#heardAt.set(claim.id, this.#deps.clock.now());
   }

@@ -10,6 +10,7 @@ import {
   maxClaimNameLength,
   maxLeaseMs,
   minLeaseMs,
+  whileStoppingFormat,
 } from '../../protocol/leases.ts';
 import { maxNameBytes, type RequestOf } from '../../protocol/requests.ts';
 import type { StoredClaim } from '../../replica/lease-file.ts';
@@ -50,11 +51,12 @@ export function* claimLease(session: Session, request: RequestOf<'claimLease'>):
 }
 
 export function* renewLease(session: Session, request: RequestOf<'renewLease'>): Steps {
-  const clusterName = yield* begin(session, request);
+  const isStopping = request.format === whileStoppingFormat;
+  const clusterName = yield* begin(session, isStopping ? { format: 0n } : request);
   const claim = claimOf(session, request.id);
   if (claim?.cluster !== clusterName || claim.state === 'standby')
     return yield* respond(session, 'none');
-  session.shared.leaseKeeper.renew(claim);
+  session.shared.leaseKeeper.renew(claim, isStopping);
   yield* respond(session, claim.state, claim);
 }
 
