@@ -115,6 +115,22 @@ export declare function discardMemory(bytes: Uint8Array): void;
 export declare function limitRetainedMemory(bytes: number): void;
 
 /**
+ * Diverts every signal that can be caught to a pipe, unless this process has caused it. Returns the pipe's
+ * descriptor, from which each signal can be read as three 32-bit integers: its number, `si_pid` and `si_code`.
+ * Call this again after anything has installed a handler.
+ */
+export declare function divertSignals(): number;
+
+/** Undoes `divertSignals`. */
+export declare function restoreSignals(): void;
+
+/**
+ * Takes the default action of a signal, whatever its handler is. If that stops the process, this returns
+ * when it continues.
+ */
+export declare function takeDefaultAction(signal: number): void;
+
+/**
  * Reads many TCP sockets on the creating thread's event loop, with a single JavaScript callback for all
  * sockets that have new data.
  *

@@ -79,7 +79,7 @@ function addProgram(tree, node, version) {
   chmodSync(join(tree, home, 'node'), 0o755);
   const executable = `${home}/bin/dqlited`;
   const code = readFileSync(join(root, 'bin/dqlited'), 'utf8');
-  write(tree, executable, code.replace(/^#!.*/, `#!/${home}/node`));
+  write(tree, executable, code.replace(/^exec node /m, `exec /${home}/node `));
   chmodSync(join(tree, executable), 0o755);
   mkdirSync(join(tree, 'usr/bin'));
   symlinkSync(`../lib/dqlited/bin/dqlited`, join(tree, 'usr/bin/dqlited'));

@@ -155,6 +155,7 @@ const nightlyFiles = [
   'packaging/debian-package',
   'packaging/new-user',
   'packaging/real-applications',
+  'packaging/systemd-service',
   'docs/failover',
   // This builds an earlier release, and restarts every server three times.
   'multi-server/downgrade',
@@ -274,6 +275,7 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/debian-package': 1,
   'packaging/new-user': 1,
   'packaging/real-applications': 3,
+  'packaging/systemd-service': 1,
   'docs/failover': 1,
   'packaging/npm-install': 1,
   'sim/planted-bugs': 2,
@@ -318,6 +320,7 @@ const filesForOneNode = [
   'sqlite-bridge/preload',
   'sqlite-bridge/privileges',
   'sqlite-bridge/supervision',
+  'sqlite-bridge/service',
 ];
 
 /** Files that run in real time instead of on the test clock. */

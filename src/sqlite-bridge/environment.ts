@@ -6,8 +6,6 @@ import type { RunDirectory } from './run-directory.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface EnvironmentOptions {
-  /** The environment that `dqlited run` was given. */
-  readonly environment: Environment;
   readonly files: readonly MappedFile[];
   /** The path of the SQLite extension. */
   readonly extension: string;
@@ -21,9 +19,13 @@ export interface EnvironmentOptions {
   readonly bufferBytes: number;
 }
 
-/** Returns the program's environment. native-aio/vfs/src/settings.rs reads DQLITED_RUN. */
-export function environmentOf(options: EnvironmentOptions, directory: RunDirectory): Environment {
-  const { bufferBytes, cacheBytes, environment, files, hooks, preload } = options;
+/** Adds our variables to the program's environment. native-aio/vfs/src/settings.rs reads DQLITED_RUN. */
+export function environmentOf(
+  environment: Environment,
+  options: EnvironmentOptions,
+  directory: RunDirectory,
+): Environment {
+  const { bufferBytes, cacheBytes, files, hooks, preload } = options;
   const settings = [
     join(directory.path, 'socket'),
     Number(preload),
@@ -38,6 +40,7 @@ export function environmentOf(options: EnvironmentOptions, directory: RunDirecto
     ...environment,
     DQLITED_EXTENSION: extension,
     DQLITED_RUN: settings.join('\n'),
+    DQLITED_HOOKS: undefined,
     ...(preload && { LD_PRELOAD: preloadList(environment, extension) }),
     ...(hooks && hookVariables(environment, directory)),
   };
@@ -51,22 +54,28 @@ function preloadList({ LD_PRELOAD = '' }: Environment, extension: string): strin
   return entries.join(':');
 }
 
-/** Each hook precedes the user's own, which may already open a database. */
+/**
+ * Each hook precedes the user's own, which may already open a database. If a script replaces one of
+ * these variables, native-aio/vfs/src/hooks.rs adds the hook again, in a process that has the symbol.
+ */
 function hookVariables(environment: Environment, directory: RunDirectory): Environment {
   // The build copies the hooks next to the compiled code.
   const source = (name: string) => fileURLToPath(new URL(`hooks/${name}`, import.meta.url));
   const hook = (name: string) => directory.share(source(name));
+  // Python writes its cache next to a module, which must not happen in the installation.
+  const site = dirname(directory.copy(source('sitecustomize.py')));
   const additions = [
-    ['NODE_OPTIONS', `--require=${hook('dqlited-node.cjs')}`, ' '],
-    ['BUN_OPTIONS', `--preload=${hook('dqlited-bun.cjs')}`, ' '],
-    ['RUBYOPT', `-r${hook('dqlited-ruby.rb')}`, ' '],
-    // Python writes its cache next to a module, which must not happen in the installation.
-    ['PYTHONPATH', dirname(directory.copy(source('sitecustomize.py'))), ':'],
+    ['napi_create_function', 'NODE_OPTIONS', ' ', `--require=${hook('dqlited-node.cjs')}`],
+    ['napi_create_function', 'BUN_OPTIONS', ' ', `--preload=${hook('dqlited-bun.cjs')}`],
+    ['ruby_init', 'RUBYOPT', ' ', `-r${hook('dqlited-ruby.rb')}`],
+    ['Py_IsInitialized', 'PYTHONPATH', ':', site],
   ] as const;
-  return Object.fromEntries(
-    additions.map(([name, ours, separator]) => [
-      name,
-      [ours, environment[name]].filter(Boolean).join(separator),
-    ]),
-  );
+  const variables = additions.map(([, name, separator, ours]) => [
+    name,
+    [ours, environment[name]].filter(Boolean).join(separator),
+  ]);
+  return {
+    ...Object.fromEntries(variables),
+    DQLITED_HOOKS: additions.map((fields) => fields.join('\t')).join('\n'),
+  };
 }

@@ -39,6 +39,8 @@ export class LeaseBoard {
   /** The id of the lease. */
   readonly id: string;
   readonly path: string;
+  /** False once the file has been deleted. Other processes then share the lease, but not this memory. */
+  isShared = true;
   readonly #usedSlots = new Set<number>();
   #file: number | undefined;
 
@@ -84,6 +86,17 @@ export class LeaseBoard {
     attempt(() => rmSync(pathOf(id, database)));
   }
 
+  /**
+   * Puts a new file in place of one that has been deleted, as systemd does with a user's files when
+   * the user logs out. A deleted file cannot get its name back, so from now on no snapshot is trusted.
+   */
+  restore(database: string, mappedFile: string): void {
+    if (existsSync(this.path)) return;
+    this.setValidUntil(0);
+    this.isShared = false;
+    attempt(() => LeaseBoard.create(this.id, database, mappedFile).close());
+  }
+
   get stamp(): Stamp {
     const value = this.#read(offsets.begun);
     return { value, isQuiet: value === this.#read(offsets.finished) };
@@ -101,7 +114,7 @@ export class LeaseBoard {
   }
 
   setValidUntil(bootTimeMs: number): void {
-    this.#write(offsets.validUntil, BigInt(Math.floor(bootTimeMs)));
+    if (this.isShared) this.#write(offsets.validUntil, BigInt(Math.floor(bootTimeMs)));
   }
 
   /** Returns the offset of a free slot, if there is one. Only the holder allocates slots. */

@@ -82,7 +82,7 @@ export class LeaseShare {
   }
 
   get offersTrust(): boolean {
-    return this.#slot !== undefined && this.#currentAt !== undefined;
+    return this.#slot !== undefined && this.#currentAt !== undefined && !!this.#board?.isShared;
   }
 
   /** Called during a transaction. The extension then no longer reports the end of a transaction. */

@@ -4,7 +4,7 @@ import { ClientError } from '../../packages/client/src/errors.ts';
 import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
 import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
-import { type Claim, leaseHeartbeatMs } from '../protocol/leases.ts';
+import { type Claim, leaseHeartbeatMs, whileStoppingFormat } from '../protocol/leases.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
 import { isTransient } from './failures.ts';
 
@@ -74,15 +74,24 @@ export class Lease {
     return false;
   }
 
-  /** Renews the lease until the cluster declines, and returns why. Also returns if `signal` aborts. */
-  async keep(signal: AbortSignal, onRenewed: () => void): Promise<'revoked' | 'ended'> {
-    const request = { kind: 'renewLease', format: 0n, id: this.#options.claim.id } as const;
+  /**
+   * Renews the lease until it has ended, or until `signal` aborts.
+   * @param onResponse called after each renewal, and when the lease is found to be revoked
+   */
+  async keep(signal: AbortSignal, onResponse: (isRevoked: boolean) => void): Promise<void> {
+    const { id } = this.#options.claim;
+    let format = 0n;
     for (;;) {
       await rest(this.problem === undefined ? leaseHeartbeatMs : retryPauseMs, signal);
-      if (signal.aborted) return 'ended';
-      const response = await this.#ask(request, signal).catch(ignoreExpected);
-      if (response?.state === 'held') onRenewed();
-      else if (response !== undefined) return response.state === 'revoked' ? 'revoked' : 'ended';
+      if (signal.aborted) return;
+      const response = await this.#ask({ kind: 'renewLease', format, id }, signal).catch(
+        ignoreExpected,
+      );
+      if (response === undefined) continue;
+      if (response.state !== 'held' && response.state !== 'revoked') return;
+      // A leader that runs 0.4.0 refuses this format, so the lease then runs out.
+      if (response.state === 'revoked') format = whileStoppingFormat;
+      onResponse(response.state === 'revoked');
     }
   }
 
@@ -119,7 +128,8 @@ export class Lease {
         outcomes.push(failOnceDeposed(this.#suspect, servers, search.signal));
       }
       const response = await Promise.race(outcomes);
-      if (response.state === 'held')
+      const isProlonged = response.state === 'revoked' && request.format === whileStoppingFormat;
+      if (response.state === 'held' || isProlonged)
         this.validUntilMs = sentAtMs + usableFraction * claim.durationMs;
       this.#timeoutMs = Math.max(firstTimeoutMs, 0.9 * this.#timeoutMs);
       this.#suspect = undefined;

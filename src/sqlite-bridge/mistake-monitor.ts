@@ -8,8 +8,7 @@ const doubtMs = 3000;
 const warnAfterMs = 60_000;
 
 const checkPath = 'check that --map names the path that it opens';
-const ownSqlite =
-  'If it reports "file is not a database", it has its own copy of SQLite and must load the extension that `dqlited run --print-extension` names';
+const ifRefused = 'If it reports "file is not a database", then';
 
 /** What has happened to a placeholder. */
 interface Suspicion {
@@ -17,6 +16,8 @@ interface Suspicion {
   readonly reads: number[];
   /** When the sqlite3 shell has said that it only checked the file's type. Each excuses one read. */
   readonly probes: number[];
+  /** Why the first reader may have lacked the extension. */
+  cause?: string;
   isReadReported: boolean;
   isUnopenedReported: boolean;
 }
@@ -29,12 +30,18 @@ export class MistakeMonitor {
   readonly #files: readonly MappedFile[];
   readonly #suspicions: readonly Suspicion[];
   readonly #warn: (message: string) => void;
+  readonly #explain: (path: string) => string;
   readonly #startedAt = performance.now();
   readonly #timer = setInterval(() => this.#check(performance.now()), intervalMs);
   /** The first database that the program has opened outside the cluster. */
   #unmapped: { readonly path: string; readonly at: number } | undefined;
 
-  constructor(files: readonly MappedFile[], warn: (message: string) => void) {
+  /** @param explain says why the extension is missing in a process that has this path open */
+  constructor(
+    files: readonly MappedFile[],
+    warn: (message: string) => void,
+    explain: (path: string) => string,
+  ) {
     this.#files = files;
     this.#suspicions = files.map(() => ({
       reads: [],
@@ -43,11 +50,17 @@ export class MistakeMonitor {
       isUnopenedReported: false,
     }));
     this.#warn = warn;
+    this.#explain = explain;
   }
 
   /** Called when any process has read the placeholder with this index. */
   onRead(index: number): void {
-    this.#suspicions[index]?.reads.push(performance.now());
+    const [file, suspicion] = [this.#files[index], this.#suspicions[index]];
+    if (file === undefined || suspicion === undefined) return;
+    // The reader may be gone by the time we are sure of the mistake.
+    if (suspicion.reads.length === 0 && !suspicion.isReadReported)
+      suspicion.cause = this.#explain(file.path);
+    suspicion.reads.push(performance.now());
   }
 
   /** Receives a message from native-aio/vfs/src/report.rs. */
@@ -72,7 +85,7 @@ export class MistakeMonitor {
       const file = this.#files[index] as MappedFile;
       const wasRead = takeUnexcusedRead(suspicion, now);
       if (file.isDisturbed) this.#restore(file);
-      if (wasRead && !suspicion.isReadReported) this.#warn(copyWarning(file));
+      if (wasRead && !suspicion.isReadReported) this.#warn(copyWarning(file, suspicion));
       suspicion.isReadReported ||= wasRead;
       if (file.wasOpened || suspicion.isUnopenedReported) continue;
       if (other !== undefined) {
@@ -81,7 +94,7 @@ export class MistakeMonitor {
         );
       } else if (isIdle && !wasRead) {
         this.#warn(
-          `the program has not opened ${file.shown} through dqlited. ${ownSqlite}. Otherwise ${checkPath}`,
+          `the program has not opened ${file.shown} through dqlited: ${checkPath}. ${ifRefused} ${this.#explain(file.path)}`,
         );
       }
       suspicion.isUnopenedReported = other !== undefined || isIdle || wasRead;
@@ -111,7 +124,8 @@ function takeUnexcusedRead({ probes, reads }: Suspicion, now: number): boolean {
   return expire(reads).length > 0;
 }
 
-function copyWarning({ database, shown, wasOpened }: MappedFile): string {
+function copyWarning({ database, shown, wasOpened }: MappedFile, { cause }: Suspicion): string {
   const copy = `${shown} has been read as an ordinary file, but it is only a placeholder: a copy of it is not a backup, so use \`dqlited dump ${database}\``;
-  return wasOpened ? copy : `${copy}. The program has not opened it through dqlited. ${ownSqlite}`;
+  const who = wasOpened ? 'A process' : 'The program';
+  return `${copy}. ${who} has not opened it through dqlited. ${ifRefused} ${cause}`;
 }

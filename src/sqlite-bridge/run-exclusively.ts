@@ -5,10 +5,14 @@ import { maxClaimNameLength } from '../protocol/leases.ts';
 import { Lease } from './lease.ts';
 import { LeaseBoard } from './lease-board.ts';
 import { Launcher, type RunOptions } from './run-program.ts';
-import { bootTimeMs, type Supervisor } from './supervisor.ts';
+import { bootTimeMs, type Ending, type Supervisor } from './supervisor.ts';
 
 export interface ExclusiveOptions extends RunOptions {
   readonly leaseMs: number;
+  /** How long we feed systemd's watchdog for a program that has taken over, and is not ready yet. */
+  readonly startTimeoutMs: number;
+  /** How long a program that we have told to stop may take, if its lease can be renewed. */
+  readonly stopTimeoutMs: number;
 }
 
 /** A program whose lease is running out has this fraction of it between SIGTERM and SIGKILL. */
@@ -19,56 +23,37 @@ const leaveMs = 2000;
 /** A standby reports a problem only if it lasts longer than an election. */
 const warnAfterMs = 3000;
 
-const stopSignals = ['SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
-/** These are meant for the program, and must not end a standby. */
-const programSignals = ['SIGUSR1', 'SIGUSR2', 'SIGALRM'] as const;
-
 /**
  * Runs the program whenever this process holds the lease on all mapped databases, and otherwise waits
  * as a standby. Returns the exit code once the program exits by itself, or a signal ends the wait.
  */
-export async function runExclusively(options: ExclusiveOptions): Promise<number> {
-  const launcher = await Launcher.open(options);
-  const stopping = new AbortController();
-  const stop = (signal: NodeJS.Signals): void => stopping.abort(signal);
-  const ignore = (): void => {};
-  for (const signal of stopSignals) process.on(signal, stop);
-  for (const signal of programSignals) process.on(signal, ignore);
-  try {
-    while (!stopping.signal.aborted) {
-      const code = await new Candidacy(options, launcher, stopping.signal).run();
-      if (code !== undefined) return code;
-    }
-  } finally {
-    launcher.close();
-    for (const signal of stopSignals) process.off(signal, stop);
-    for (const signal of programSignals) process.off(signal, ignore);
-  }
-  // A service manager counts death by its own signal as a clean stop, but not the equivalent code.
-  const signal = stopping.signal.reason as NodeJS.Signals;
-  process.kill(process.pid, signal);
-  return 128 + constants.signals[signal];
+export function runExclusively(options: ExclusiveOptions): Promise<number> {
+  return Launcher.run(options, async (launcher) => {
+    launcher.notifier?.standIn();
+    let ending: Ending | undefined;
+    while (ending === undefined && !launcher.relay.ending.aborted)
+      ending = await new Candidacy(options, launcher).run();
+    return ending;
+  });
 }
 
 /** One wait for the lease, and the run of the program that follows it. */
 class Candidacy {
   readonly #options: ExclusiveOptions;
   readonly #launcher: Launcher;
-  readonly #stopping: AbortSignal;
   readonly #id = randomBytes(16).toString('hex');
   /** Maps each database to a file that it is mapped to. */
   readonly #databases: ReadonlyMap<string, string>;
   readonly #boards = new Map<string, LeaseBoard>();
   readonly #lease: Lease;
-  /** Why this process has ended the program, if it has. */
-  #endedBecause: string | undefined;
+  /** When this process has told the program to stop. */
+  #stoppedAtMs = Number.POSITIVE_INFINITY;
   /** True from the start of the program until all its processes are known to be gone. */
   #mayBeRunning = false;
 
-  constructor(options: ExclusiveOptions, launcher: Launcher, stopping: AbortSignal) {
+  constructor(options: ExclusiveOptions, launcher: Launcher) {
     this.#options = options;
     this.#launcher = launcher;
-    this.#stopping = stopping;
     this.#databases = new Map(options.files.map(({ database, path }) => [database, path]));
     const name = `${hostname().replaceAll(/[^ -~]/g, '?')} (process ${process.pid})`;
     const claim = {
@@ -80,8 +65,8 @@ class Candidacy {
     this.#lease = new Lease({ servers: options.servers, claim, nowMs: bootTimeMs });
   }
 
-  /** Returns the program's exit code, or undefined if this process should be a standby again. */
-  async run(): Promise<number | undefined> {
+  /** Returns how the program has ended, or undefined if this process should be a standby again. */
+  async run(): Promise<Ending | undefined> {
     try {
       return (await this.#wait()) ? await this.#hold() : undefined;
     } finally {
@@ -102,18 +87,17 @@ class Candidacy {
     let lastReported: string | undefined;
     let former: string | undefined;
     let settledAt = performance.now();
-    const isHeld = await lease.acquire(this.#stopping, (response) => {
+    const isHeld = await lease.acquire(this.#launcher.relay.ending, (response) => {
       const isStandby = response?.state === 'standby';
       if (isStandby) [former, settledAt] = [response.id, performance.now()];
       const reason = isStandby
         ? `${response.holder || 'another instance'} holds the lease`
         : (lease.problem ?? 'a transaction that began before the lease is still writing');
-      this.#launcher.notify('WATCHDOG=1');
       if (reason === lastReported || (!isStandby && performance.now() - settledAt < warnAfterMs))
         return;
       lastReported = reason;
       this.#options.warn(`waiting as a standby: ${reason}`);
-      this.#launcher.notify(`READY=1\nSTATUS=standby: ${reason.replaceAll('\n', ' ')}`);
+      this.#launcher.notifier?.standBy(reason);
     });
     // A holder that was killed on this machine has left its boards behind.
     if (isHeld && former)
@@ -121,41 +105,53 @@ class Candidacy {
     return isHeld;
   }
 
-  async #hold(): Promise<number | undefined> {
-    const { leaseMs, warn } = this.#options;
+  async #hold(): Promise<Ending | undefined> {
+    const { leaseMs, startTimeoutMs, stopTimeoutMs, warn } = this.#options;
+    const { notifier, relay } = this.#launcher;
     const lease = this.#lease;
     for (const [database, path] of this.#databases)
       this.#boards.set(database, LeaseBoard.create(this.#id, database, path));
     this.#publish(lease.validUntilMs);
     warn('this instance holds the lease, so the program is starting');
-    this.#launcher.notify('STATUS=holding the lease');
+    notifier?.handOver(startTimeoutMs, (isReady) => {
+      if (!isReady)
+        warn('the program has not told systemd that it is ready within --start-timeout');
+      relay.sendDeferred();
+    });
     this.#launcher.useLease(this.#boards);
-    this.#launcher.outlivesProgram = false;
     const program = this.#launcher.start(lease.validUntilMs);
     this.#mayBeRunning = true;
     const ended = new AbortController();
     const renewing = lease
-      .keep(ended.signal, () => {
-        // A program that ignores SIGTERM must not keep running half stopped.
-        if (this.#endedBecause === undefined) this.#publish(lease.validUntilMs, program);
+      .keep(ended.signal, (isRevoked) => {
+        if (isRevoked) this.#end(program, 'the lease was released');
+        this.#publish(Math.min(lease.validUntilMs, this.#stoppedAtMs + stopTimeoutMs), program);
       })
-      .then((reason) => {
+      .then(() => {
         if (ended.signal.aborted) return;
-        this.#end(program, reason === 'revoked' ? 'the lease was released' : 'the lease has ended');
-        if (reason === 'ended') this.#publish(0, program);
+        this.#end(program, 'the lease has ended');
+        this.#publish(0, program);
       });
     const timer = setInterval(() => {
+      for (const [database, path] of this.#databases)
+        this.#boards.get(database)?.restore(database, path);
       if (lease.validUntilMs - bootTimeMs() > graceFraction * leaseMs) return;
       this.#end(program, `the lease cannot be renewed (${lease.problem ?? 'no response in time'})`);
     }, checkMs);
-    const { code, isGone, wasKilled } = await program.ended;
-    this.#mayBeRunning = !isGone;
+    const ending = await program.ended;
+    const endedAtMs = bootTimeMs();
+    this.#mayBeRunning = !ending.isGone;
+    notifier?.standIn();
     clearInterval(timer);
     ended.abort();
     await renewing;
-    if (wasKilled) warn('the program was killed, because its lease had run out');
-    const staysStandby = (wasKilled || this.#endedBecause !== undefined) && !this.#stopping.aborted;
-    return staysStandby ? undefined : code;
+    const isOverdue = endedAtMs + checkMs >= this.#stoppedAtMs + stopTimeoutMs;
+    const cause = isOverdue ? 'it had not stopped within --stop-timeout' : 'its lease had run out';
+    if (ending.wasKilled) warn(`the program was killed, because ${cause}`);
+    if (!ending.wasKilled && this.#stoppedAtMs > endedAtMs) return ending;
+    // A program that has outlived a signal for this long did not take it as a request to end.
+    const forgottenBeforeMs = Math.min(this.#stoppedAtMs, endedAtMs) - stopTimeoutMs;
+    return relay.endRequestedAtMs > forgottenBeforeMs ? ending : undefined;
   }
 
   #publish(validUntilMs: number, program?: Supervisor): void {
@@ -164,10 +160,10 @@ class Candidacy {
   }
 
   #end(program: Supervisor, reason: string): void {
-    if (this.#endedBecause !== undefined) return;
-    this.#endedBecause = reason;
+    if (Number.isFinite(this.#stoppedAtMs)) return;
+    this.#stoppedAtMs = bootTimeMs();
     this.#options.warn(`stopping the program: ${reason}`);
-    this.#launcher.outlivesProgram = true;
-    program.signal('SIGTERM');
+    this.#launcher.notifier?.standIn();
+    program.signal(constants.signals.SIGTERM);
   }
 }

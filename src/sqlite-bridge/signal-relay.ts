@@ -1,93 +1,74 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
-import { processGroupOf } from '../runtime/native/linux-system.ts';
-import type { Supervisor } from './supervisor.ts';
+import { constants } from 'node:os';
+import { isatty } from 'node:tty';
+import { handlesSignal, processGroupOf } from '../runtime/native/linux-system.ts';
+import { loadLauncherAddon } from '../runtime/native/sqlite-extension.ts';
+import { standardStreams } from './inheritance.ts';
+import type { ServiceNotifier } from './service-notifier.ts';
+import type { CaughtSignal } from './signal-catcher.ts';
+import { bootTimeMs, type Supervisor } from './supervisor.ts';
 
-const names = ['HUP', 'INT', 'QUIT', 'TERM', 'USR1', 'USR2', 'ALRM', 'WINCH'] as const;
+const { SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN } = constants.signals;
 
-/**
- * The observer prints the name of each signal that it receives, and answers each line on its input
- * with an empty one. The end of its input means that this process is gone, even if it was killed, so
- * the observer also removes the directory of the socket.
- */
-const observerScript = `
-for name in ${names.join(' ')}; do trap "signalled=1; echo $name" $name; done
-echo
-while signalled=; do
-  if read -r line; then echo; elif [ -z "$signalled" ]; then break; fi
-done
-rm -rf -- "$1"`;
+/** These ask a service to end. What any other signal means is up to the program. */
+const endSignals: readonly number[] = [SIGINT, SIGQUIT, SIGTERM];
 
-/**
- * Passes signals on to the program, exactly once.
- *
- * The program shares our process group, so that it keeps the terminal. It has therefore already
- * received a signal that was sent to the group, such as Ctrl-C, and many servers take a second one
- * as an order to quit at once. Node.js does not reveal how a signal was sent. A small shell in the
- * same group, the observer, does: if it has the signal too, so has the program.
- */
+/** Decides what becomes of each signal. The program gets it, exactly once, if there is a program. */
 export class SignalRelay {
-  /** Resolves once signals can be told apart. */
-  readonly ready: Promise<void>;
-  readonly #observer: ChildProcess;
-  /** The signals that the observer has received, and that have not been matched with ours yet. */
-  readonly #observed = new Set<string>();
-  /** The callbacks that wait for the observer's next responses. */
-  readonly #waiting: (() => void)[] = [];
-  #isObserving = true;
+  /** The streams that were terminals when this process started. */
+  readonly terminals = standardStreams.filter((stream) => isatty(stream));
+  /** When a signal last asked the program to end, as in `bootTimeMs`. It may have had another use for it. */
+  endRequestedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #ending = new AbortController();
+  readonly #notifier: ServiceNotifier | undefined;
+  readonly #deferred = new Set<number>();
+  #program: Supervisor | undefined;
 
-  /** @param directory is removed when this process exits */
-  constructor(directory: string) {
-    const observer = spawn('/bin/sh', ['-c', observerScript, 'sh', directory], {
-      stdio: ['pipe', 'pipe', 'ignore'],
-    });
-    this.#observer = observer;
-    this.ready = new Promise((resolve) => this.#waiting.push(resolve));
-    createInterface({ input: observer.stdout }).on('line', (line) => {
-      if (line === '') this.#waiting.shift()?.();
-      else this.#observed.add(line);
-    });
-    // Without the observer, as in an image that has no shell, every signal is passed on.
-    const lost = (): void => {
-      this.#isObserving = false;
-      for (const callback of this.#waiting.splice(0)) callback();
-    };
-    observer.on('error', lost).on('close', lost).stdin.on('error', lost);
+  constructor(notifier: ServiceNotifier | undefined) {
+    this.#notifier = notifier;
   }
 
-  /** Calls `start`, and relays signals to the program that it returns until that has ended. */
-  relayTo(start: () => Supervisor): Supervisor {
-    this.#observed.clear();
-    const listeners = names.map((name) => {
-      const listener = (): void =>
-        this.#afterObserver(() => {
-          const hasIt =
-            this.#observed.delete(name) &&
-            processGroupOf(program.processId) === processGroupOf(process.pid);
-          if (!hasIt) program.signal(`SIG${name}`);
-        });
-      process.on(`SIG${name}`, listener);
-      return () => process.off(`SIG${name}`, listener);
-    });
-    // The listeners come first, so that no signal can end this process, which would kill the program.
-    const program = start();
+  /** Aborts, with the number of the signal, if one asks this process to end while there is no program. */
+  get ending(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  /** Relays signals to `program` until it has ended. */
+  relayTo(program: Supervisor): void {
+    this.#program = program;
     void program.ended.then(() => {
-      for (const remove of listeners) remove();
+      this.#program = undefined;
+      this.#deferred.clear();
     });
-    return program;
   }
 
-  close(): void {
-    this.#observer.kill('SIGKILL');
+  /** Sends the signals that have been waiting for the program to finish starting. */
+  sendDeferred(): void {
+    for (const number of this.#deferred) this.#program?.signal(number);
+    this.#deferred.clear();
   }
 
-  /** Calls back once the observer has reported the signals that it has received so far. */
-  #afterObserver(callback: () => void): void {
-    if (!this.#isObserving) {
-      callback();
+  receive({ isForGroup, isFromKernel, number }: CaughtSignal): void {
+    const program = this.#program;
+    const isHangup =
+      number === SIGHUP &&
+      (isForGroup || isFromKernel) &&
+      this.terminals.some((stream) => !isatty(stream));
+    const isEnd = endSignals.includes(number) || isHangup;
+    if (program === undefined) {
+      const isJobControl = isFromKernel && (number === SIGTSTP || number === SIGTTIN);
+      if (isEnd) this.#ending.abort(number);
+      else if (isJobControl) loadLauncherAddon().takeDefaultAction(number);
+      else this.#notifier?.confirmReload();
       return;
     }
-    this.#waiting.push(callback);
-    this.#observer.stdin?.write('\n');
+    if (isEnd) this.endRequestedAtMs = bootTimeMs();
+    // The program shares our process group, so that it keeps the terminal. Many servers take a second
+    // Ctrl-C as an order to quit at once.
+    if (isForGroup && processGroupOf(program.processId) === processGroupOf(process.pid)) return;
+    // systemd does not reload a service that is starting, but it believes that this one is ready.
+    if (!isEnd && this.#notifier?.isHidingStart && !handlesSignal(program.processId, number)) {
+      this.#deferred.add(number);
+      this.#notifier.confirmReload();
+    } else program.signal(number);
   }
 }

@@ -2,26 +2,24 @@
 // line is a word and its argument.
 //
 // To the supervisor: `signal NUMBER` and `deadline MS`.
-// From it: `started PID`, `failed ERRNO`, `killed`, `leftovers`, `read FILE_INDEX`, and `notify TEXT`
-// and `report TEXT`, which pass on the program's datagrams with NUL in place of each line break.
+// From it: `started PID`, `failed ERRNO`, `stopped SIGNAL`, `signaled SIGNAL`, `killed`, `leftovers`,
+// `read FILE_INDEX`, and `notify TEXT` and `report TEXT`, which pass on the program's datagrams with NUL
+// in place of each line break.
 // From its guard: `died`, if a signal has ended the supervisor.
-// From either: `gone`, once no process of the program is left. We then close our side.
+// The last message is `gone`, from either, once no process of the program is left, or `detached CODE`
+// if the remaining ones may go on. We then close our side.
 
 import { execFileSync, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { constants, uptime } from 'node:os';
 import { createInterface } from 'node:readline';
 import { getSystemErrorMap } from 'node:util';
-import { findSupervisor } from '../runtime/native/sqlite-extension.ts';
-import type { Environment } from './environment.ts';
+import { isStopped } from '../runtime/native/linux-system.ts';
+import { findSupervisor, loadLauncherAddon } from '../runtime/native/sqlite-extension.ts';
+import { type Inheritance, standardStreams } from './inheritance.ts';
 
-export interface SupervisorOptions {
-  readonly program: string;
-  readonly args: readonly string[];
-  readonly environment: Environment;
-  /** The number of descriptors that the program inherits after the standard streams. */
-  readonly socketCount: number;
-  /** The first deadline. See `killAt`. */
+export interface SupervisorOptions extends Inheritance {
+  /** The first deadline. See `killAt`. Without one, a program that exits may leave processes behind. */
   readonly killAtMs: number | undefined;
   readonly warn: (message: string) => void;
   /** Receives the program's messages for systemd. */
@@ -35,17 +33,24 @@ export interface SupervisorOptions {
 export interface Ending {
   /** The exit code, as a shell would report it. */
   readonly code: number;
+  /** The signal that has ended the program, if one has. */
+  readonly signal?: number | undefined;
   /** False if the program could not be executed. */
   readonly hasRun: boolean;
   /** True if the deadline has ended the program. */
   readonly wasKilled: boolean;
   /** False if some of the program's processes may still be running. */
   readonly isGone: boolean;
+  /** True if some have been left alone. The supervisor removes the run directory after the last one. */
+  readonly isDetached?: boolean;
 }
 
-/** The exit codes that shells use for a program that cannot be started, or is killed by a signal. */
-const shellCodes = { cannotExecute: 126, notFound: 127, signalBase: 128 } as const;
-const standardStreams = 3;
+/** The exit codes that shells use for a program that cannot be started. */
+const shellCodes = { cannotExecute: 126, notFound: 127 } as const;
+/** Shells report death by a signal as this number plus the signal's. */
+export const signalBase = 128;
+/** A SIGCONT that was sent right after a stop signal has reached the program within this time. */
+const settleMs = 50;
 /** `uptime` is rounded down to this. */
 const uptimeTickMs = 10;
 
@@ -66,14 +71,26 @@ export class Supervisor {
   #wasKilled = false;
   #hasDied = false;
   #isGone = false;
+  #signal: number | undefined;
+  #detachedCode: number | undefined;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
-    const { args, environment: env, killAtMs, program, socketCount } = options;
-    const inherited = Array.from({ length: standardStreams + socketCount }, (_, at) => at);
-    const numbers = [inherited.length, wholeMs(killAtMs ?? Number.POSITIVE_INFINITY)].map(String);
-    const child = spawn(findSupervisor(), [...numbers, program, ...args], {
-      env,
+    const { blockedSignals, descriptors, ignoredSignals, killAtMs, maxFiles, words } = options;
+    const open = new Set([...standardStreams, ...descriptors]);
+    const inherited = Array.from({ length: Math.max(...open) + 1 }, (_, at) =>
+      open.has(at) ? at : 'ignore',
+    );
+    const closedStreams = standardStreams
+      .filter((stream) => !descriptors.includes(stream))
+      .reduce((bits, stream) => bits | (1 << stream), 0);
+    const settings = [
+      inherited.length,
+      killAtMs === undefined ? 'none' : wholeMs(killAtMs),
+      [ignoredSignals, blockedSignals, maxFiles, closedStreams].join(),
+    ];
+    const child = spawn(findSupervisor(), [...settings.map(String), ...words], {
+      env: options.environment,
       stdio: [...inherited, 'pipe'],
     });
     this.#control = child.stdio[inherited.length] as Socket;
@@ -90,8 +107,8 @@ export class Supervisor {
   }
 
   /** Sends a signal to the program, but not to its descendants. */
-  signal(name: NodeJS.Signals): void {
-    this.#control.write(`signal ${constants.signals[name]}\n`);
+  signal(number: number): void {
+    this.#control.write(`signal ${number}\n`);
   }
 
   /** Sets or moves the time, as in `bootTimeMs`, at which the program and its descendants are killed. */
@@ -104,6 +121,8 @@ export class Supervisor {
     const [word = ''] = line.split(' ', 1);
     const text = line.slice(word.length + 1);
     if (word === 'started') this.processId = Number(text);
+    else if (word === 'stopped') this.#stopToo(Number(text));
+    else if (word === 'signaled') this.#signal = Number(text);
     else if (word === 'killed') this.#wasKilled = true;
     else if (word === 'died') this.#hasDied = true;
     else if (word === 'notify') onNotify(text.split('\0'));
@@ -112,6 +131,12 @@ export class Supervisor {
     else if (word === 'gone') {
       this.#isGone = true;
       this.#control.end();
+    } else if (word === 'detached') {
+      this.#detachedCode = Number(text);
+      this.#control.end();
+      warn(
+        'the program has exited, so the processes that it left behind lose access to the mapped files. A server must stay in the foreground',
+      );
     } else if (word === 'leftovers') {
       warn(
         'the program has exited, so the processes that it left behind are being stopped. A server must stay in the foreground',
@@ -123,10 +148,21 @@ export class Supervisor {
     }
   }
 
+  /** A shell waits for this process, and must see that its job has stopped. */
+  #stopToo(signal: number): void {
+    setTimeout(() => {
+      if (isStopped(this.processId)) loadLauncherAddon().takeDefaultAction(signal);
+    }, settleMs);
+  }
+
   #ending(code: number | null, signal: NodeJS.Signals | null): Ending {
-    const { program, warn } = this.#options;
+    const { warn, words } = this.#options;
+    if (this.#detachedCode !== undefined) {
+      const code = this.#detachedCode;
+      return { code, hasRun: true, wasKilled: false, isGone: false, isDetached: true };
+    }
     if (this.#failure !== undefined) {
-      warn(`cannot run "${program}": ${this.#failure}`);
+      warn(`cannot run "${words[0]}": ${this.#failure}`);
       const { cannotExecute, notFound } = shellCodes;
       const code = this.#isMissing ? notFound : cannotExecute;
       return { code, hasRun: false, wasKilled: false, isGone: true };
@@ -139,7 +175,8 @@ export class Supervisor {
       warn("the program's supervisor was killed, and some of its processes may still be running");
     else if (!isGone) warn("some of the program's processes could not be killed");
     return {
-      code: signal === null ? (code ?? 0) : shellCodes.signalBase + constants.signals[signal],
+      code: signal === null ? (code ?? 0) : signalBase + constants.signals[signal],
+      signal: this.#signal,
       hasRun: true,
       wasKilled: this.#wasKilled && !hasDied,
       isGone,

@@ -83,6 +83,9 @@ t.test('the tarball, globally', slow, async (t) => {
     '4096\n',
     'the hooks are included',
   );
+  const options = ['env', 'NODE_OPTIONS=--require=/only/for/the/program.cjs'];
+  const { stdout } = await run(prefix, [...options, ...launcher, 'printenv', 'NODE_OPTIONS']);
+  t.match(stdout, '/only/for/the/program.cjs', 'the launcher does not obey NODE_OPTIONS');
 });
 
 t.test('the tarball as a dependency of the guest book', slow, async (t) => {

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { nodeRelease, pythonProgram, shippedNode } from '../interop/tools.ts';
+import { program } from '../support/daemon.ts';
 import { required } from './application.ts';
 import { launcherFor, printed42 } from './launcher.ts';
 
@@ -27,6 +28,7 @@ print(apsw.Connection('app.db').execute('SELECT v FROM t').get)`;
 for (const [driver, words] of Object.entries({
   'node:sqlite': [node, '-e', required42],
   'node:sqlite in an ES module': [node, '--input-type=module', '-e', imported42],
+  'node:sqlite under another name': [node, '-e', required42.replaceAll('DatabaseSync', 'Database')],
   'node:sqlite in a worker': [
     node,
     '-e',
@@ -45,11 +47,34 @@ t.test("the user's own hooks run, and can use the database", async (t) => {
   mkdirSync(join(cwd, 'site'));
   const files = { 'site/sitecustomize.py': inPython, 'own.rb': inRuby };
   for (const [name, code] of Object.entries(files)) writeFileSync(join(cwd, name), code);
-  // The launcher would obey NODE_OPTIONS too.
-  writeFileSync(join(cwd, 'own.cjs'), `if (process.env.DQLITED_RUN) { ${required42} }`);
+  writeFileSync(join(cwd, 'own.cjs'), required42);
   const variables = ['NODE_OPTIONS=--require ./own.cjs', 'PYTHONPATH=site', 'RUBYOPT=-r./own.rb'];
   const script = `${node} -e 0; ${python} -c pass; ruby -e 0`;
   t.has(await run(['sh', '-c', script], { flags, variables }), { out: '42\n42\n42\n', err: '' });
+});
+
+t.test("a script's own options apply, and do not cost it the extension", async (t) => {
+  writeFileSync(join(cwd, '.env'), 'NODE_OPTIONS="--title=titled" # a comment\n');
+  const titled = [node, '-e', `if (process.title === 'titled') { ${required42} }`];
+  for (const words of [
+    ['env', 'NODE_OPTIONS=--title=titled', ...titled],
+    ['env', '-u', 'NODE_OPTIONS', node, '-e', required42],
+    [node, '--env-file=.env', ...titled.slice(1)],
+    ['env', 'PYTHONPATH=/nowhere', required(pythonProgram('apsw')), '-c', inApsw],
+  ]) {
+    t.strictSame(await run(words), printed42, words[1]);
+  }
+  const inRubyOptions = 'puts ENV["RUBYOPT"]';
+  const { out } = await run(['env', 'RUBYOPT=-W0', 'ruby', '-e', inRubyOptions]);
+  t.match(out, /^-r\S+dqlited-ruby.rb -W0\n$/);
+  t.has(await run(['env', 'NODE_OPTIONS=x', 'printenv', 'NODE_OPTIONS']), { out: 'x\n' });
+});
+
+t.test('only dqlited run leaves NODE_OPTIONS to its program', async (t) => {
+  writeFileSync(join(cwd, 'agent.cjs'), "console.log('agent')");
+  const variables = ['NODE_OPTIONS=--require ./agent.cjs'];
+  t.has(await run([node, '-e', '0'], { variables }), { out: 'agent\n' });
+  t.match(await runDirectly([...variables, program, 'start', '--help']), { out: /^agent$/m });
 });
 
 t.test('Python sees the same path and modules as without dqlited', async (t) => {

@@ -41,6 +41,7 @@ export async function launcherFor(t: Test) {
   return {
     address,
     cwd,
+    spawnDirectly,
     /** Starts a program with `app` mapped at app.db. */
     start,
     /** Like `start`, but waits for the result. */

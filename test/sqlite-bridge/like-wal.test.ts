@@ -25,6 +25,10 @@ const scripts = {
     ...['BEGIN', 'INSERT INTO t VALUES (1)', ...mode('wal'), 'ROLLBACK'],
     ...['BEGIN', 'SELECT * FROM t', ...mode('memory'), 'ROLLBACK'],
   ],
+  'another page size': ['512', '32768', "'8192'", '-1', '1000', "''"].flatMap((size) => [
+    ...[`PRAGMA page_size=${size}`, 'PRAGMA page_size', 'VACUUM', 'PRAGMA page_size'],
+    ...[`PRAGMA main.PAGE_SIZE(${size})`, 'VACUUM main', ...undoing],
+  ]),
   settings: [
     ...['PRAGMA synchronous=NORMAL', 'PRAGMA user_version=7', 'PRAGMA wal_autocheckpoint=10'],
     ...['PRAGMA journal_size_limit=4096', 'PRAGMA page_size=4096', 'PRAGMA auto_vacuum=FULL'],

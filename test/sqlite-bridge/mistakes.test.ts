@@ -9,9 +9,15 @@ const { cwd, run, start } = await launcherFor(t);
 const python = (code: string) => ['/usr/bin/python3', '-c', `import shutil, sqlite3, sys\n${code}`];
 
 /** Checks that `wanted` appears while the program runs, and that it is the only message. */
-async function expectWarning(t: Test, code: string, wanted: RegExp, flags: string[] = []) {
+async function expectWarning(
+  t: Test,
+  code: string,
+  wanted: RegExp,
+  flags: string[] = [],
+  prefix: readonly string[] = [],
+) {
   // The program repeats its mistake after the warning.
-  const child = start(python(`${code}\nsys.stdin.read()\n${code}`), { flags });
+  const child = start([...prefix, ...python(`${code}\nsys.stdin.read()\n${code}`)], { flags });
   t.teardown(() => void child.kill());
   let err = '';
   child.stderr.on('data', (text) => {
@@ -41,6 +47,24 @@ t.test('copying the placeholder is reported', (t) =>
     /app\.db has been read as an ordinary file.* not a backup/,
   ),
 );
+
+const refused = `
+db = sqlite3.connect('app.db')
+try: db.execute('SELECT * FROM t')
+except sqlite3.DatabaseError: pass`;
+
+for (const [cause, prefix, wanted] of [
+  ['a cleared environment', ['env', '-i'], /python3 \(process \d+\) .* put `dqlited run` after/],
+  [
+    'another LD_PRELOAD',
+    ['env', 'LD_PRELOAD=', 'PYTHONPATH='],
+    /another LD_PRELOAD: write LD_PRELOAD=/,
+  ],
+] as const) {
+  t.test(`${cause} is named as the reason for a missing extension`, (t) =>
+    expectWarning(t, refused, wanted, [], prefix),
+  );
+}
 
 t.test('a new database is reported, with a way to initialize it', (t) =>
   expectWarning(t, "sqlite3.connect('app.db')", /"fresh" is new and empty.*dqlited import fresh/, [

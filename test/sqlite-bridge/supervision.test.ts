@@ -2,7 +2,8 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
@@ -109,13 +110,41 @@ t.test('the lease is not released while processes may be left', async (t) => {
   t.match(await write(), { code: 1, err: `(process ${leader.pid})` });
 });
 
-t.test('processes that the program leaves behind may finish, but not stay', async (t) => {
-  const script = `(sleep 0.1; echo late) & setsid sleep 600 >/dev/null 2>&1 & echo $!; exit 3`;
-  const { code, err, out } = await builtDqlited([...mapped, 'sh', '-c', script], { cwd });
+for (const [when, flags, ending, wanted] of [
+  ['under a lease', ['--exclusive'], 'exit 3', 3],
+  ['when it is killed', [], 'kill $$', 143],
+] as const) {
+  t.test(`processes that the program leaves behind ${when} may finish, but not stay`, async (t) => {
+    const script = `(sleep 0.1; echo late) & setsid sleep 600 >/dev/null 2>&1 & echo $!; ${ending}`;
+    const args = [...mapped.slice(0, -1), ...flags, '--', 'sh', '-c', script];
+    const { code, err, out } = await builtDqlited(args, { cwd });
+    t.equal(code, wanted);
+    t.match(out, /^late$/m);
+    t.notOk(isAlive(Number(/\d+/.exec(out)[0])));
+    t.match(err, /left behind are being stopped/);
+  });
+}
+
+t.test('otherwise they go on, without the mapped files', async (t) => {
+  const job = `cat gate; sqlite3 app.db .tables; '${process.execPath}' -p 6*7`;
+  const script = `mkfifo gate; setsid sh -c "$0" >log 2>&1 </dev/null & echo "$DQLITED_RUN"; exit 3`;
+  const { code, err, out } = await builtDqlited([...mapped, 'sh', '-c', script, job], { cwd });
   t.equal(code, 3);
-  t.match(out, /^late$/m);
-  t.notOk(isAlive(Number(/\d+/.exec(out)[0])));
-  t.match(err, /left behind are being stopped/);
+  t.match(err, /left behind lose access/);
+  const directory = dirname(out.split('\n')[0]);
+  t.ok(existsSync(directory), 'the startup hooks are still there');
+  await writeFile(join(cwd, 'gate'), '');
+  await until(
+    () => !existsSync(directory),
+    () => `the removal of ${directory}`,
+  );
+  t.match(readFileSync(join(cwd, 'log'), 'utf8'), /app.db: dqlited run has exited.*^42$/ms);
+});
+
+t.test('bytes that are not UTF-8 survive even if Node.js starts dqlited run', async (t) => {
+  const script = `byte=$(printf '\\351'); A=$byte exec "$@" sh -c 'printf %s "$A$0" | od -An -tx1' "$byte"`;
+  const words = ['-c', script, 'sh', process.execPath, program, ...mapped];
+  t.has(await promisify(execFile)(...outside('sh', words), { cwd }), { stdout: ' e9 e9\n' });
 });
 
 t.test('leader discovery closes its connection if it is aborted in its last request', async (t) => {
@@ -155,17 +184,19 @@ t.test('a deadline ends all processes even if the whole process group is frozen'
   const script = `
     import { bootTimeMs, Supervisor } from '${new URL('../../src/sqlite-bridge/supervisor.ts', import.meta.url)}';
     const supervisor = new Supervisor({
-      program: 'sh',
-      args: ['-c', ${JSON.stringify(`${family}; wait`)}],
+      words: ['sh', '-c', ${JSON.stringify(`${family}; wait`)}],
       environment: { PATH: '/usr/bin:/bin', DQLITED_RUN: '${cwd}/socket\\n0\\n0\\n0' },
-      socketCount: 0,
+      descriptors: [0, 1, 2],
+      ignoredSignals: 0n,
+      blockedSignals: 0n,
+      maxFiles: 0,
       killAtMs: bootTimeMs() + 600_000,
     });
     process.once('SIGUSR2', () => {
       supervisor.killAt(bootTimeMs() + 300);
       process.kill(0, 'SIGSTOP');
       // A command that comes too late must not cost us the supervisor's last messages.
-      supervisor.signal('SIGTERM');
+      supervisor.signal(15);
     });
     console.log(JSON.stringify(await supervisor.ended));`;
   const args = [`--import=${import.meta.resolve('tsx')}`, '--input-type=module', '-e', script];

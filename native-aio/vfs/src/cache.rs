@@ -68,3 +68,50 @@ impl Cache {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_is_either_current_or_absent_and_only_a_full_cache_evicts() {
+        for capacity in [1, 2, 7] {
+            let mut cache = Cache::new(capacity * PAGE_BYTES);
+            let mut model = HashMap::new();
+            let mut state = 1u32;
+            for step in 0..20_000 {
+                state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+                let number = (state >> 8) % 12;
+                match state >> 26 {
+                    0 => {
+                        cache.clear();
+                        model.clear();
+                    }
+                    1..12 => {
+                        cache.remove(number);
+                        model.remove(&number);
+                    }
+                    12..36 => {
+                        cache.insert(number, &[step as u8; PAGE_BYTES]);
+                        model.insert(number, step as u8);
+                        if model.len() > capacity {
+                            model.retain(|&other, _| other == number || cache.places.contains_key(&other));
+                            assert_eq!(model.len(), capacity);
+                        }
+                    }
+                    _ => assert_eq!(cache.get(number).map(|page| page[0]), model.get(&number).copied()),
+                }
+                assert_eq!(cache.frames.len(), model.len());
+            }
+        }
+    }
+
+    #[test]
+    fn a_page_that_is_in_use_survives_a_scan() {
+        let mut cache = Cache::new(4 * PAGE_BYTES);
+        for number in 1..100 {
+            cache.insert(number, &[0; PAGE_BYTES]);
+            assert!(cache.get(1).is_some(), "after page {number}");
+        }
+    }
+}

@@ -236,6 +236,12 @@ impl Database {
             (!word.is_null()).then(|| CStr::from_ptr(word).to_string_lossy().to_ascii_lowercase())
         };
         let (name, value) = (lowercase(words[1]).unwrap_or_default(), lowercase(words[2]));
+        if name == "page_size" && value.as_ref().is_some_and(|value| !value.is_empty()) {
+            // In WAL mode, VACUUM ignores a new page size. SQLite does not know that we are in that mode, so
+            // the value, of which it has made a copy, becomes one that it always ignores. Answering the
+            // pragma ourselves would add a column without a name, which drivers take for a lack of memory.
+            words[2].copy_from_nonoverlapping(c"0".as_ptr(), 2);
+        }
         let in_transaction = self.level != sqlite::LOCK_NONE;
         let answer = pragmas::answer(&mut self.journal_mode, &name, value.as_deref(), in_transaction)
             .ok_or(sqlite::NOTFOUND)?;

@@ -83,3 +83,57 @@ fn word(page: &Page, at: usize) -> u32 {
 fn put_word(page: &mut Page, at: usize, value: u32) {
     page[at..at + 4].copy_from_slice(&value.to_be_bytes());
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cache::PAGE_BYTES;
+
+    /// Returns what SQLite sees of a database in WAL format with nine pages.
+    fn presented(header: &mut Header, cookie: u32) -> Page {
+        let mut page = [2; PAGE_BYTES];
+        put_word(&mut page, SCHEMA_COOKIE, cookie);
+        header.present(&mut page, 9);
+        page
+    }
+
+    #[test]
+    fn sqlite_sees_a_rollback_journal_and_a_valid_size() {
+        let page = presented(&mut Header::default(), 5);
+        assert!(!claims_wal(&page));
+        assert_eq!(page_count(&page), 9);
+        assert_eq!(word(&page, VERSION_VALID_FOR), word(&page, CHANGE_COUNTER));
+    }
+
+    #[test]
+    fn sqlite_keeps_its_cache_after_its_own_commit_but_not_after_a_failed_one() {
+        for has_succeeded in [true, false] {
+            let mut header = Header::default();
+            let mut page = presented(&mut header, 5);
+            assert!(!header.is_commit(&page));
+            let counter = word(&page, CHANGE_COUNTER) + 1;
+            put_word(&mut page, CHANGE_COUNTER, counter);
+            assert!(header.is_commit(&page));
+            if has_succeeded {
+                header.committed(&page);
+            } else {
+                header.invalidate_pages();
+            }
+            assert_eq!(word(&presented(&mut header, 5), CHANGE_COUNTER) == counter, has_succeeded);
+        }
+    }
+
+    #[test]
+    fn a_replaced_database_gets_a_new_cookie_that_never_reaches_the_cluster() {
+        for stored in [0, 5, 6, u32::MAX] {
+            let mut header = Header::default();
+            presented(&mut header, 5);
+            header.invalidate_schema();
+            let mut page = presented(&mut header, stored);
+            assert_ne!(word(&page, SCHEMA_COOKIE), 5);
+            assert_eq!(page, presented(&mut header, stored));
+            header.withdraw(&mut page);
+            assert_eq!(word(&page, SCHEMA_COOKIE), stored);
+        }
+    }
+}

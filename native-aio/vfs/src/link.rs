@@ -275,7 +275,11 @@ impl Link {
     fn lose(&mut self, error: io::Error, code: c_int) -> c_int {
         self.socket = None;
         let file = self.settings.files[self.file].display();
-        report::warn(&format!("{file}: cannot reach dqlited run: {error}"));
+        report::warn(&if self.settings.socket.exists() {
+            format!("{file}: cannot reach dqlited run: {error}")
+        } else {
+            format!("{file}: dqlited run has exited, so this process has lost access to the database: keep it in the foreground, or give it a dqlited run of its own")
+        });
         code
     }
 }

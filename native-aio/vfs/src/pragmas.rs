@@ -56,3 +56,44 @@ fn journal_mode(mode: &mut JournalMode, value: Option<&str>, in_transaction: boo
         JournalMode::Rollback => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the answer to the last of these journal modes. Only that one is requested in a transaction.
+    fn after(values: &[&str], in_transaction: bool) -> Option<Answer> {
+        let mut mode = JournalMode::default();
+        let (last, earlier) = values.split_last().unwrap();
+        for value in earlier {
+            answer(&mut mode, "journal_mode", Some(value), false);
+        }
+        answer(&mut mode, "journal_mode", Some(last), in_transaction)
+    }
+
+    #[test]
+    fn a_prefix_selects_a_mode_and_any_other_value_is_ignored() {
+        assert_eq!(after(&["delete", "w"], false), Some(Ok(c"wal")));
+        assert_eq!(after(&["o", "wal2"], false), Some(Ok(c"off")));
+        assert_eq!(after(&["bogus"], false), Some(Ok(c"wal")));
+        assert_eq!(after(&[""], false), None);
+        assert_eq!(after(&["mem", "bogus"], false), None);
+    }
+
+    #[test]
+    fn only_a_requested_wal_mode_cannot_be_left_in_a_transaction() {
+        assert!(matches!(after(&["wal", "delete"], true), Some(Err(_))));
+        assert_eq!(after(&["delete"], true), None);
+    }
+
+    #[test]
+    fn sqlite_handles_the_pragmas_that_are_safe() {
+        let ask = |name, value| answer(&mut JournalMode::default(), name, value, false);
+        assert_eq!(ask("locking_mode", Some("exclusive")), Some(Ok(c"normal")));
+        assert!(matches!(ask("encoding", Some("utf-16le")), Some(Err(_))));
+        for (name, value) in [("locking_mode", None), ("encoding", Some("utf-8")), ("cache_size", Some("16"))]
+        {
+            assert_eq!(ask(name, value), None, "{name}");
+        }
+    }
+}

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use crate::libraries::{self, system_dlopen, Address, Library};
 use crate::sqlite::{self, Api};
-use crate::{node_permissions, settings, vfs};
+use crate::{hooks, settings, vfs};
 
 const LIBRARY: &CStr = c"libsqlite3.so.0";
 const HAS_EXPORTS: bool = cfg!(any(target_arch = "x86_64", target_arch = "aarch64"));
@@ -93,13 +93,22 @@ fn is_enabled() -> bool {
     settings::get().is_some_and(|settings| settings.preload)
 }
 
+fn is_preloaded() -> bool {
+    let list = std::env::var_os("LD_PRELOAD").unwrap_or_default();
+    let mut entries = list.as_bytes().split(|byte| b": ".contains(byte));
+    libraries::own().is_some_and(|own| entries.any(|entry| entry == own.name.as_bytes()))
+}
+
 /// Runs when the extension is loaded. It also reads the settings, before a server such as PHP-FPM clears its
 /// environment.
 pub unsafe extern "C" fn on_load() {
     if !is_enabled() {
         return;
     }
-    node_permissions::withdraw_hook();
+    // If the program has loaded us itself, it has read its variables, and may have threads.
+    if is_preloaded() {
+        hooks::restore();
+    }
     // Our exports are never called if a SQLite precedes us in LD_PRELOAD.
     let first = libc::dlsym(libc::RTLD_DEFAULT, c"sqlite3_open".as_ptr());
     if !HAS_EXPORTS || !libraries::own().is_some_and(|own| own.contains(first)) {

@@ -31,3 +31,25 @@ fn parse(text: &str) -> Option<Settings> {
         aliases: lines.map(PathBuf::from).collect(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_line_separates_the_files_from_their_aliases() {
+        let settings = parse("/run/socket\n1\n4096\n8192\n/a b.db\n/c.db\n\n/link/c.db").unwrap();
+        assert_eq!(settings.socket, PathBuf::from("/run/socket"));
+        assert_eq!((settings.preload, settings.cache_bytes, settings.buffer_bytes), (true, 4096, 8192));
+        assert_eq!(settings.files, ["/a b.db", "/c.db"].map(PathBuf::from));
+        assert_eq!(settings.aliases, [PathBuf::from("/link/c.db")]);
+        assert!(parse("/run/socket\n0\n1\n1\n/a.db\n").unwrap().aliases.is_empty());
+    }
+
+    #[test]
+    fn incomplete_settings_are_no_settings() {
+        for text in ["", "/run/socket\n1\n4096", "/run/socket\n1\n4MiB\n1\n/a.db", "/run/socket\n1\n1\n-1"] {
+            assert!(parse(text).is_none(), "{text}");
+        }
+    }
+}

@@ -84,3 +84,24 @@ fn explain(error: io::Error) -> std::ffi::c_int {
     report::warn(&format!("a large transaction cannot use its temporary file (see SQLITE_TMPDIR): {error}"));
     sqlite::FULL
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_range_reads_back_wherever_the_memory_ends() {
+        for limit in 0..=12 {
+            let mut spool = Spool::new(limit);
+            spool.write(b"world", 6).unwrap();
+            spool.write(b"hello, ", 0).unwrap();
+            assert_eq!(spool.file.is_some(), limit < 11);
+            assert!(spool.memory.len() <= limit);
+            for (start, end) in (0..=11).flat_map(|end| (0..=end).map(move |start| (start, end))) {
+                let mut target = vec![0; end - start];
+                spool.read(&mut target, start as u64).unwrap();
+                assert_eq!(target, b"hello, orld"[start..end]);
+            }
+        }
+    }
+}

@@ -51,6 +51,18 @@ impl Control {
         let _ = io::copy(&mut &self.socket, &mut io::sink());
     }
 
+    /// Closes the socket, and the descriptors that we have inherited for the program, which precede it.
+    pub fn close_with_inherited(self) {
+        for descriptor in 0..self.descriptor() {
+            // SAFETY: the descriptors that this process owns have FD_CLOEXEC.
+            unsafe {
+                if libc::fcntl(descriptor, libc::F_GETFD) == 0 {
+                    libc::close(descriptor);
+                }
+            }
+        }
+    }
+
     /// Returns the commands that have arrived.
     pub fn receive(&mut self) -> Vec<Command> {
         match self.socket.read_to_string(&mut self.input) {

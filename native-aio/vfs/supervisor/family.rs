@@ -14,6 +14,7 @@ struct Status {
     parent: pid_t,
     user: libc::uid_t,
     is_zombie: bool,
+    is_stopped: bool,
 }
 
 /// Reads proc_pid_status(5). The name of a process need not be UTF-8.
@@ -25,6 +26,7 @@ fn status_of(id: pid_t) -> Option<Status> {
         parent: field("PPid:", 0)?.parse().ok()?,
         user: field("Uid:", 1)?.parse().ok()?,
         is_zombie: field("State:", 0)? == "Z" && field("Threads:", 0)? == "1",
+        is_stopped: field("State:", 0)? == "T",
     })
 }
 
@@ -65,6 +67,20 @@ pub fn signal_all(signal: c_int) -> bool {
         }
     }
     has_signaled
+}
+
+/// Continues a process if it is stopped.
+pub fn resume(id: pid_t) {
+    if status_of(id).is_some_and(|status| status.is_stopped) {
+        // SAFETY: the call takes only integers.
+        unsafe { libc::kill(id, libc::SIGCONT) };
+    }
+}
+
+/// Returns when the descendants have exited by themselves.
+pub fn outlive() {
+    // SAFETY: the status is optional.
+    while unsafe { libc::wait(std::ptr::null_mut()) } > 0 {}
 }
 
 /// Returns true if no descendant is left. A subreaper without children has none, whatever /proc shows.

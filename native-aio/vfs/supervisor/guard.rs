@@ -32,6 +32,14 @@ impl Guard {
     pub fn has_died(&self) -> bool {
         parent_id() != self.0
     }
+
+    /// Ends the guard, without giving it a chance to end the program's processes.
+    pub fn dismiss(&self) {
+        if !self.has_died() {
+            // SAFETY: the call takes only integers.
+            unsafe { libc::kill(self.0 as libc::pid_t, libc::SIGKILL) };
+        }
+    }
 }
 
 /// Returns at once in the supervisor, and in the guard when the supervisor has ended. Must be called while

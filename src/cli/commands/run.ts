@@ -4,6 +4,7 @@ import { UsageError } from '../../base/errors.ts';
 import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
 import { findSqliteExtension } from '../../runtime/native/sqlite-extension.ts';
 import { duration, size } from '../../settings/setting-kinds.ts';
+import { inheritanceOf } from '../../sqlite-bridge/inheritance.ts';
 import { MappedFile } from '../../sqlite-bridge/mapped-file.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -12,6 +13,8 @@ import { parsePath, parserOf, type ServersOptions, withServers } from '../shared
 const timeoutMs = 30_000;
 const hourMs = 3_600_000;
 const leaseMs = 10_000;
+const startTimeoutMs = 300_000;
+const stopTimeoutMs = 60_000;
 const mib = 1024 * 1024;
 
 interface Mapping {
@@ -29,6 +32,8 @@ interface RunCommandOptions extends ServersOptions {
   readonly maxTransactionTime: number;
   readonly exclusive?: boolean;
   readonly lease?: number;
+  readonly startTimeout?: number;
+  readonly stopTimeout?: number;
 }
 
 const example = 'dqlited run --map ./db.sqlite3=app -- python manage.py runserver';
@@ -53,6 +58,16 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
       '--lease <DURATION>',
       `with --exclusive, how long a standby waits for a holder that has failed (default: ${leaseMs / 1000}s)`,
       parserOf(duration(minLeaseMs, maxLeaseMs)),
+    )
+    .option(
+      '--start-timeout <DURATION>',
+      `with --exclusive, how long systemd's watchdog is fed for a program that takes over and is not ready yet (default: ${startTimeoutMs / 60_000}min)`,
+      parserOf(duration(1000, 24 * hourMs)),
+    )
+    .option(
+      '--stop-timeout <DURATION>',
+      `with --exclusive, how long a program that hands over may take to stop before it is killed (default: ${stopTimeoutMs / 1000}s, or --lease if that is longer)`,
+      parserOf(duration(1000, 24 * hourMs)),
     )
     .option(
       '--print-extension',
@@ -90,22 +105,24 @@ Example:
 }
 
 async function run(
-  [program, ...args]: readonly string[],
+  words: readonly string[],
   options: RunCommandOptions,
   terminal: Terminal,
 ): Promise<void> {
   if (options.printExtension === true) return print(terminal, `${findSqliteExtension()}\n`);
   if (options.map === undefined) throw new UsageError(`--map is missing, as in: ${example}`);
-  if (!program) throw new UsageError(`name the program after --, as in: ${example}`);
-  if (options.lease !== undefined && options.exclusive !== true)
-    throw new UsageError('--lease needs --exclusive');
+  if (!words[0]) throw new UsageError(`name the program after --, as in: ${example}`);
+  const { lease, startTimeout, stopTimeout } = options;
+  const leaseFlags = { lease, 'start-timeout': startTimeout, 'stop-timeout': stopTimeout };
+  for (const [flag, value] of Object.entries(leaseFlags)) {
+    if (value !== undefined && options.exclusive !== true)
+      throw new UsageError(`--${flag} needs --exclusive`);
+  }
   const start = options.exclusive
     ? (await import('../../sqlite-bridge/run-exclusively.ts')).runExclusively
     : (await import('../../sqlite-bridge/run-program.ts')).runProgram;
   const code = await start({
-    program,
-    args,
-    environment: terminal.environment,
+    inheritance: inheritanceOf(words, terminal.environment),
     files: filesOf(options.map),
     extension: findSqliteExtension(),
     preload: options.preload,
@@ -114,7 +131,9 @@ async function run(
     bufferBytes: options.writeBuffer,
     servers: new ServerList(options.servers, options.dial),
     timeoutMs: options.timeout,
-    leaseMs: options.lease ?? leaseMs,
+    leaseMs: lease ?? leaseMs,
+    startTimeoutMs: startTimeout ?? startTimeoutMs,
+    stopTimeoutMs: stopTimeout ?? Math.max(stopTimeoutMs, lease ?? 0),
     maxTransactionMs: options.maxTransactionTime,
     warn: (message) => say(terminal, `dqlited: ${message}`),
   });

@@ -118,11 +118,61 @@ function deviceText(device: bigint): string {
 
 /** Returns the id of a process's group, or undefined if the process is gone. */
 export function processGroupOf(pid: number | undefined): string | undefined {
+  return statFieldsOf(pid)[2];
+}
+
+/** Returns true if a signal has stopped the process. */
+export function isStopped(pid: number | undefined): boolean {
+  return statFieldsOf(pid)[0] === 'T';
+}
+
+/** Returns true if the process catches, blocks or ignores a signal. */
+export function handlesSignal(pid: number | undefined, signal: number): boolean {
+  const masks = processFile(pid, 'status').matchAll(/^Sig(?:Cgt|Blk|Ign):\s*(\w+)/gm);
+  return [...masks].some(([, mask]) => ((BigInt(`0x${mask}`) >> BigInt(signal - 1)) & 1n) === 1n);
+}
+
+/** Returns the arguments or the environment with which this process was started, each ended by a NUL. */
+export function ownStartup(part: 'cmdline' | 'environ'): Buffer {
+  return readFileSync(`/proc/self/${part}`);
+}
+
+/** Describes a descendant of this process that has `path` open, if there is one. */
+export function descendantWithOpenFile(
+  path: string,
+): { name: string; environment: string[]; maps: string } | undefined {
+  const pids = [process.pid];
+  for (const pid of pids) {
+    const list = (name: string) => orElse([], () => readdirSync(`/proc/${pid}/${name}`));
+    if (list('fd').some((fd) => orElse('', () => readlinkSync(`/proc/${pid}/fd/${fd}`)) === path)) {
+      const name = `${processFile(pid, 'comm').trim()} (process ${pid})`;
+      const environment = processFile(pid, 'environ').split('\0');
+      const maps = processFile(pid, 'maps');
+      // The files of a process that has just exited are empty.
+      return maps === '' ? undefined : { name, environment, maps };
+    }
+    for (const thread of list('task'))
+      pids.push(...(processFile(pid, `task/${thread}/children`).match(/\d+/g) ?? []).map(Number));
+  }
+  return undefined;
+}
+
+/** Returns the fields of proc_pid_stat(5) that follow the name. */
+function statFieldsOf(pid: number | undefined): string[] {
+  const stat = processFile(pid, 'stat');
+  return stat.slice(stat.lastIndexOf(')')).split(' ').slice(1);
+}
+
+function processFile(pid: number | undefined, name: string): string {
+  return orElse('', () => readFileSync(`/proc/${pid}/${name}`, 'latin1'));
+}
+
+/** Another process may exit at any moment, or belong to another user. */
+function orElse<Result>(fallback: Result, read: () => Result): Result {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    return stat.slice(stat.lastIndexOf(')')).split(' ')[3];
+    return read();
   } catch {
-    return undefined;
+    return fallback;
   }
 }
 

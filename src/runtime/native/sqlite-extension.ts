@@ -1,7 +1,9 @@
 import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Failure } from '../../base/errors.ts';
+import type { NativeAddon } from './addon.ts';
 import { usesMusl } from './linux-system.ts';
 
 /**
@@ -16,6 +18,11 @@ export function findSqliteExtension(): string {
 /** Like `findSqliteExtension`, for the executable that supervises the program. */
 export function findSupervisor(): string {
   return findBuilt('the supervisor of dqlited run', 'dqlited-supervisor', 'bin');
+}
+
+/** Loads the addon that was built with the extension. Unlike a server, `dqlited run` cannot do without it. */
+export function loadLauncherAddon(): NativeAddon {
+  return createRequire(import.meta.url)(findBuilt('the addon', 'native-aio', 'node'));
 }
 
 function findBuilt(title: string, stem: string, suffix: string): string {

@@ -16,6 +16,14 @@ function quietly(work) {
   }
 }
 
+/** Returns the names under which a module exports a class of connections that can load extensions. */
+function databaseClassNames(exports) {
+  return Object.getOwnPropertyNames(exports).filter((name) => {
+    const { value } = Object.getOwnPropertyDescriptor(exports, name);
+    return typeof value === 'function' && 'loadExtension' in Object(value.prototype);
+  });
+}
+
 /**
  * An `import` of a built-in module cannot be intercepted, but it reads the module's exports. Where the
  * module is experimental, its warning is held back until then.
@@ -31,30 +39,36 @@ function hookBuiltIn() {
   } finally {
     process.emitWarning = emitWarning;
   }
-  const { DatabaseSync } = sqlite;
-  const original = Object.getOwnPropertyDescriptor(sqlite, 'DatabaseSync');
-  const restore = (value) => Object.defineProperty(sqlite, 'DatabaseSync', { ...original, value });
-  const get = () => {
-    // This function of node:module reads the exports of all loaded modules, used or not.
-    if (/syncBuiltinESMExports/.test(new Error().stack)) return DatabaseSync;
-    restore(DatabaseSync);
+  let isLoaded = false;
+  const load = (Database) => {
+    isLoaded = true;
     for (const args of warnings) process.emitWarning(...args);
     quietly(() => {
-      const loader = new DatabaseSync(':memory:', { allowExtension: true });
+      const loader = new Database(':memory:', { allowExtension: true });
       loader.loadExtension(extension);
       loader.close();
     });
-    return DatabaseSync;
   };
-  Object.defineProperty(sqlite, 'DatabaseSync', { get, set: restore });
+  for (const name of databaseClassNames(sqlite)) {
+    const original = Object.getOwnPropertyDescriptor(sqlite, name);
+    const restore = (value) => Object.defineProperty(sqlite, name, { ...original, value });
+    const get = () => {
+      // This function of node:module reads the exports of all loaded modules, used or not.
+      if (/syncBuiltinESMExports/.test(new Error().stack)) return original.value;
+      restore(original.value);
+      if (!isLoaded) load(original.value);
+      return original.value;
+    };
+    Object.defineProperty(sqlite, name, { get, set: restore });
+  }
 }
 
 /** The addon is not usable until its JavaScript has set it up, so this waits for the first database. */
-function hookBetterSqlite(addon) {
-  const { Database } = addon;
-  addon.Database = new Proxy(Database, {
+function hookBetterSqlite(addon, name) {
+  const Database = addon[name];
+  addon[name] = new Proxy(Database, {
     construct(_target, args) {
-      addon.Database = Database;
+      addon[name] = Database;
       quietly(() => {
         const [isInMemory, isReadOnly, mustExist, timeoutMs] = [true, false, false, 0];
         const known = [':memory:', ':memory:', isInMemory, isReadOnly, mustExist, timeoutMs];
@@ -72,23 +86,28 @@ function hookBetterSqlite(addon) {
  * This driver is asynchronous, so the program's first database would be opened before the extension is
  * loaded. A worker shares the addon's SQLite, and can load it while this thread waits.
  */
-function hookSqlite3(path) {
+function hookSqlite3(path, name) {
   const { Worker } = require('node:worker_threads');
   const done = new Int32Array(new SharedArrayBuffer(4));
-  const options = { eval: true, env: {}, execArgv: [], workerData: { done, extension, path } };
+  const options = {
+    eval: true,
+    env: {},
+    execArgv: [],
+    workerData: { done, extension, name, path },
+  };
   new Worker(`(${loadInWorker})()`, options).on('error', () => {}).unref();
   Atomics.wait(done, 0, 0, workerTimeoutMs);
 }
 
 function loadInWorker() {
-  const { done, extension, path } = require('node:worker_threads').workerData;
+  const { done, extension, name, path } = require('node:worker_threads').workerData;
   process.on('exit', () => {
     Atomics.store(done, 0, 1);
     Atomics.notify(done, 0);
   });
   const addon = { exports: {} };
   process.dlopen(addon, path);
-  const { Database } = addon.exports;
+  const Database = addon.exports[name];
   Database.prototype.emit = () => {};
   const loader = new Database(':memory:', () =>
     loader.loadExtension(extension, () => loader.close()),
@@ -102,9 +121,10 @@ function hookAddons() {
     const result = dlopen.call(this, module, path, ...rest);
     quietly(() => {
       const addon = module.exports;
-      if (typeof addon.Database.prototype.loadExtension !== 'function') return;
-      if ('StatementIterator' in addon) hookBetterSqlite(addon);
-      else if ('OPEN_FULLMUTEX' in addon) hookSqlite3(path);
+      for (const name of databaseClassNames(addon)) {
+        if ('StatementIterator' in addon) hookBetterSqlite(addon, name);
+        else if ('OPEN_FULLMUTEX' in addon) hookSqlite3(path, name);
+      }
     });
     return result;
   };

@@ -2,12 +2,13 @@
 # under `dqlited run` requires this file. It does not require the gem, because Bundler picks the version.
 
 if RUBY_ENGINE == "ruby" && (extension = ENV["DQLITED_EXTENSION"])
+  driver = nil
   is_loaded = false
   hook = Module.new do
     define_method(:new) do |*args, &block|
       unless is_loaded || args.first == ":memory:"
         begin
-          loader = ::SQLite3::Database.new(":memory:")
+          loader = driver.new(":memory:")
           loader.enable_load_extension(true)
           loader.load_extension(extension)
           loader.close
@@ -21,12 +22,13 @@ if RUBY_ENGINE == "ruby" && (extension = ENV["DQLITED_EXTENSION"])
     ruby2_keywords(:new) if respond_to?(:ruby2_keywords, true)
   end
 
-  # A class may override `name`.
-  name = Module.instance_method(:name)
+  # The driver is the class that can load extensions, whatever its name. A class may override this method.
+  defines = Module.instance_method(:method_defined?)
   trace = TracePoint.new(:class) do |point|
-    if name.bind(point.self).call == "SQLite3::Database"
+    if Class === point.self && defines.bind(point.self).call(:enable_load_extension)
+      driver = point.self
       trace.disable
-      point.self.singleton_class.send(:prepend, hook)
+      driver.singleton_class.send(:prepend, hook)
     end
   end
   trace.enable

@@ -49,50 +49,36 @@ def hook_apsw(apsw):
     load()
 
 
-class Loader(object):
-    """Stands in for a driver's loader until the module has been executed."""
-
-    def __init__(self, loader, hook):
-        self._loader, self._hook = loader, hook
-
-    def __getattr__(self, name):
-        return getattr(self._loader, name)
-
-    def exec_module(self, module):
-        module.__loader__ = module.__spec__.loader = self._loader
-        self._loader.exec_module(module)
-        try:
-            self._hook(module)
-        except AttributeError:
-            # The driver is too old, or the module only has the name of one.
-            pass
+def hook_drivers(module, seen):
+    """A driver is a native module with a class of connections that can load extensions."""
+    for value in list(vars(module).values()):
+        if isinstance(value, type) and "enable_load_extension" in vars(value) and value not in seen:
+            seen.add(value)
+            if "connection_hooks" in vars(module):
+                hook_apsw(module)
+            else:
+                load_extension(value)
 
 
-class Finder(object):
-    def __init__(self):
-        self._searching = set()
+def hook_native_modules():
+    """The import system executes every native module through one of these two functions."""
+    import _imp
 
-    def find_spec(self, name, path=None, target=None):
-        # Packages such as pysqlite3 contain a copy of the standard library's module.
-        if name.rpartition(".")[2] == "_sqlite3":
-            hook = lambda module: load_extension(module.connect)
-        elif name == "apsw":
-            hook = hook_apsw
-        else:
-            return None
-        # Other finders delegate in the same way.
-        if name in self._searching:
-            return None
-        self._searching.add(name)
-        try:
-            finders = [finder for finder in sys.meta_path if hasattr(finder, "find_spec")]
-            specs = (finder.find_spec(name, path, target) for finder in finders)
-            spec = next((spec for spec in specs if spec is not None), None)
-        finally:
-            self._searching.discard(name)
-        if spec is not None and hasattr(spec.loader, "exec_module"):
-            spec.loader = Loader(spec.loader, hook)
-        return spec
+    seen = set()
+
+    def hooked(execute):
+        def execute_and_hook(module):
+            result = execute(module)
+            try:
+                hook_drivers(module, seen)
+            except Exception:
+                # The driver is too old, or the module only looks like one.
+                pass
+            return result
+
+        return execute_and_hook
+
+    _imp.exec_builtin, _imp.exec_dynamic = hooked(_imp.exec_builtin), hooked(_imp.exec_dynamic)
 
 
 def run_hidden_module():
@@ -108,9 +94,9 @@ def run_hidden_module():
     finally:
         sys.modules.setdefault(__name__, this)
         # Python 2 clears the globals of a module that has no references.
-        Finder.module = this
+        hook_drivers.module = this
 
 
 if EXTENSION and sys.version_info >= (3, 5):
-    sys.meta_path.insert(0, Finder())
+    hook_native_modules()
 run_hidden_module()
