@@ -204,6 +204,14 @@ groups:
           summary: A member of {{ $labels.job }} belongs to a different cluster
           description: Clients may write to both clusters. This happens when old servers return after `dqlited recover`, or when standalone servers are given the same --cluster. Run `dqlited status` on the servers for instructions.
 
+      - alert: DqlitedDataLost
+        expr: dqlited_condition{name="data_lost"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: Server {{ $labels.instance }} has lost acknowledged data
+          description: Run `dqlited status` on this server to see what is missing. Restore it from a backup, or accept the loss.
+
       - alert: DqlitedDataSetAside
         expr: dqlited_condition{name="data_set_aside"} == 1
         labels:

@@ -205,6 +205,7 @@ const frequentFiles = [
   'archive/large-copies',
   'docs/commands',
   'docs/runbooks',
+  'durability/damage/program',
   'durability/large-database',
   'durability/large-import',
   'durability/larger-than-memory',

@@ -52,7 +52,7 @@ const imports = {
     'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
   'changes/feed': 'protocol storage vfs replica changes/diff formats client runtime/slices observe',
   'admin/offline':
-    'changes/feed protocol raft vfs/checkpoint storage vfs replica archive runtime/process cluster/consensus',
+    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive runtime/process cluster/consensus',
   'runtime/sql-threads': 'runtime/native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
     'protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
@@ -65,7 +65,7 @@ const imports = {
   cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin settings runtime/process',
   'cluster/scrub':
-    'protocol runtime/rpc runtime/process runtime/native storage client admin observe',
+    'protocol runtime/rpc runtime/process runtime/native storage vfs replica client admin observe',
   'cluster/raft-thread':
     'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
   'cluster/members':

@@ -63,6 +63,13 @@ export interface Extent {
   readonly isUnknown?: boolean;
 }
 
+/** A timeline that the cluster did not continue, because it went on from an earlier state. */
+export interface AbandonedTimeline {
+  readonly number: number;
+  /** The time of its last transaction. */
+  readonly lastWriteMs: number;
+}
+
 /** The timeline to restore and the point at which to stop. */
 export interface RestorePlan {
   readonly timeline: Timeline;
@@ -90,6 +97,8 @@ export interface RestorePlan {
   readonly damagedIds?: readonly string[];
   /** Set if the target is the newest state, and that is in a timeline that cannot be restored. */
   readonly unfinished?: UnfinishedTimeline | undefined;
+  /** Set if the target is the newest state, and earlier timelines have writes that it lacks. */
+  readonly abandoned?: readonly AbandonedTimeline[];
   /**
    * Set if the archive was last confirmed to be complete at this time, before the target, and the
    * cluster is presumed to have stayed idle. `extent` then reaches the target.
@@ -120,7 +129,8 @@ export async function planRestore(
       if (timeline !== timelines.at(-1)) return plan;
       const { completeMs } = extent;
       const unfinished = await unfinishedAfter(archive, timeline.name, completeMs, holder?.begun);
-      return { ...plan, unfinished };
+      const isChosen = restoreOptions.timeline !== undefined;
+      return { ...plan, unfinished, abandoned: isChosen ? [] : await abandonedAmong(timelines) };
     }
     const mayGrow = timeline === timelines.at(-1) && waitedMs < catchUpTimeoutMs;
     const hasHadTimeToWake =
@@ -135,6 +145,19 @@ export async function planRestore(
     }
     await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
   }
+}
+
+async function abandonedAmong(timelines: readonly Timeline[]): Promise<AbandonedTimeline[]> {
+  const abandoned: AbandonedTimeline[] = [];
+  for (const later of timelines) {
+    // Damage to an earlier timeline must not stop the restore of the newest.
+    const start = await later.start().catch(() => undefined);
+    const previous = timelines.find(({ name }) => name === start?.previous.timeline);
+    if (start?.cause !== 'diverged' || previous === undefined) continue;
+    const lastWriteMs = (await previous.end()).timeMs || start.previous.completeMs;
+    abandoned.push({ number: numberOf(previous.name), lastWriteMs });
+  }
+  return abandoned;
 }
 
 /**

@@ -10,7 +10,12 @@ import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
 import { type DatabaseDigest, firstDifference } from './page-digests.ts';
 import { restorableRanges } from './periods.ts';
 import { type Databases, Replay } from './replay.ts';
-import { planRestore, type RestorePlan, type RestoreTarget } from './restore-plan.ts';
+import {
+  type AbandonedTimeline,
+  planRestore,
+  type RestorePlan,
+  type RestoreTarget,
+} from './restore-plan.ts';
 import type { UnfinishedTimeline } from './unfinished-timeline.ts';
 
 /** The number of log pieces to download concurrently. */
@@ -66,6 +71,8 @@ export interface Restored {
   readonly unfinished: UnfinishedTimeline | undefined;
   /** If the target time precedes the cluster's first write, the earliest time that includes it. */
   readonly earliestMs?: number | undefined;
+  /** Earlier timelines whose last writes the restore lacks. */
+  readonly abandoned: readonly AbandonedTimeline[];
 }
 
 /** Thrown when the snapshot that a restore starts from is incomplete or corrupt. */
@@ -281,6 +288,7 @@ async function replayPlanned(
     isEndUnconfirmed: plan.beforeMs === undefined && extent.isUnknown === true,
     idleSinceMs: plan.idleSinceMs,
     unfinished: plan.unfinished,
+    abandoned: plan.abandoned ?? [],
   };
 }
 

@@ -113,3 +113,11 @@ export function isExpected(error: unknown): error is Error & { readonly code?: s
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return typeof code === 'string' && !code.startsWith('ERR_');
 }
+
+/** The code of an error after which a server restarts within its process, to repair its files. */
+export const restartNeeded = 'DQL_RESTART_NEEDED';
+
+/** Recognizes such an error, even if it has lost its class on the way from another thread. */
+export function needsRestart(error: unknown): error is Error {
+  return error instanceof Error && 'code' in error && error.code === restartNeeded;
+}

@@ -11,6 +11,7 @@ export const conditionTable = {
   cluster_split: { severity: 'critical', title: 'Cluster split' },
   disk_full: { severity: 'critical', title: 'Disk full' },
   no_leader: { severity: 'critical', title: 'No leader' },
+  data_lost: { severity: 'critical', title: 'Data lost' },
   data_set_aside: { severity: 'critical', title: 'Data set aside' },
   memory_exhausted: { severity: 'critical', title: 'Memory exhausted' },
   no_spare_voter: { severity: 'warning', title: 'One failure from a stop' },

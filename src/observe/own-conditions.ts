@@ -1,3 +1,4 @@
+import { shellWord } from '../base/shell-word.ts';
 import { archiveConditions } from './archive-conditions.ts';
 import { type Condition, type ConditionName, condition } from './condition-table.ts';
 import type { ArchiveStatus } from './status.ts';
@@ -22,6 +23,8 @@ export interface OwnFacts {
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The number of corrupt regions found in the server's files since it started. */
   readonly damagedRegions: number;
+  /** The losses of acknowledged data that no operator has accepted, and where they are recorded. */
+  readonly losses?: { readonly directory: string; readonly what: readonly string[] };
   readonly archive: ArchiveStatus | undefined;
   readonly certificateEnds: CertificateEnds;
   readonly hasSetAside: boolean;
@@ -70,6 +73,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
     ...certificateConditions(facts),
     ...diskConditions(facts),
     ...memoryConditions(facts),
+    ...lossConditions(facts),
     ...damageConditions(facts),
     ...admissionConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
@@ -146,6 +150,13 @@ function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[
   const cause = 'it may have lost data, so it does not vote yet';
   const next = `keep the other voters running until ${address} has caught up`;
   return [condition('awaiting_admission', { address, cause, next })];
+}
+
+function lossConditions({ address, losses }: OwnFacts): Condition[] {
+  if (losses === undefined || losses.what.length === 0) return [];
+  const cause = `it has lost acknowledged data: ${losses.what.join('; ')}`;
+  const next = `restore the data from a backup or, to go on without it, run on ${address}: dqlited doctor ${shellWord(losses.directory)} --accept-loss`;
+  return [condition('data_lost', { address, cause, next })];
 }
 
 function damageConditions({ address, damagedRegions }: OwnFacts): Condition[] {

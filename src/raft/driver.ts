@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts';
+import { restartNeeded } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Random } from '../base/random.ts';
 import { SuspensionMeter } from '../base/suspensions.ts';
@@ -484,7 +485,8 @@ export class Driver implements TransportEvents {
     }
     if (isOwn && entries.length === 0 && !this.#stopped) {
       this.#stopped = true;
-      fatal(new Error(`entry ${from} of the log cannot be read from the disk`));
+      const error = new Error(`entry ${from} of the log cannot be read from the disk`);
+      fatal(Object.assign(error, { code: restartNeeded }));
     }
     this.#handle({ type: 'entriesRead', to, from, entries });
   }

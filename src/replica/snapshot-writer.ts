@@ -120,12 +120,21 @@ async function* slicesOf(
   const isNew = since === undefined;
   for (const all of groupsOf(isNew ? upTo(pageCount) : image.changedSince(since))) {
     const runs = image.runsOf(all, !isNew);
-    if (runs !== undefined) yield { name, pageCount, isNew, numbers: all, pages: runs };
+    if (runs !== undefined) {
+      yield {
+        name,
+        pageCount,
+        isNew,
+        numbers: all,
+        pages: runs,
+        checksums: image.checksumsOf(all),
+      };
+    }
     for (let from = 0; runs === undefined && from < all.length; from += pagesPerSlice) {
       const numbers = all.slice(from, from + pagesPerSlice);
       const pages = Buffer.allocUnsafeSlow(numbers.length * pageBytes);
       await image.copyPages(numbers, pages, 0);
-      yield { name, pageCount, isNew, numbers, pages };
+      yield { name, pageCount, isNew, numbers, pages, checksums: image.checksumsOf(numbers) };
     }
   }
 }

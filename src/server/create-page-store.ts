@@ -4,11 +4,9 @@ import { firstSnapshot } from '../raft/snapshots.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { availableMemoryBytes } from '../runtime/process/memory.ts';
 import { type Config, memoryBudget } from '../settings/config.ts';
-import { removeCheckpoint } from '../storage/checkpoint/remove-checkpoint.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
-import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
-import { RestartNeededError, type StorageError } from '../storage/errors.ts';
+import { RestartNeededError } from '../storage/errors.ts';
 import { logAccess, logChecks } from '../storage/log/log-access.ts';
 import { PageStore } from '../vfs/page-store.ts';
 
@@ -74,29 +72,10 @@ export function createPageStore(
     logAccess: {
       ...logAccess,
       ...logChecks(checksum),
-      failed: (cause) => void logIsDamaged(directory, cause).then(fatal),
+      failed: (cause) =>
+        fatal(new RestartNeededError(directory, undefined, 'a page in the log is damaged', cause)),
     },
-    pageChecksum: config.pageDeltas === 'on' ? checksum : undefined,
+    pageChecksum: checksum,
     onGivenBack: garbage && ((slab) => garbage.add(slab)),
   });
-}
-
-/**
- * Forces the next start to verify the whole log, and returns the error with which the server should
- * restart.
- */
-async function logIsDamaged(directory: string, cause: unknown): Promise<StorageError> {
-  const nextStep = 'When the server starts again, it checks the whole log';
-  const error = new RestartNeededError(
-    directory,
-    undefined,
-    'a page in the log is damaged',
-    nextStep,
-  );
-  error.cause = cause;
-  // A server verifies its whole log at startup only if it has no checkpoint, so remove the
-  // checkpoint. Ignore a failure to remove it: if there is no checkpoint, the whole log is verified
-  // anyway.
-  await removeCheckpoint(new NodeDisk(), directory).catch(() => {});
-  return error;
 }

@@ -24,7 +24,9 @@ export interface DaemonDependencies {
    * fetches a fresh copy of the data on its next start.
    */
   readonly onContradiction?: () => void;
-  /** Whether this start follows one that failed on damaged files, which it sets aside. */
+  /** Whether to verify all files first, because the previous run has found damage. */
+  readonly verifiesAll?: boolean;
+  /** Whether this start follows one that failed on damaged files, so that it has to make do. */
   readonly wasDamaged?: boolean;
   /** Whether the server is embedded in an application, in which case it never exits the process. */
   readonly isEmbedded?: boolean;

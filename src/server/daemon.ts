@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { Subscriptions } from '../changes/live/subscriptions.ts';
 import { ownAddress } from '../cluster/forming/own-entry.ts';
@@ -6,7 +7,6 @@ import { clusterView } from '../cluster/members/cluster-view.ts';
 import { handOver } from '../cluster/members/handover.ts';
 import { LeaderDuties } from '../cluster/members/leader-duties.ts';
 import { PromptFollowing } from '../cluster/members/prompt-following.ts';
-import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
 import { LiveSettings } from '../observe/live-settings.ts';
 import { isLockedOut } from '../observe/own-conditions.ts';
 import { SlowStatements } from '../observe/slow-statements.ts';
@@ -26,12 +26,16 @@ import { sessionLimits } from './daemon-options.ts';
 import { FrontEnds } from './front-ends.ts';
 import { guardMemory } from './guard-memory.ts';
 import { PageDeltas } from './page-deltas.ts';
+import { repairFiles, withSalvageAdvice } from './repair-files.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
 import { warmUpRequests } from './request-warm-up.ts';
 import { closePorts, openResources, type Resources } from './resources.ts';
 import { ServerOperations } from './server-operations.ts';
 import { startArchive } from './start-archive.ts';
 import { type StartedSql, startSql } from './start-sql.ts';
+
+/** How long a restart waits for the databases in memory to be saved, and how often it checks. */
+const saving = { maxMs: 10_000, pollMs: 20 };
 
 /**
  * A single server. This class creates the modules, from the disk upwards, and wires them together,
@@ -61,14 +65,15 @@ export class Daemon {
   /**
    * Starts a server. Resolves once it has read its log, restored its databases and started serving
    * clients. By then a joining server is a member of its cluster, and a sole voter is the leader.
-   * A member whose files are damaged starts a second time, without them.
+   * If its files are damaged, it tries to repair them and starts a second time.
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
     const deps = { ...given, config: { ...given.config, address: await ownAddress(given.config) } };
-    const resources = await openResources(deps);
+    let resources: Resources | undefined;
     let replication: Replication | undefined;
     try {
+      resources = await openResources(deps);
       // `sql` is not initialized yet, which is safe: the change feeds need SQLite only to process
       // commits, and the Raft thread delivers none before `startSql` returns.
       replication = await createReplication(deps, resources, () => sql.currentEngine());
@@ -81,14 +86,13 @@ export class Daemon {
       void daemon.#prepareForRequests();
       return daemon;
     } catch (error) {
-      await closePorts(resources);
+      if (resources !== undefined) await closePorts(resources);
       if (replication !== undefined) await stopReplication(replication);
-      try {
-        if (!isStorageError(error) || given.wasDamaged) throw error;
-        await prepareSelfRepair({ ...deps, ...resources, disk: resources.disk.disk }, error);
-      } finally {
-        await resources.directory.close();
+      await resources?.directory.close();
+      if (!isStorageError(error) || given.wasDamaged) {
+        throw withSalvageAdvice(error, deps.config.dataDir);
       }
+      await repairFiles(deps, error, resources?.dial);
       return Daemon.start({ ...given, wasDamaged: true });
     }
   }
@@ -218,6 +222,23 @@ export class Daemon {
   async reload(): Promise<void> {
     const { access, httpTls, tls } = this.#resources;
     await Promise.all([access.reload(), tls?.reload(), httpTls?.reload()]);
+  }
+
+  /**
+   * Tries to write the databases in memory to the checkpoint. They may include writes whose entries
+   * are damaged on disk, which a restart would lose.
+   */
+  async saveDatabases(): Promise<void> {
+    const { machine, raft } = this.#replication;
+    const { appliedIndex } = machine;
+    const deadline = performance.now() + saving.maxMs;
+    if (machine.stopped !== undefined) return;
+    await raft.repair({ kind: 'checkpoint', path: '', offset: undefined, what: '' }, undefined);
+    raft.wantSnapshot();
+    while (performance.now() < deadline) {
+      if (((await raft.status()).raft?.snapshotIndex ?? appliedIndex) >= appliedIndex) return;
+      await pause(saving.pollMs);
+    }
   }
 
   /**

@@ -9,7 +9,7 @@ import {
 import { hasOtherVoters } from '../cluster/members/lost-state.ts';
 import { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
-import { findPage } from '../cluster/scrub/lost-pages.ts';
+import { findPage, ownPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';
 import { Scrub } from '../cluster/scrub/scrub.ts';
 import { openTrace } from '../observe/trace-writer.ts';
@@ -27,8 +27,12 @@ import type { PageStore } from '../vfs/page-store.ts';
 import { createPageStore } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { machineLimits, peerTlsOptions, raftThreadOptions } from './daemon-options.ts';
+import { noteArchivedEnd } from './note-archived-end.ts';
 import type { Resources } from './resources.ts';
-import { archiveChannel } from './start-archive.ts';
+import { archiveChannel, openArchive } from './start-archive.ts';
+
+/** Asking other servers for a page blocks the main thread, so it pauses after a failure. */
+const rescuePauseMs = 5000;
 
 /** The database pages, and the Raft modules that replicate them. */
 export interface Replication {
@@ -69,13 +73,22 @@ export async function createReplication(
     minLastTerm: await minLastTerm(directory),
     hasOtherVoters: await hasOtherVoters(directory, identity),
   });
+  const { verifiesAll, wasDamaged } = deps;
+  if (log !== undefined && !raftOptions.storage.hasOtherVoters) {
+    await noteArchivedEnd(disk.disk, directory.path, () => openArchive(config, directory));
+  }
+  const storage = {
+    ...raftOptions.storage,
+    verifiesAll,
+    onLoss: wasDamaged ? 'record' : 'refuse',
+  } as const;
   const trace = openTrace(raftOptions.trace);
   const store = createPageStore(config, directory.path, fatal);
   const machine = new SqlStateMachine({
     clock: nodeClock,
     store,
     openPageFile: async (path) => ({
-      ...timed(await openPageFile(disk.disk, directory.path, path, fatal), nodeClock),
+      ...timed(await openPageFile(disk.disk, directory.path, path, onLostPage), nodeClock),
       rescue,
     }),
     limits: machineLimits(config),
@@ -103,14 +116,19 @@ export async function createReplication(
     logger,
   });
   const raftState = new RaftStateTracker(identity, directory, logger);
-  const raft: RaftThread = new RaftThread(raftOptions, { machine, onTransition, logger, fatal });
+  const raft: RaftThread = new RaftThread(
+    { ...raftOptions, storage },
+    { machine, onTransition, logger, fatal },
+  );
   machine.proposeTo(raft.proposer);
   const members = () => raft.consensus.latest.configuration.servers;
   const scrub = new Scrub({
     directory: directory.path,
     intervalMs: config.scrubInterval,
+    missingFiles: () => raft.missingFiles(),
     repairs: new Repairs({
-      findPage: (page) => findPage({ dial, members, self: identity.id }, page),
+      findPage: async (page) =>
+        (await findPage({ dial, members, self: identity.id }, page)) ?? ownPage(machine, page),
       repair: (damage, page) => raft.repair(damage, page),
       logger,
     }),
@@ -120,6 +138,7 @@ export async function createReplication(
   access.changes.add(updatePeerTls);
   tls?.changes.add(updatePeerTls);
   let hasWithdrawn = false;
+  let rescuesFrom = 0;
   return { store, machine, feeds, raft, raftState, scrub, trace, log: log?.port2 };
 
   function onTransition(transition: Transition): void {
@@ -134,9 +153,17 @@ export async function createReplication(
   }
 
   function rescue(checksum: number): Uint8Array | undefined {
+    if (performance.now() < rescuesFrom) return undefined;
     const page = raft.rescue(checksum);
-    if (page !== undefined) scrub.scanSoon();
+    if (page === undefined) rescuesFrom = performance.now() + rescuePauseMs;
+    else scrub.scanSoon();
     return page;
+  }
+
+  function onLostPage(error: unknown): void {
+    // The startup has already looked for other copies, and another one would find no more.
+    if (raft.damageAtStart.hasLostPages) logger.error({ err: error }, 'a lost page was needed');
+    else fatal(error);
   }
 
   function updatePeerTls(): void {

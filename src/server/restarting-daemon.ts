@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
+import { needsRestart } from '../base/errors.ts';
 import type { Status } from '../observe/status.ts';
-import { RestartNeededError } from '../storage/errors.ts';
 import { Daemon } from './daemon.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
 /** How long a daemon with damaged files gets to stop, before the whole process exits instead. */
-const stopAfterDamageMs = 30_000;
-/** Damage that recurs within this time points to a failing disk, which no restart will repair. */
-const minRepairIntervalMs = 10 * 60_000;
+const stopAfterDamageMs = 60_000;
+/** Damage that recurs points to a failing disk, so the pause between restarts doubles up to `maxMs`. */
+const repairPause = { firstMs: 1000, maxMs: 10 * 60_000 };
 
 /**
  * Wraps a `Daemon`, and restarts it when it has a problem that only startup can solve. If its history
@@ -23,9 +23,10 @@ export class RestartingDaemon {
   #started!: Promise<unknown>;
   #isStopping = false;
   readonly #fatal: DaemonDependencies['fatal'];
-  /** Set while a daemon with damaged files is stopping. */
-  #repairDeadline: NodeJS.Timeout | undefined;
+  /** Set from when damage is reported until the daemon that reported it has stopped. */
+  #repairTimer: NodeJS.Timeout | undefined;
   #repairedAt = Number.NEGATIVE_INFINITY;
+  #pauseMs = 0;
 
   /** See `Daemon.start`. */
   static async start(deps: DaemonDependencies): Promise<RestartingDaemon> {
@@ -67,36 +68,43 @@ export class RestartingDaemon {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
+    clearTimeout(this.#repairTimer);
     await this.#started;
     await this.#daemon.stop();
   }
 
-  async #start(): Promise<void> {
-    this.#daemon = await Daemon.start(this.#deps);
+  async #start(verifiesAll = false): Promise<void> {
+    this.#daemon = await Daemon.start({ ...this.#deps, verifiesAll });
   }
 
   #fail(error: unknown): void {
-    const isRepairable = error instanceof RestartNeededError && !this.#isStopping;
-    if (isRepairable && this.#repairDeadline !== undefined) return;
-    if (!isRepairable || performance.now() - this.#repairedAt < minRepairIntervalMs) {
+    if (!needsRestart(error)) {
       this.#fatal(error);
       return;
     }
-    this.#deps.logger.error({ err: error }, 'the server is restarting to repair its files');
-    this.#repairedAt = performance.now();
-    this.#repairDeadline = setTimeout(() => this.#fatal(error), stopAfterDamageMs);
-    this.#renew();
+    if (this.#isStopping || this.#repairTimer !== undefined) return;
+    const { firstMs, maxMs } = repairPause;
+    const recurs = performance.now() - this.#repairedAt < maxMs;
+    this.#pauseMs = recurs ? Math.min(maxMs, Math.max(firstMs, 2 * this.#pauseMs)) : 0;
+    const fields = { err: error, afterMs: this.#pauseMs };
+    this.#deps.logger.error(fields, 'the server is restarting to repair its files');
+    this.#repairTimer = setTimeout(() => this.#renew(error), this.#pauseMs);
   }
 
-  #renew(): void {
+  /** @param damage the reason for the restart, if that is a damaged file */
+  #renew(damage?: Error): void {
     if (this.#isStopping) return;
     this.#started = this.#started
-      .then(() => this.#daemon.stop())
-      .then(() => {
-        clearTimeout(this.#repairDeadline);
-        this.#repairDeadline = undefined;
+      .then(async () => {
+        const deadline = damage && setTimeout(() => this.#fatal(damage), stopAfterDamageMs);
+        if (damage) await this.#daemon.saveDatabases().catch(() => {});
+        await this.#daemon.stop();
+        clearTimeout(deadline);
+        clearTimeout(this.#repairTimer);
+        this.#repairTimer = undefined;
+        if (damage) this.#repairedAt = performance.now();
+        await this.#start(damage !== undefined);
       })
-      .then(() => this.#start())
       .catch(this.#fatal);
   }
 }

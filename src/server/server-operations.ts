@@ -39,6 +39,7 @@ import type {
   InvitationRequest,
   Invitations,
 } from '../security/certificates/invitations.ts';
+import { readLosses } from '../storage/directory/losses.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
@@ -114,14 +115,17 @@ export class ServerOperations implements Operations {
 
   #ownConditions(hasSetAside: boolean): Condition[] {
     const { directory, identity } = this.#modules.resources;
+    const { raft, scrub } = this.#modules.replication;
+    const { verifiesAll, wasDamaged } = this.#deps;
+    const atStart = Math.max(raft.damageAtStart.files, verifiesAll || wasDamaged ? 1 : 0);
     return ownConditions({
       address: identity.address,
       nowMs: Date.now(),
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
       space: freeSpaceOf(directory.path),
-      damagedRegions:
-        (this.#deps.wasDamaged ? 1 : 0) + this.#modules.replication.scrub.status.damaged,
+      damagedRegions: atStart + scrub.status.damaged,
+      losses: { directory: directory.path, what: readLosses(directory.path) },
       archive: this.#modules.archive()?.status,
       certificateEnds: this.#certificateEnds(),
       hasSetAside,

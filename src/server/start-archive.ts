@@ -1,7 +1,8 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
-import { readKey } from '../archive/archive-location.ts';
+import type { Archive } from '../archive/archive.ts';
+import { type ArchiveLocation, openLocation, readKey } from '../archive/archive-location.ts';
 import { bufferSizes } from '../archive/buffer-sizes.ts';
 import { encodeHeartbeat, type Heartbeat } from '../archive/heartbeat.ts';
 import type { ArchiveThreadData } from '../archive/thread/archive-messages.ts';
@@ -12,11 +13,12 @@ import type { Logger } from '../base/logger.ts';
 import { NewestEntryQueries } from '../cluster/members/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
 import type { Server } from '../protocol/log.ts';
-import { knownArchiveFormat } from '../protocol/report.ts';
+import { archiveNameOf, knownArchiveFormat } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { type Config, memoryBudget } from '../settings/config.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
+import type { DataDirectory } from '../storage/directory/directory.ts';
 import { readKnownArchive, writeKnownArchive } from '../storage/directory/known-archive.ts';
 import { ArchiveHeartbeats } from './archive-heartbeats.ts';
 import { garbageBytes } from './daemon-options.ts';
@@ -106,6 +108,31 @@ function otherMembers({ consensus, identity }: ArchiveDependencies): Server[] {
   return consensus.latest.configuration.servers.filter(({ id }) => id !== identity.id);
 }
 
+/** Opens this cluster's archive on the calling thread. Returns undefined if there is none. */
+export async function openArchive(
+  config: Config,
+  directory: DataDirectory,
+): Promise<Archive | undefined> {
+  const location = archiveLocationOf(config);
+  if (location === undefined) return undefined;
+  // Loaded lazily, because a normal start does not need it.
+  const { Archive } = await import('../archive/archive.ts');
+  const name = archiveNameOf(await directory.founding());
+  return new Archive(await openLocation(location), name, readKey(location.keyFile));
+}
+
+function archiveLocationOf(config: Config): ArchiveLocation | undefined {
+  const {
+    backupEndpoint: endpoint,
+    backupKeyFile: keyFile,
+    backupRegion: region,
+    backupTo,
+  } = config;
+  if (backupTo === undefined) return undefined;
+  // biome-ignore lint/style/noProcessEnv: the credentials for S3 are where the tools of AWS look for them
+  return { to: backupTo, keyFile, endpoint, region, environment: process.env };
+}
+
 /** Builds the archive thread's startup data. Returns undefined if there is no archive. */
 function threadData({
   cluster,
@@ -114,18 +141,11 @@ function threadData({
   identity,
   log,
 }: ArchiveDependencies): Omit<ArchiveThreadData, 'knownCreatedMs'> | undefined {
-  const { backupEndpoint, backupInterval, backupKeep, backupKeyFile, backupRegion, backupTo } =
-    config;
-  if (backupTo === undefined || log === undefined) return undefined;
+  const { backupInterval, backupKeep } = config;
+  const location = archiveLocationOf(config);
+  if (location === undefined || log === undefined) return undefined;
   return {
-    location: {
-      to: backupTo,
-      keyFile: backupKeyFile,
-      endpoint: backupEndpoint,
-      region: backupRegion,
-      // biome-ignore lint/style/noProcessEnv: the credentials for S3 are where the tools of AWS look for them
-      environment: process.env,
-    },
+    location,
     cluster,
     self: { server: String(identity.id), address: identity.address, cluster: clusterName },
     verifyIntervalMs: config.backupVerifyInterval,

@@ -1,3 +1,5 @@
+import { restartNeeded } from '../base/errors.ts';
+
 /**
  * A file in the data directory is corrupt in a way that a crash cannot explain, so the server
  * refuses to start. The error gives the file, the offset, the problem, and what the operator can do
@@ -5,7 +7,7 @@
  */
 export class StorageError extends Error {
   override readonly name = 'StorageError';
-  readonly code = 'DQL_STORAGE';
+  readonly code: string = 'DQL_STORAGE';
   readonly path: string;
   /**
    * The byte offset at which the corruption starts, or undefined if it has no specific location.
@@ -23,8 +25,15 @@ export class StorageError extends Error {
   }
 }
 
-/** Corruption that a running server cannot repair, but that its next startup will. */
-export class RestartNeededError extends StorageError {}
+/** Corruption that a running server cannot repair, but that a startup which verifies every file may. */
+export class RestartNeededError extends StorageError {
+  override readonly code = restartNeeded;
+
+  constructor(path: string, offset: number | undefined, what: string, cause?: unknown) {
+    super(path, offset, what, 'A restart verifies all files, and uses the intact ones');
+    this.cause = cause;
+  }
+}
 
 /** Recognizes a `StorageError`, even one that has lost its class on the way from another thread. */
 export function isStorageError(error: unknown): error is Error {

@@ -1,23 +1,32 @@
+import { join } from 'node:path';
 import type { Index } from '../base/ids.ts';
 import type { Persist } from '../raft/events.ts';
 import type { ArrivingContent, Loaded, OwnSnapshot, RaftStore } from '../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/types.ts';
-import type { CheckpointStore, HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
+import {
+  type CheckpointStore,
+  type HeldCheckpoint,
+  StateSnapshot,
+} from '../vfs/checkpoint/checkpoint-port.ts';
 import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
+import { verifiedState } from './checkpoint/verified-state.ts';
 import { AppendNote } from './directory/append-note.ts';
+import { parseFileName } from './directory/file-names.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
 import { clearUnadmitted } from './directory/unadmitted.ts';
+import { crc } from './disk/crc.ts';
 import { Space } from './disk/space.ts';
 import { StallMonitor } from './disk/stall-monitor.ts';
-import { DiskFullError } from './errors.ts';
+import { DiskFullError, RestartNeededError } from './errors.ts';
 import { DeltaMarker, type DeltaRemoval } from './log/delta-marker.ts';
 import { EntryReader } from './log/entry-reader.ts';
 import { type OpenedSegment, Segments } from './log/segments.ts';
 import { WriteQueue } from './log/write-queue.ts';
+import { FileRemover } from './recovery/file-remover.ts';
 import { recover } from './recovery/recover.ts';
-import type { Damage, Repaired, StoredPage } from './scrub/damage.ts';
+import type { Damage, DamageAtStart, Repaired, StoredPage } from './scrub/damage.ts';
 import { StoredSnapshot } from './snapshot/snapshot-files.ts';
 import { SnapshotKeeper } from './snapshot/snapshot-keeper.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
@@ -35,6 +44,8 @@ const defaults = { segmentBytes: 8 * 1024 * 1024, spareSegments: 2 };
  */
 export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly space: Space;
+  damageAtStart: DamageAtStart = { files: 0, hasLostPages: false };
+  readonly #remover: FileRemover;
   readonly #pace: CheckpointPace;
   readonly #options: DiskRaftStoreOptions;
   readonly #watch: StallMonitor;
@@ -61,12 +72,14 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     this.#entries = new EntryReader(options.disk.crc);
     if (options.keepsAppendNote) this.#note = new AppendNote(options.disk, options.directory);
     this.#deltas = new DeltaMarker(options.disk, options.directory);
-    this.#checkpoint = new CheckpointKeeper(options);
+    this.#remover = new FileRemover(options);
+    this.#checkpoint = new CheckpointKeeper(options, this.#remover);
     this.#snapshots = new SnapshotKeeper({
       ...options,
       space: this.space,
       queue: this.#queue,
       log: () => this.#log(),
+      remover: this.#remover,
       checkpoint: this.#checkpoint,
       checkpointPace: this.#pace,
     });
@@ -84,7 +97,8 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
    */
   async load(onSnapshot?: (snapshot: Snapshot) => void): Promise<Loaded> {
     await this.#segments?.close();
-    const found = await recover(this.#options, this.#checkpoint, onSnapshot);
+    const found = await recover(this.#options, this.#checkpoint, this.#remover, onSnapshot);
+    this.damageAtStart = found.damage;
     const { entries, older } = found.log.kept;
     if (found.fromCheckpoint) {
       const { index = 0 } = found.snapshot ?? {};
@@ -99,7 +113,13 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       ...this.#options,
       space: this.space,
       watch: this.#watch,
+      remover: this.#remover,
       failed: (error) => this.#queue.refuseLater(error),
+      vanished: ({ first, last }) => {
+        this.#options.logger.error({ first, last }, 'an open segment of the log has vanished');
+        this.#snapshots.requireCover(last);
+        this.#options.onCheckpointDue?.();
+      },
       closed: found.log.closed,
       next: found.log.next,
     });
@@ -131,7 +151,20 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
    * full, this call rejects but the store remains usable.
    */
   writeSnapshot(snapshot: OwnSnapshot): Promise<number> {
-    return this.#snapshots.write(snapshot);
+    if (!(snapshot.data instanceof StateSnapshot)) return this.#snapshots.write(snapshot);
+    const { directory, disk, onDamagedMemory } = this.#options;
+    const state = verifiedState(snapshot.data.state, disk.crc ?? crc, (database, page) => {
+      const what = `page ${page} of the database ${JSON.stringify(database)} is damaged in memory`;
+      const error = new RestartNeededError(directory, undefined, what);
+      onDamagedMemory?.(error);
+      return error;
+    });
+    return this.#snapshots.write({ ...snapshot, data: new StateSnapshot(state) });
+  }
+
+  /** Whether a snapshot or checkpoint is being written, possibly in the background. */
+  get isWritingSnapshot(): boolean {
+    return this.#snapshots.isWriting;
   }
 
   /** Reports that the archive needs no entry before `index` (see `maxUnarchivedBytes`). */
@@ -159,7 +192,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     if (last === undefined) return 'removed';
     const isQuiet = last === this.#seenDelta;
     this.#seenDelta = last;
-    if (!isQuiet || applied < last || this.#snapshots.isWriting || this.space.lacking) {
+    if (!isQuiet || applied < last || this.isWritingSnapshot || this.space.lacking) {
       return 'waiting';
     }
     let end = last;
@@ -169,7 +202,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     if (applied < end) return 'waiting';
     if (!this.#snapshots.requireCover(end)) return 'needsSnapshot';
     if (archived < Math.max(last, end)) return 'unarchived';
-    await this.#snapshots.removeLogUpTo(end);
+    if (!(await this.#snapshots.removeLogUpTo(end))) return 'needsSnapshot';
     onRemoved(Math.max(last, end) as Index);
     await this.#queue.between(async () => {
       if (this.#deltas.lastIndex === last) await this.#deltas.remove();
@@ -195,6 +228,22 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return this.#queue.watch(this.#snapshots.repair(damage, page));
   }
 
+  /** Returns the files that have vanished, which a scan of the directory cannot notice. */
+  async missingFiles(): Promise<Damage[]> {
+    const { directory, disk } = this.#options;
+    await this.#queue.between(async () => this.#log().leaveIfMissing(await disk.list(directory)));
+    await this.#log().settled();
+    return (await this.#snapshots.missingFiles()).map((name): Damage => {
+      const path = join(directory, name);
+      const where = { path, offset: undefined, what: 'the file is missing' };
+      const file = parseFileName(name);
+      if ('id' in file) return { ...where, kind: 'snapshot', id: file.id };
+      return file.kind === 'closed'
+        ? { ...where, kind: 'segment', segment: file }
+        : { ...where, kind: 'checkpoint' };
+    });
+  }
+
   /**
    * Finds a page with this checksum in the latest checkpoint, or returns undefined if there is
    * none.
@@ -213,13 +262,16 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     this.#closed = true;
     this.#snapshots.stop();
     this.space.giveUp();
+    let isLogClosed = false;
     try {
-      await this.#queue.between(() => this.#log().close());
+      // A start can fail before it has loaded the store.
+      await this.#queue.between(async () => this.#segments?.close());
+      isLogClosed = this.#segments !== undefined;
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
     }
     await this.#snapshots.close();
-    if (this.#note) await this.#note.close();
+    if (this.#note) await this.#note.close(isLogClosed);
     this.#watch.close();
     this.#queue.refuseLater(new Error('the store is closed'));
   }
@@ -250,7 +302,9 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     this.#snapshots.recordAppend(entries);
     if (entries.length > 0) await this.#log().append(entries);
     const last = entries.at(-1);
-    if (this.#note && last) await this.#note.record(last, this.#log().currentFirst);
+    if (this.#note && last) {
+      await this.#note.record(last, this.#log().currentName, this.#log().currentFirst);
+    }
   }
 
   async #storeVote(vote: Vote): Promise<void> {

@@ -31,9 +31,15 @@ export interface DiskRaftStoreOptions {
   readonly autoRecovery: boolean;
   /** Whether the cluster has other voters. If so, a log that has lost entries needs admission. */
   readonly hasOtherVoters?: boolean | undefined;
-  /** An entry that was committed and durable here. A log that ends before it has lost entries. */
-  readonly committedIndex?: number | undefined;
-  /** Whether to maintain the file `appended`, which reveals the loss of the newest segment. */
+  /**
+   * What `load` does if acknowledged data is lost and no leader will send it again. It can `refuse`,
+   * so that the caller may try other sources, or `record` the loss and go on. By default, it goes on
+   * and leaves the evidence in place.
+   */
+  readonly onLoss?: 'refuse' | 'record' | undefined;
+  /** Whether `load` verifies the checkpoint's pages and the snapshots, which it otherwise postpones. */
+  readonly verifiesAll?: boolean | undefined;
+  /** Whether to maintain the files `appended` and `positions`, which reveal the loss of a segment. */
   readonly keepsAppendNote?: boolean;
   /** Whether to maintain the file `reserve`, which lets a server start on a full disk. */
   readonly keepsReserve?: boolean;
@@ -63,6 +69,8 @@ export interface DiskRaftStoreOptions {
    * the log that a restart must replay. If undefined, it never does.
    */
   readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
+  /** Called when a page turns out to be damaged in memory. The server must restart. */
+  readonly onDamagedMemory?: ((error: Error) => void) | undefined;
   /** Called when an early checkpoint is due. */
   readonly onCheckpointDue?: (() => void) | undefined;
   /** Called when a snapshot would free disk space, even if nothing has changed since the last one. */

@@ -58,7 +58,7 @@ t.test('a follower recovers from a damaged page that a delta needs as its base',
   connection.close();
   await cluster.start(follower);
   await until(
-    () => /the checkpoint is damaged and was removed/.test(follower.process.log()),
+    () => /the checkpoint is damaged/.test(follower.process.log()),
     () => 'the follower runs with a damaged base',
   );
   await until(

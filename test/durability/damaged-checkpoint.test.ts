@@ -33,7 +33,7 @@ t.test('a server with a damaged checkpoint restarts by itself, and has all data'
   t.match(server.log(), fromCheckpoint);
   // The server detects the corrupt page even though no query reads it.
   await until(
-    () => /the checkpoint is damaged and was removed/.test(server.log()),
+    () => /the checkpoint is damaged/.test(server.log()),
     () => 'the server serves with a damaged page',
   );
   await until(

@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { checkCheckpoint } from '../../src/storage/checkpoint/check-checkpoint.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import type { SqlConnection } from '../support/sql-connection.ts';
@@ -29,10 +28,12 @@ export async function fillUntilCheckpoint(
   for (let i = 0; i < steps; i++) await connection.exec(insert8MiB);
   for (let i = 0; i < 20; i++)
     await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id = 7');
-  const path = join(directory, 'checkpoint');
   await until(
     // Reading the checkpoint fails until it has been written completely.
-    async () => (await checkCheckpoint(new NodeDisk(), path).catch(() => undefined)) !== undefined,
+    async () => {
+      const checked = await checkCheckpoint(new NodeDisk(), directory).catch(() => undefined);
+      return checked?.generation?.meta !== undefined && checked.damages.length === 0;
+    },
     () => 'no checkpoint',
   );
 }

@@ -312,6 +312,7 @@ t.test(
         disk,
         space: new Space(hurriedClock, nullLogger),
         watch: new StallMonitor(hurriedClock, () => {}, t.fail),
+        remover: { remove: (name) => disk.remove(`${directory}/${name}`).then(() => true) },
         directory,
         segmentBytes,
         spareSegments: 1,

@@ -40,7 +40,7 @@ t.test('a wrong bit in any block of the checkpoint changes nothing', async (t) =
 });
 
 t.test(
-  'a page with a wrong bit is never served, and the next start does without the checkpoint',
+  'a page with a wrong bit is never served, and a restart does without the checkpoint',
   async (t) => {
     const { disk, content } = await withCheckpoint();
     const { length } = await readWhole(disk, checkpoint);
@@ -57,8 +57,8 @@ t.test(
         } catch (error) {
           t.type(error, LostPageError);
           found++;
-          t.match(await server.ended, { message: /the checkpoint is damaged and was removed/ });
-          const next = new Server(copy, 0);
+          t.match(await server.ended, { message: /the checkpoint is damaged/ });
+          const next = Server.verifying(copy, 0);
           await next.start();
           t.notOk(next.quick);
           t.equal(text(next.content()), content);

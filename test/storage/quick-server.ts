@@ -80,6 +80,7 @@ export class Server {
     checkpointFromBytes = 0,
     maxPages = Number.POSITIVE_INFINITY,
     logMemoryBytes?: number,
+    verifiesAll = false,
   ) {
     this.disk = disk;
     this.store = storeOn(disk, directory, {
@@ -89,6 +90,7 @@ export class Server {
       nonResidentFromBytes: maxPages * pageBytes,
       logMemoryBytes,
       pagesStay: true,
+      verifiesAll,
     });
     let end: (error: unknown) => void = () => {};
     this.ended = new Promise((resolve) => {
@@ -110,6 +112,11 @@ export class Server {
     const isLater = readTurns !== undefined;
     const parts = { store: this.pages, openPageFile: isLater ? openLater : undefined };
     this.machine = machineFor(stopped, { ...parts, retryCheckpoint: () => this.retries++ });
+  }
+
+  /** Returns a server that verifies all files first, as one does when it restarts after damage. */
+  static verifying(disk: MemoryDisk, readTurns?: number): Server {
+    return new Server(disk, readTurns, 0, Number.POSITIVE_INFINITY, undefined, true);
   }
 
   /** The number of pages that are not in memory. */

@@ -2,6 +2,8 @@ import { resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { type FeedReport, inspectFeeds } from '../../changes/feed/inspect.ts';
 import { readCluster, readFoundingFile } from '../../storage/directory/app-files.ts';
+import { acceptLosses, readLosses } from '../../storage/directory/losses.ts';
+import type { Disk } from '../../storage/disk/disk.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import type { Finding } from '../../storage/recovery/findings.ts';
 import {
@@ -9,6 +11,7 @@ import {
   type DirectoryReport as LogReport,
   parsedOrFinding,
 } from '../../storage/recovery/inspect.ts';
+import { tryRebuild } from './rebuild.ts';
 
 /** The contents of a data directory, and any problems found in it. */
 export interface DirectoryReport extends LogReport {
@@ -20,20 +23,67 @@ export interface DirectoryReport extends LogReport {
  * modified.
  * @throws UsageError if the directory doesn't exist
  */
-export async function inspectDataDirectory(directory: string): Promise<DirectoryReport> {
-  try {
-    const report = await inspectDirectory(new NodeDisk(), resolve(directory));
-    const { feeds, findings } = await inspectFeeds(report.directory);
+export function inspectDataDirectory(
+  directory: string,
+  disk: Disk = new NodeDisk(),
+): Promise<DirectoryReport> {
+  return ifDirectory(directory, async (path) => {
+    const inspected = await inspectDirectory(disk, path);
+    const { feeds, findings } = await inspectFeeds(path);
     // These keep a server from starting, but must not keep `recover` from working.
     const malformed: Finding[] = [];
-    await parsedOrFinding(readCluster, report.directory, malformed);
-    await parsedOrFinding(readFoundingFile, report.directory, malformed);
+    await parsedOrFinding(readCluster, path, malformed);
+    await parsedOrFinding(readFoundingFile, path, malformed);
+    const mayRebuild = malformed.length === 0 && inspected.identity !== undefined;
+    const report = mayRebuild ? await afterRebuild(inspected, disk) : inspected;
+    const recorded = readLosses(path).map((what): Finding => {
+      const nextStep =
+        'ACKNOWLEDGED DATA WAS LOST. The server reports that until you run this command with --accept-loss';
+      return { severity: 'warning', path, offset: undefined, what, nextStep };
+    });
     return {
       ...report,
       feeds,
-      findings: [...report.findings, ...malformed, ...findings],
+      findings: [...report.findings, ...recorded, ...malformed, ...findings],
       startable: report.startable && malformed.length === 0,
     };
+  });
+}
+
+/** Ends the condition that a server has lost data, whether or not it is running. Returns the losses. */
+export function acceptLoss(directory: string): Promise<string[]> {
+  return ifDirectory(directory, (path) => acceptLosses(new NodeDisk(), path));
+}
+
+/** A server that cannot use its files as they are tries to rebuild them, so do a dry run of that. */
+async function afterRebuild(report: LogReport, disk: Disk): Promise<LogReport> {
+  if (report.startable && report.losses.length === 0) return report;
+  const rebuilt = await tryRebuild({ disk, directory: report.directory });
+  if (rebuilt === undefined) return report;
+  const { loss } = rebuilt;
+  const nextStep =
+    loss === undefined
+      ? 'The files still hold all the data: the server rebuilds it, and sets them aside'
+      : `The server rebuilds its data, and sets the files aside. ACKNOWLEDGED DATA IS LOST unless the archive has it: ${loss}`;
+  const findings = report.findings.map(
+    ({ severity, path, offset, what }): Finding => ({
+      severity: severity === 'note' ? severity : 'warning',
+      path,
+      offset,
+      what,
+      nextStep,
+    }),
+  );
+  return { ...report, findings, startable: true, losses: loss === undefined ? [] : [loss] };
+}
+
+/** @throws UsageError if `use` finds that the directory does not exist */
+export async function ifDirectory<T>(
+  directory: string,
+  use: (path: string) => Promise<T>,
+): Promise<T> {
+  try {
+    return await use(resolve(directory));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code !== 'ENOENT' && code !== 'ENOTDIR') throw error;

@@ -4,7 +4,8 @@ import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
 import { headOf, headOfDatabase } from '../../protocol/snapshot-content.ts';
-import type { Snapshot } from '../../raft/types.ts';
+import type { Persist } from '../../raft/events.ts';
+import type { Entry, SnapshotMeta, Vote } from '../../raft/types.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { markRestored } from '../../storage/directory/app-files.ts';
 import { generatedServerId, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
@@ -41,38 +42,75 @@ export async function fillDataDirectory(
     const meta = { index, term, configuration: { servers }, configurationIndex: index };
     // Write the snapshot with the databases last. Until it exists, the directory is still
     // considered empty, so an interrupted restore leaves no half-initialized server.
-    await writeFirstSnapshot(directory.path, meta, contentOf(databases));
+    await writeStore(directory.path, {
+      meta,
+      content: contentOf(databases.existing),
+      vote: { term, votedFor: undefined },
+    });
   } finally {
     await directory.close();
   }
 }
 
-async function writeFirstSnapshot(
+/** The contents of a new store. */
+interface StoreContents {
+  readonly meta: SnapshotMeta;
+  readonly content: AsyncIterable<Uint8Array>;
+  readonly vote: Vote;
+  /** The entries after the snapshot. */
+  readonly entries?: AsyncIterable<Entry>;
+}
+
+/** Writes a vote, a snapshot and a log into a directory that has none. */
+export async function writeStore(
   directory: string,
-  meta: Snapshot['meta'],
-  content: AsyncIterable<Uint8Array>,
+  { content, entries, meta, vote }: StoreContents,
 ): Promise<void> {
   const options = { directory, disk: 'node', trailingEntries: 0, autoRecovery: false } as const;
   const store = openRaftStore(options, nodeClock, nullLogger);
-  try {
-    await store.load();
-    await store.persist({
+  const persist = (write: Partial<Persist>): Promise<void> =>
+    store.persist({
       write: 1,
-      vote: { term: meta.term, votedFor: undefined },
-      snapshot: await store.receiveSnapshot(meta, content),
+      vote: undefined,
+      snapshot: undefined,
       truncateFrom: undefined,
       append: [],
       // biome-ignore lint/suspicious/noThenProperty: the interface has this name, and no code awaits this object
       then: [],
+      ...write,
     });
+  try {
+    await store.load();
+    // The vote is written twice, so that both of its files exist, and can replace older ones.
+    await persist({ vote });
+    await persist({ vote, snapshot: await store.receiveSnapshot(meta, content) });
+    let append: Entry[] = [];
+    for await (const entry of entries ?? []) {
+      if (append.push(entry) < entriesAtOnce) continue;
+      await persist({ append });
+      append = [];
+    }
+    await persist({ append });
   } finally {
     await store.close();
   }
 }
 
-async function* contentOf({ existing }: DatabaseFiles): AsyncGenerator<Uint8Array> {
-  yield headOf(existing.size);
-  for (const [name, file] of existing) {
+const entriesAtOnce = 64;
+
+/** A database in a temporary file. */
+interface StoredFile {
+  readonly pageCount: number;
+  chunks(): Iterable<Uint8Array>;
+  remove(): void;
+}
+
+/** Yields the contents of a snapshot of these databases, and deletes each file once it is copied. */
+export async function* contentOf(
+  databases: ReadonlyMap<string, StoredFile>,
+): AsyncGenerator<Uint8Array> {
+  yield headOf(databases.size);
+  for (const [name, file] of databases) {
     yield headOfDatabase({ name, pageCount: file.pageCount });
     yield* file.chunks();
     file.remove();

@@ -1,4 +1,4 @@
-import { rm, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
@@ -9,10 +9,9 @@ import type { Server } from '../../protocol/log.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
-import { appendNoteName } from '../../storage/directory/append-note.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
-import { commitNoteName } from '../../storage/directory/commit-note.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
+import { removeLogNotes } from '../../storage/directory/log-notes.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
@@ -174,9 +173,7 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
-  for (const name of [appendNoteName, commitNoteName]) {
-    await rm(resolve(directory.path, name), { force: true });
-  }
+  await removeLogNotes(new NodeDisk(), directory.path);
   await clearUnadmitted(new NodeDisk(), directory.path);
 }
 

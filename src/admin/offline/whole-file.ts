@@ -1,13 +1,41 @@
+import { createHash } from 'node:crypto';
 import { closeSync, fsyncSync, openSync, readSync, renameSync, rmSync, statSync } from 'node:fs';
 import { readlink, realpath } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Failure, UsageError } from '../../base/errors.ts';
+import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 
 /** The suffixes of the files that SQLite applies to a database when it opens it. */
 const companionEndings = ['-wal', '-shm', '-journal'];
 
 /** The first bytes of every SQLite database. */
 const sqliteMagic = 'SQLite format 3\0';
+
+/**
+ * The maximum length of a dump's file name without its extension. File systems allow 255 bytes, of
+ * which 11 are reserved for `.db-journal`, the suffix of the journal file that SQLite may create
+ * next to the dump.
+ */
+export const maxFileNameBytes = 244;
+
+/**
+ * Derives a valid file name from any database name. Unsafe characters are percent-encoded, and a
+ * long name is truncated and gets a hash suffix.
+ * @param name the database name, decoded as Latin-1
+ */
+export function fileNameOf(name: string, withHash = false): string {
+  const isText = nameOfText(textOfName(name)) === name;
+  const special = isText ? /^\.|[/\\%]/g : /^\.|[/\\%\x80-\xff]/g;
+  const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+  const escaped = name.replace(special, hex);
+  if (!withHash && escaped.length <= maxFileNameBytes) return `${textOfName(escaped)}.db`;
+  const hash = createHash('sha256').update(name, 'latin1').digest('hex').slice(0, 16);
+  const start = textOfName(escaped.slice(0, maxFileNameBytes - hash.length - 2));
+  // Separate the hash with "%-", which never occurs in a percent-encoded name, so that a shortened
+  // name cannot collide with a complete one. If the truncation split the last character, it decodes
+  // as U+FFFD and is dropped.
+  return `${start.replace(/\ufffd$/, '')}%-${hash}.db`;
+}
 
 /**
  * Returns the real path for a new SQLite file. Symbolic links are resolved, since that is where

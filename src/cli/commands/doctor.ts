@@ -1,11 +1,19 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { DirectoryReport } from '../../admin/offline/inspection.ts';
+import type { Salvage, SalvagedDatabase } from '../../admin/offline/salvage.ts';
 import { Failure } from '../../base/errors.ts';
 import { type Json, toJson } from '../../base/json.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { fieldList, textTable } from '../output/table.ts';
-import { print, type Terminal } from '../output/terminal.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
+
+interface DoctorOptions {
+  readonly json?: boolean;
+  readonly salvage?: string;
+  readonly acceptLoss?: boolean;
+}
 
 /** Adds `dqlited doctor DIR`, which checks a data directory. */
 export function addDoctorCommand(program: Command, terminal: Terminal): void {
@@ -13,24 +21,88 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
     .command('doctor')
     .description('look for damage in the data directory of a stopped server')
     .argument('<directory>', 'a data directory of dqlited or C dqlite')
+    .option(
+      '--salvage <OUT>',
+      'write every database that can be assembled as an SQLite file in the new directory OUT',
+    )
+    .addOption(
+      new Option('--accept-loss', 'end the condition that the server has lost data').conflicts(
+        'salvage',
+      ),
+    )
     .addHelpText(
       'after',
       `
-The directory is not modified. The exit code is 1 if a server would refuse to start with this directory.
+Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
+directory or, with --salvage, if no database could be written.
 
-Example:
-  dqlited doctor /var/lib/dqlited`,
+Examples:
+  dqlited doctor /var/lib/dqlited
+  dqlited doctor /var/lib/dqlited --salvage salvaged`,
     );
-  withJson(command).action(async (directory: string, options: { json?: boolean }) => {
-    const { inspectDataDirectory } = await import('../../admin/offline/inspection.ts');
+  withJson(command).action(async (directory: string, options: DoctorOptions) => {
+    if (options.salvage !== undefined) {
+      const { salvage } = await import('../../admin/offline/salvage.ts');
+      const salvaged = await salvage(directory, options.salvage);
+      await print(terminal, options.json ? `${toJson(salvaged)}\n` : salvageText(salvaged));
+      if (salvaged.databases.length > 0) return;
+      throw new Failure(`no database could be assembled from ${directory}`);
+    }
+    const { acceptLoss, inspectDataDirectory } = await import('../../admin/offline/inspection.ts');
+    if (options.acceptLoss) {
+      const accepted = await acceptLoss(directory);
+      if (options.json) return print(terminal, `${toJson({ accepted })}\n`);
+      for (const loss of accepted) say(terminal, `accepted: ${escaped(loss)}`);
+      if (accepted.length === 0) say(terminal, `no loss is recorded in ${directory}`);
+      return;
+    }
     const report = await inspectDataDirectory(directory);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {
       throw new Failure(
-        `a server would refuse to start with ${report.directory} on its own: see the errors. If its log, snapshot or vote is damaged and the other members have a leader, it fetches the data from them`,
+        `a server would refuse to start with ${report.directory} on its own: see the errors. It fetches the data from the other members if they have a leader, or from its archive if it is the only voter. To get out what is readable: dqlited doctor ${shellWord(directory)} --salvage OUT`,
       );
     }
   });
+}
+
+function salvageText({ databases, hasAllDatabases, index, reachedIndex, timeMs }: Salvage): string {
+  const rows = databases.map((database) => [
+    escaped(database.name),
+    escaped(database.path),
+    String(database.index),
+    stateText(database),
+  ]);
+  const time =
+    timeMs === undefined ? '' : `, with everything up to ${new Date(timeMs).toISOString()}`;
+  const lines = [`the log is applied up to entry ${index}${time}`];
+  if (index < reachedIndex) {
+    lines.push(
+      `warning: it had reached at least entry ${reachedIndex}, so later writes are missing`,
+    );
+  }
+  if (!hasAllDatabases) lines.push('warning: there may have been other databases');
+  for (const { incompleteTables, lostPages, name, path, unverifiedPages } of databases) {
+    const warn = (text: string): number => lines.push(`warning: ${escaped(`${name}: ${text}`)}`);
+    if (lostPages > 0) warn('lost pages hold an older state of the database, or zeros');
+    if (unverifiedPages > 0)
+      warn('some values may be wrong, because pages come from a damaged snapshot');
+    if (incompleteTables.length === 0) continue;
+    warn(`incomplete tables and indexes: ${incompleteTables.join(', ')}`);
+    lines.push(
+      `  to copy the readable rows: sqlite3 ${escaped(shellWord(path))} .recover | sqlite3 NEW.db`,
+    );
+  }
+  const table =
+    rows.length === 0 ? '' : `${textTable(['DATABASE', 'FILE', 'AT ENTRY', 'STATE'], rows)}\n`;
+  return `${table}${lines.join('\n')}\n`;
+}
+
+function stateText({ lostPages, pageCount, unverifiedPages }: SalvagedDatabase): string {
+  const flaws = Object.entries({ lost: lostPages, unverified: unverifiedPages })
+    .filter(([, count]) => count > 0)
+    .map(([state, count]) => `${count} of ${pageCount} pages ${state}`);
+  return flaws.join(', ') || 'intact';
 }
 
 function reportText(report: DirectoryReport): string {

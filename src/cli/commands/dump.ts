@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync } from 'node:fs';
 import { mkdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -9,7 +9,12 @@ import { ClientError } from '../../../packages/client/src/errors.ts';
 import { listDatabases } from '../../admin/database-list.ts';
 import { asStandaloneFile, DumpConnection, type DumpedImage } from '../../admin/dump.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { placeSqliteFile, targetOf } from '../../admin/offline/whole-file.ts';
+import {
+  fileNameOf,
+  maxFileNameBytes,
+  placeSqliteFile,
+  targetOf,
+} from '../../admin/offline/whole-file.ts';
 import { readBarrier } from '../../admin/read-barrier.ts';
 import { errorTable, Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
@@ -28,13 +33,6 @@ interface DumpOptions extends ServersOptions, ConfirmOptions {
 const timeoutMs = 600_000;
 /** How long the `--from` server has to catch up. Its data is dumped anyway, as it may be the last copy. */
 const catchUpMs = 5000;
-/**
- * The maximum length of a dump's file name without its extension. File systems allow 255 bytes, of
- * which 11 are reserved for `.db-journal`, the suffix of the journal file that SQLite may create
- * next to the dump.
- */
-const maxFileNameBytes = 244;
-
 /**
  * Adds `dqlited dump DB [FILE]`, which writes the committed state of a database to an SQLite file.
  */
@@ -128,25 +126,6 @@ async function dumpAll(terminal: Terminal, source: DumpSource, directory: string
 
 async function inodeOf(path: string): Promise<bigint | undefined> {
   return (await stat(path, { bigint: true }).catch(() => undefined))?.ino;
-}
-
-/**
- * Derives a valid file name from any database name. Unsafe characters are percent-encoded, and a
- * long name is truncated and gets a hash suffix.
- * @param name the database name, decoded as Latin-1
- */
-function fileNameOf(name: string, withHash = false): string {
-  const isText = nameOfText(textOfName(name)) === name;
-  const special = isText ? /^\.|[/\\%]/g : /^\.|[/\\%\x80-\xff]/g;
-  const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
-  const escaped = name.replace(special, hex);
-  if (!withHash && escaped.length <= maxFileNameBytes) return `${textOfName(escaped)}.db`;
-  const hash = createHash('sha256').update(name, 'latin1').digest('hex').slice(0, 16);
-  const start = textOfName(escaped.slice(0, maxFileNameBytes - hash.length - 2));
-  // Separate the hash with "%-", which never occurs in a percent-encoded name, so that a shortened
-  // name cannot collide with a complete one. If the truncation split the last character, it decodes
-  // as U+FFFD and is dropped.
-  return `${start.replace(/\ufffd$/, '')}%-${hash}.db`;
 }
 
 /**

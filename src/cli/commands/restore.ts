@@ -186,6 +186,12 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
       `warning: the cluster was idle at ${new Date(restored.idleSinceMs).toISOString()}, and the archive records no write since: if the cluster then failed or lost access to the archive, its last writes may be missing`,
     );
   }
+  for (const { lastWriteMs, number } of restored.abandoned) {
+    say(
+      terminal,
+      `warning: timeline ${number} has writes, up to ${new Date(lastWriteMs).toISOString()}, that the cluster went on without: to restore those instead, pass --timeline ${number}`,
+    );
+  }
   if (restored.unfinished) say(terminal, unfinishedWarning(restored.unfinished, restored.timeMs));
   say(terminal, `${outcome}${newestIn(restored)}`);
 }

@@ -9,7 +9,6 @@ import type { Identity } from '../../storage/directory/app-files.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
-import { onlyCopyAdvice, rejoin } from '../../storage/recovery/findings.ts';
 import { markDamaged } from './divergence.ts';
 
 const askTimeoutMs = 3000;
@@ -30,14 +29,11 @@ export interface SelfRepairDependencies {
 /**
  * Prepares a member whose files are damaged to start without them. The files stay in place until
  * the other members have a leader, which shows that they have every committed entry.
- * @throws `damage`, with advice for the operator, if no such leader can admit this server
+ * Nothing changes if no such leader can admit this server.
+ * @param why describes the damage
  */
-export async function prepareSelfRepair(
-  deps: SelfRepairDependencies,
-  damage: Error,
-): Promise<void> {
+export async function prepareSelfRepair(deps: SelfRepairDependencies, why: string): Promise<void> {
   const { config, directory, disk, identity, logger } = deps;
-  const [why = ''] = damage.message.split(`. ${rejoin}`);
   const members = (await directory.cluster()) ?? [];
   const known = [
     ...members.map(({ address }) => address),
@@ -51,10 +47,7 @@ export async function prepareSelfRepair(
   const mayRepair = isDispensable
     ? await isListedByLeader(deps, others, why)
     : await hasBecomeDispensable(deps, others);
-  if (!mayRepair) {
-    damage.message = damage.message.replace(rejoin, onlyCopyAdvice);
-    throw damage;
-  }
+  if (!mayRepair) return;
   await markUnadmitted(disk, directory.path);
   await markDamaged(directory, why);
   logger.warn(

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
+import { needsRestart } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Transition } from '../../raft/events.ts';
@@ -10,7 +11,7 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { unpackError } from '../../runtime/rpc/packed-error.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
-import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
+import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { CheckpointedMachine } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { RaftConsensus } from '../consensus/raft-consensus.ts';
 import type { Introduction } from '../peers/introduction.ts';
@@ -58,6 +59,8 @@ export class RaftThread {
   readonly consensus: RaftConsensus;
   /** The state machine's interface for proposing transactions. */
   readonly proposer: Proposer;
+  /** Valid once `begin` has resolved. */
+  damageAtStart: DamageAtStart = { files: 0, hasLostPages: false };
   readonly #deps: RaftThreadDependencies;
   readonly #worker: Worker;
   readonly #channel: Channel;
@@ -178,6 +181,11 @@ export class RaftThread {
     return this.#thread.call('repair', damage, page);
   }
 
+  /** See `DiskRaftStore.missingFiles`. */
+  missingFiles(): Promise<Damage[]> {
+    return this.#thread.call('missingFiles');
+  }
+
   /** Frees the thread's cached log entries and its garbage, which includes pages that it has seen. */
   reclaim(): Promise<void> {
     return this.#thread.call('reclaim');
@@ -234,7 +242,7 @@ export class RaftThread {
     // Send the queued `start` call to the Raft thread now, because the caller is about to keep the
     // main thread busy compiling SQLite's WebAssembly.
     this.#channel.flush();
-    await started;
+    this.damageAtStart = await started;
     this.#isStarting = false;
     if (await this.#descriptors.works()) return;
     fallBack('socket-handover');
@@ -263,7 +271,8 @@ export class RaftThread {
    */
   #fail(error: Error): void {
     if (!this.#channel.isOpen) return;
-    this.#channel.close(error);
+    // A restart has to stop the thread in an orderly way, since the process goes on.
+    if (this.#isStarting || !needsRestart(error)) this.#channel.close(error);
     if (!this.#isStarting) this.#deps.fatal(error);
   }
 

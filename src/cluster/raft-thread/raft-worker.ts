@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
 import type { Index, ServerId } from '../../base/ids.ts';
 import { openTrace } from '../../observe/trace-writer.ts';
-import type { EntryName, Server } from '../../protocol/log.ts';
+import type { Server } from '../../protocol/log.ts';
 import type { Ticket } from '../../raft/events.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
@@ -22,7 +22,7 @@ import type { Address, Remote } from '../../runtime/rpc/remote.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
-import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
+import type { Damage, DamageAtStart, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 import { RaftNode } from '../consensus/raft-node.ts';
 import { openRaftStore } from '../consensus/raft-storage.ts';
 import type { Introduction } from '../peers/introduction.ts';
@@ -89,7 +89,7 @@ class RaftWorker implements RaftThreadService {
     const committedBefore = readCommitNote(directory);
     const storage = {
       ...data.storage,
-      committedIndex: committedBefore?.index,
+      onDamagedMemory: (error: Error) => this.#fatal(error),
       keepsAppendNote: true,
       keepsReserve: true,
       onOversized: () => this.#node.driver.filesDamaged(),
@@ -112,7 +112,7 @@ class RaftWorker implements RaftThreadService {
           { ...data.node, raft },
           {
             ...deps,
-            onApplied: (entry) => this.#applied(entry),
+            onApplied: ({ index, term }) => this.#note.committed({ index, term }),
             watchSnapshot: (snapshot) => readRepair.watch(snapshot),
             store,
             clock: nodeClock,
@@ -142,8 +142,13 @@ class RaftWorker implements RaftThreadService {
     });
   }
 
-  async start(): Promise<void> {
+  async start(): Promise<DamageAtStart> {
     await this.#node.start().catch((error) => this.#fatal(error));
+    return this.#store.damageAtStart;
+  }
+
+  missingFiles(): Promise<Damage[]> {
+    return this.#store.missingFiles();
   }
 
   adopt(number: number, leftover: Uint8Array, sender: Introduction | undefined): void {
@@ -254,15 +259,6 @@ class RaftWorker implements RaftThreadService {
   async reclaim(): Promise<void> {
     this.rest();
     await collectGarbage();
-  }
-
-  /**
-   * Records the latest committed entry, which is used to detect a diverged history after a restart.
-   * A single-server cluster skips this, since it has no other server to diverge from.
-   */
-  #applied({ index, term }: EntryName): void {
-    const members = this.#node.driver.transition?.configuration.servers.length ?? 0;
-    if (members > 1) this.#note.committed({ index, term });
   }
 
   #leads(): boolean {

@@ -9,7 +9,7 @@ import type { LentData } from '../../runtime/rpc/lent-data.ts';
 import type { PackedError } from '../../runtime/rpc/packed-error.ts';
 import { type Address, service } from '../../runtime/rpc/remote.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
-import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
+import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { RaftRequest } from '../consensus/raft-consensus.ts';
 import type { RaftNodeOptions, RaftNodeStatus } from '../consensus/raft-node.ts';
@@ -82,7 +82,8 @@ export interface MachineService {
  * here.
  */
 export interface RaftThreadService {
-  start(): Promise<void>;
+  start(): Promise<DamageAtStart>;
+  missingFiles(): Promise<Damage[]>;
   /**
    * Takes over the socket with this number, which arrives through `DescriptorSender`. If `sender`
    * is undefined, the peer uses TLS and has not identified itself yet.

@@ -3,8 +3,10 @@ import { pageOf } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import type { StoredPage } from '../../storage/scrub/damage.ts';
+import { LostPageError } from '../../vfs/backing/page-source.ts';
 
 /** The timeout for fetching a page from another server. */
 const responseTimeoutMs = 1000;
@@ -37,4 +39,19 @@ export async function findPage(
   const content = await Promise.any(responses).catch(() => undefined);
   found.abort();
   return content;
+}
+
+/**
+ * Returns a page from this server's memory, or undefined if it has changed since. If it is neither
+ * in memory nor changed, reading it reports the loss, as a request would.
+ */
+export function ownPage(machine: SqlStateMachine, page: StoredPage): Uint8Array | undefined {
+  const database = machine.replicas.get(page.database)?.database;
+  try {
+    const content = database?.page(page.number, database.committed);
+    return content && crc(content) === page.checksum ? new Uint8Array(content) : undefined;
+  } catch (error) {
+    if (error instanceof LostPageError) return undefined;
+    throw error;
+  }
 }

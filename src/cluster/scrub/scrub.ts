@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ScrubStatus } from '../../observe/status.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
+import type { Damage } from '../../storage/scrub/damage.ts';
 import type { Repairs } from './repairs.ts';
 import { scrubService } from './scrub-service.ts';
 
@@ -28,6 +29,8 @@ export interface ScrubDependencies {
   readonly directory: string;
   /** The interval between full scans. 0 disables scrubbing. */
   readonly intervalMs: number;
+  /** Returns the files that the server still counts on, but that are gone. */
+  readonly missingFiles: () => Promise<readonly Damage[]>;
   readonly repairs: Repairs;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -106,7 +109,7 @@ export class Scrub {
    * possible.
    */
   async #readAll(): Promise<{ damages: number; readBytes: number }> {
-    const { clock, directory, repairs } = this.#deps;
+    const { clock, directory, missingFiles, repairs } = this.#deps;
     const worker = new Worker(workerEntry, { name: 'scrub' });
     this.#worker = worker;
     const channel = new Channel(worker, clock);
@@ -114,7 +117,9 @@ export class Scrub {
     worker.on('exit', () => channel.close(new Error('the thread has ended')));
     const thread = channel.remote(scrubService);
     try {
-      let damages = 0;
+      const missing = await missingFiles();
+      for (const damage of missing) await repairs.repair(damage);
+      let damages = missing.length;
       for await (const damage of thread.stream('damages', maxPendingRepairs, directory)) {
         damages++;
         await repairs.repair(damage);

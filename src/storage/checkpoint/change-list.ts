@@ -16,7 +16,8 @@ export async function* databasesIn(
       const bytes = bytesOfSlice(next.value);
       for (const [at, number] of next.value.numbers.entries()) {
         const from = at * checkpointBlockBytes;
-        yield { number, content: bytes.subarray(from, from + checkpointBlockBytes) };
+        const content = bytes.subarray(from, from + checkpointBlockBytes);
+        yield { number, content, checksum: next.value.checksums?.[at] };
       }
     }
   }

@@ -1,28 +1,45 @@
-import type { SnapshotMeta } from '../../raft/types.ts';
+import { join } from 'node:path';
+import { checkpointName } from '../directory/file-names.ts';
 import { crc } from '../disk/crc.ts';
 import type { Disk } from '../disk/disk.ts';
+import { garblingUnreadable } from '../disk/read-errors.ts';
+import { StorageError } from '../errors.ts';
+import type { Damage, StoredPage } from '../scrub/damage.ts';
+import { CheckpointScrub } from '../scrub/scrub-checkpoint.ts';
 import { Blocks } from './blocks.ts';
 import { rootBlocks } from './format.ts';
-import { GenerationReader } from './generation-reader.ts';
+import type { Generation } from './generation.ts';
 import { loadGeneration } from './load-generation.ts';
 
-/**
- * Verifies a checkpoint file without modifying it. Returns the metadata of the checkpoint, which
- * identifies the last log entry that it includes, or undefined if the file does not hold a
- * checkpoint yet.
- *
- * @throws StorageError if the file is corrupt
- */
-export async function checkCheckpoint(disk: Disk, path: string): Promise<SnapshotMeta | undefined> {
+/** The state of a checkpoint file. */
+export interface CheckedCheckpoint {
+  /** Undefined if there is no file, or its pages cannot be located. */
+  readonly generation: Generation | undefined;
+  readonly damages: readonly Damage[];
+  readonly damagedPages: readonly StoredPage[];
+}
+
+/** Verifies all of a data directory's checkpoint, without modifying it. */
+export async function checkCheckpoint(given: Disk, directory: string): Promise<CheckedCheckpoint> {
+  const disk = garblingUnreadable(given);
+  const path = join(directory, checkpointName);
+  if (!(await disk.list(directory)).includes(checkpointName)) {
+    return { generation: undefined, damages: [], damagedPages: [] };
+  }
+  const damages: Damage[] = [];
+  for await (const damage of new CheckpointScrub(disk, path).damages()) damages.push(damage);
+  const damagedPages = damages.flatMap((one) => (one.kind === 'page' ? [one.page] : []));
   const file = await disk.openForReading(path);
   try {
     const from = { path, file, checksum: disk.crc ?? crc };
-    const generation = await loadGeneration(from, new Blocks(rootBlocks));
-    const reader = new GenerationReader({ ...from, generation, release: () => {} });
-    for (const database of reader.databases) {
-      for await (const _ of reader.pagesInFileOrder(database));
-    }
-    return generation.meta;
+    return {
+      generation: await loadGeneration(from, new Blocks(rootBlocks)),
+      damages,
+      damagedPages,
+    };
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    return { generation: undefined, damages, damagedPages };
   } finally {
     await file.close();
   }

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { Index } from '../../base/ids.ts';
 import { nextTurn } from '../../base/next-turn.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { snapshotBytes } from '../../protocol/snapshot-content.ts';
@@ -6,7 +7,10 @@ import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import { type PinnedState, StateSnapshot } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { PageSlice } from '../../vfs/checkpoint/page-slice.ts';
 import { checkpointName } from '../directory/file-names.ts';
-import { DiskFullError, StorageError } from '../errors.ts';
+import { removeIfPresent } from '../disk/disk.ts';
+import { isReadError } from '../disk/read-errors.ts';
+import { DiskFullError, RestartNeededError, StorageError } from '../errors.ts';
+import type { FileRemover } from '../recovery/file-remover.ts';
 import type { Repaired, StoredPage } from '../scrub/damage.ts';
 import { leavingSpace, spaceGuard } from '../snapshot/snapshot-space.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
@@ -19,7 +23,6 @@ import { checkpointBlockBytes, tablePages } from './format.ts';
 import type { Generation } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 import type { OnMeta } from './load-generation.ts';
-import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
 /** A checkpoint built from a received snapshot. */
 export interface ReceivedCheckpoint {
@@ -37,16 +40,14 @@ export interface ReceivedCheckpoint {
 const tablesPerTurn = 64;
 
 /**
- * Maintains the latest checkpoint in the data directory. The checkpoint is redundant with the
- * snapshots and the log, so whenever something goes wrong with it, it is removed and the next one
- * is written from scratch.
- *
- * The file is kept if the state machine depends on it because not all pages are in memory, and
- * while it stands in for a damaged snapshot.
+ * Maintains the latest checkpoint in the data directory. A damaged file is abandoned, and the next
+ * checkpoint is written from scratch. It stays in place until then, because it may be the best copy
+ * of the data. No file is given up while the state machine reads pages from it.
  */
 export class CheckpointKeeper {
-  /** Set while no intact snapshot exists from which the checkpoint could be rebuilt. */
-  isOnlyCopy = false;
+  readonly #remover: FileRemover;
+  /** Set while the directory holds a damaged file that is no longer open. */
+  #hasAbandoned = false;
   readonly #deps: DiskRaftStoreOptions;
   readonly #path: string;
   #file: CheckpointFile | undefined;
@@ -62,7 +63,8 @@ export class CheckpointKeeper {
   /** Serializes changes to the file. */
   readonly #changes = new SerialQueue();
 
-  constructor(deps: DiskRaftStoreOptions) {
+  constructor(deps: DiskRaftStoreOptions, remover: FileRemover) {
+    this.#remover = remover;
     this.#deps = deps;
     this.#path = join(deps.directory, checkpointName);
   }
@@ -74,21 +76,19 @@ export class CheckpointKeeper {
    * called if the file is already open
    */
   async open(names: readonly string[], onMeta?: OnMeta): Promise<void> {
-    if (this.#file !== undefined || !names.includes(checkpointName)) return;
+    if (this.#file !== undefined || this.#hasAbandoned || !names.includes(checkpointName)) return;
     try {
       this.#use(await CheckpointFile.open(this.#deps.disk, this.#path, onMeta));
     } catch (error) {
-      if (!(error instanceof StorageError)) throw error;
-      const { logger } = this.#deps;
-      logger.warn({ err: error }, 'the checkpoint is damaged: the server starts from a snapshot');
-      await removeCheckpoint(this.#deps.disk, this.#deps.directory);
+      if (!(error instanceof StorageError || isReadError(error))) throw error;
+      await this.abandon(error);
     }
   }
 
   /**
    * Builds the free block map, which the first checkpoint after startup needs. See
    * `CheckpointFile.checkSomeBlocks`.
-   * @throws StorageError if the file is corrupt. It is then removed, and the server must restart.
+   * @throws StorageError if the file is corrupt. The server must then restart.
    */
   async #checkBlocks(): Promise<void> {
     const { clock } = this.#deps;
@@ -96,8 +96,7 @@ export class CheckpointKeeper {
       while (!this.#closed && this.#file?.checkSomeBlocks() === false) await nextTurn(clock);
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      await this.#remove();
-      throw removedCheckpoint(this.#path, error.offset, error);
+      throw new RestartNeededError(this.#path, error.offset, 'the checkpoint is damaged', error);
     }
   }
 
@@ -143,9 +142,8 @@ export class CheckpointKeeper {
       hold: () => this.#hold(file),
       failed: async (error) => {
         this.#deps.logger.error({ err: error }, 'the checkpoint cannot be read');
-        // Even the only copy goes, so that the next checkpoint is written from memory.
         await this.#changes.run(async () => {
-          if (this.#needed === 0) await this.#remove();
+          if (this.#needed === 0 && file === this.#file) await this.abandon(error);
         });
       },
     });
@@ -194,7 +192,7 @@ export class CheckpointKeeper {
   take({ discard, file, path }: ReceivedCheckpoint): Promise<void> {
     return this.#changes.run(async () => {
       if (this.#closed) return discard();
-      await this.#remove();
+      await this.#retire();
       const { disk, directory } = this.#deps;
       await disk.rename(path, this.#path);
       await disk.syncDirectory(directory);
@@ -279,8 +277,20 @@ export class CheckpointKeeper {
     return this.#repair((file) => file.repairPage(page, content));
   }
 
-  /** Rewrites the checkpoint's page tables, directory and root record. */
-  repairTables(): Promise<Repaired> {
+  /**
+   * Rewrites the checkpoint's page tables, directory and root record. If the file is no longer in
+   * the directory, the next checkpoint starts a new one.
+   */
+  async repairTables(): Promise<Repaired> {
+    const { directory, disk } = this.#deps;
+    const withoutFile = await this.#changes.run(async () => {
+      if ((await disk.list(directory)).includes(checkpointName)) return undefined;
+      // The state machine goes on reading the unlinked file, and a restart uses a snapshot.
+      if (this.#needed > 0) return 'unneeded';
+      await this.#closeFile();
+      return 'replacing';
+    });
+    if (withoutFile) return withoutFile;
     return this.#repair(async (file) => {
       await file.repairTables();
       return true;
@@ -298,9 +308,12 @@ export class CheckpointKeeper {
     );
   }
 
-  /** Durably removes the checkpoint. The state machine must no longer depend on it. */
+  /**
+   * Durably removes the checkpoint, or sets it aside if nothing replaces it. The state machine must
+   * no longer depend on it.
+   */
   drop(): Promise<void> {
-    return this.#changes.run(() => this.#remove());
+    return this.#changes.run(() => this.#retire());
   }
 
   /** Removes the checkpoint, unless the state machine or a restart depends on it. */
@@ -309,16 +322,13 @@ export class CheckpointKeeper {
   }
 
   async #removeUnneeded(): Promise<void> {
-    if (this.#needed === 0 && !this.isOnlyCopy) await this.#remove();
+    if (this.#needed === 0) await this.#remove();
   }
 
   /** Closes the file, abandoning any checkpoint in progress. The previous one remains intact. */
   close(): Promise<void> {
     this.#closed = true;
-    return this.#changes.run(async () => {
-      await this.#file?.close();
-      this.#file = undefined;
-    });
+    return this.#changes.run(() => this.#closeFile());
   }
 
   /** Pins the latest checkpoint's blocks until the returned function is called. */
@@ -369,6 +379,7 @@ export class CheckpointKeeper {
 
   /** Writes the checkpoint, creating the file if necessary, and returns the size of the changes. */
   async #write(meta: SnapshotMeta, state: PinnedState): Promise<number> {
+    if (this.#hasAbandoned) return this.#replaceAbandoned(meta, state);
     const { disk, directory } = this.#deps;
     let file = this.#file;
     if (file === undefined) {
@@ -377,6 +388,29 @@ export class CheckpointKeeper {
       file = await CheckpointFile.open(disk, this.#path);
       this.#use(file);
     }
+    return this.#writeTo(file, meta, state);
+  }
+
+  /** Writes a whole new file, and only then sets the damaged one aside. */
+  async #replaceAbandoned(meta: SnapshotMeta, state: PinnedState): Promise<number> {
+    const { disk, directory } = this.#deps;
+    const path = join(directory, `tmp-${checkpointName}`);
+    try {
+      await CheckpointFile.create(disk, path, `${path}-new`);
+      const file = await CheckpointFile.open(disk, path);
+      const written = await this.#writeTo(file, meta, state).finally(() => file.close());
+      await this.#retire();
+      await disk.rename(path, this.#path);
+      await disk.syncDirectory(directory);
+      this.#use(await CheckpointFile.open(disk, this.#path));
+      return written;
+    } finally {
+      await removeIfPresent(disk, path);
+    }
+  }
+
+  async #writeTo(file: CheckpointFile, meta: SnapshotMeta, state: PinnedState): Promise<number> {
+    const { disk, directory } = this.#deps;
     let written = 0;
     const isClosed = (): boolean => this.#closed;
     const take = await spaceGuard(disk, directory);
@@ -400,16 +434,41 @@ export class CheckpointKeeper {
    */
   async #endAttempt(error: unknown): Promise<void> {
     const isFull = error instanceof DiskFullError;
-    if (!isFull && (this.#file === undefined || this.#file.failed)) throw error;
+    const hasFailed = this.#file?.failed ?? !this.#hasAbandoned;
+    if (!isFull && hasFailed) throw error;
     if (!this.#closed) this.#deps.logger.warn({ err: error }, 'no checkpoint could be written');
     if (isFull) await this.#removeUnneeded();
   }
 
-  async #remove(): Promise<void> {
+  /** Stops using a damaged file. The state machine must not depend on it. */
+  async abandon(error: unknown): Promise<void> {
+    this.#deps.logger.warn({ err: error }, 'the checkpoint is damaged, and will be replaced');
+    this.#remover.markDamaged(checkpointName);
+    this.#hasAbandoned = true;
+    await this.#closeFile();
+  }
+
+  /** Returns false if the file stays, because nothing is known to replace it. */
+  async #remove(): Promise<boolean> {
+    if (this.#file === undefined) return !this.#hasAbandoned;
+    const last = this.#file.meta?.index ?? (0 as Index);
+    if (!(await this.#remover.remove(checkpointName, last))) return false;
+    await this.#closeFile();
+    await this.#deps.disk.syncDirectory(this.#deps.directory);
+    return true;
+  }
+
+  /** Frees the file's name. */
+  async #retire(): Promise<void> {
+    if (await this.#remove()) return;
+    await this.#closeFile();
+    await this.#remover.setAside(checkpointName);
+    this.#hasAbandoned = false;
+  }
+
+  async #closeFile(): Promise<void> {
     const file = this.#file;
-    if (file === undefined) return;
     this.#file = undefined;
-    await file.close();
-    await removeCheckpoint(this.#deps.disk, this.#deps.directory);
+    await file?.close();
   }
 }

@@ -37,6 +37,8 @@ export interface DatabaseChange {
 export interface ChangedPage {
   readonly number: number;
   readonly content: Uint8Array | undefined;
+  /** The checksum that the page already has, if any. */
+  readonly checksum?: number | undefined;
 }
 
 /** Contiguous blocks are coalesced into writes of up to this size. */
@@ -130,13 +132,13 @@ export class GenerationWriter {
       drafts.set(table, entries);
       return entries;
     };
-    for await (const { number, content } of this.#watched(changed)) {
+    for await (const { number, content, checksum } of this.#watched(changed)) {
       assert(number >= 1 && number <= pageCount, 'a changed page lies within its database');
       const entries = draft(Math.floor((number - 1) / tablePages));
       const at = 2 * ((number - 1) % tablePages);
       this.#replace(entries[at]);
       entries[at] = content === undefined ? 0 : await this.#put(content);
-      entries[at + 1] = content === undefined ? 0 : this.#checksum(content);
+      entries[at + 1] = content === undefined ? 0 : checksum || this.#checksum(content);
     }
     const count = tablesFor(pageCount);
     if (pageCount < (before?.pageCount ?? 0)) this.#shorten(pageCount, old, draft);

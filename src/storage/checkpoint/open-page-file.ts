@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { checkpointName } from '../directory/file-names.ts';
 import { crc } from '../disk/crc.ts';
 import type { Disk, ReadableFile } from '../disk/disk.ts';
-import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
+import { RestartNeededError } from '../errors.ts';
 
 /**
  * A checkpoint from which a running server reads pages on demand. See
@@ -14,15 +14,14 @@ export interface OpenPageFile extends ReadableFile {
 }
 
 /**
- * Opens a checkpoint for reading individual pages. If a page is corrupt, the checkpoint is removed
- * and `fatal` is called, which must shut the server down. The next startup then rebuilds the
- * databases from a snapshot and the log, which hold the same data.
+ * Opens a checkpoint for reading individual pages. `onDamage` is called for the first page that is
+ * corrupt. The file stays as it is, because only a startup can tell whether anything replaces it.
  */
 export async function openPageFile(
   disk: Disk,
   directory: string,
   openPath: string,
-  fatal: (error: unknown) => void,
+  onDamage: (error: unknown) => void,
 ): Promise<OpenPageFile> {
   const file = await disk.openForReading(openPath);
   const path = join(directory, checkpointName);
@@ -33,11 +32,7 @@ export async function openPageFile(
     failed: (offset, cause) => {
       if (hasFailed) return;
       hasFailed = true;
-      const error = removedCheckpoint(path, offset, cause);
-      removeCheckpoint(disk, directory).then(
-        () => fatal(error),
-        (failure) => fatal(failure),
-      );
+      onDamage(new RestartNeededError(path, offset, 'the checkpoint is damaged', cause));
     },
   };
 }

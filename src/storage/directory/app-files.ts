@@ -131,7 +131,7 @@ export async function readFoundingFile(directory: string): Promise<Founding | un
   try {
     return text === undefined ? undefined : readFounding(text);
   } catch {
-    throw new UsageError(`${path} cannot be parsed: correct it, or remove it`);
+    throw new MalformedFileError(`${path} cannot be parsed: correct it, or remove it`);
   }
 }
 
@@ -222,10 +222,13 @@ function parseYaml(path: string, text: string): unknown {
   }
 }
 
+/** A text file in the data directory is malformed. */
+export class MalformedFileError extends UsageError {}
+
 function misread(path: string): UsageError {
   // The server writes the member list again from its log.
   const more = basename(path) === clusterName ? '' : ' and give --id and --address';
-  return new UsageError(`${path} cannot be parsed: correct it, or remove it${more}`);
+  return new MalformedFileError(`${path} cannot be parsed: correct it, or remove it${more}`);
 }
 
 /** Reads a text file, or returns undefined if it does not exist. */

@@ -84,6 +84,11 @@ export function snapshotName(id: SnapshotId): string {
   return `snapshot-${id.term}-${id.index}-${id.timestamp}`;
 }
 
+/** Orders snapshots from oldest to newest: by term, then index, then timestamp. */
+export function compareSnapshots(a: SnapshotId, b: SnapshotId): number {
+  return a.term - b.term || a.index - b.index || a.timestamp - b.timestamp;
+}
+
 function parseSegmentName(name: string): FileName | undefined {
   const closed = closedPattern.exec(name);
   if (closed) {

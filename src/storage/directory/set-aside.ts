@@ -1,13 +1,13 @@
-import { readdir, readFile, rename } from 'node:fs/promises';
+import { readdir, readFile, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { createDirectory } from '../disk/create-directory.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
+import { isReadError } from '../disk/read-errors.ts';
 import { deltaMarkerName } from '../log/delta-marker.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';
-import { appendNoteName } from './append-note.ts';
-import { commitNoteName } from './commit-note.ts';
 import { changesDirectoryName, parseFileName } from './file-names.ts';
+import { logNoteNames } from './log-notes.ts';
 
 /**
  * A server whose data is damaged or has diverged from its cluster's moves its log and snapshots
@@ -16,6 +16,7 @@ import { changesDirectoryName, parseFileName } from './file-names.ts';
  *   aside.json              an `AsideRecord`, telling the next startup to begin or resume the move
  *   aside-<time>/           the former data directory, with copies of the identity and the vote
  *   aside-<time>/why.json   the same record, once all files have been moved
+ *   .rebuilt/               the files that take their place, if the server has rebuilt its data
  *
  * These files may be the only copy of acknowledged writes, so no server ever removes them.
  */
@@ -52,13 +53,10 @@ const markName = 'aside.json';
  */
 const recordName = 'why.json';
 const directoryPrefix = 'aside-';
+/** A complete set of new files, with an `aside.json` for the old ones. */
+export const rebuiltName = '.rebuilt';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
-const movedNames: readonly string[] = [
-  appendNoteName,
-  commitNoteName,
-  changesDirectoryName,
-  deltaMarkerName,
-];
+const movedNames: readonly string[] = [...logNoteNames, changesDirectoryName, deltaMarkerName];
 
 /**
  * Writes a marker so that the next call to `finishAside` moves the log and snapshots into an
@@ -77,10 +75,28 @@ export async function hasFilesToSetAside(directory: string): Promise<boolean> {
 /**
  * If `markAside` has left a marker, moves the log and snapshots into an `aside-<time>` directory.
  * After a crash, it resumes where it left off. The files that hold the server's identity and vote
- * are copied rather than moved, so they also remain in the data directory.
+ * are copied rather than moved, so they also remain in the data directory. Files in `.rebuilt/` then
+ * take the place of the old ones.
  * @throws UsageError if the marker cannot be parsed
  */
 export async function finishAside(directory: string): Promise<void> {
+  const rebuilt = join(directory, rebuiltName);
+  const names = await readdir(rebuilt).catch(() => undefined);
+  const disk = new NodeDisk();
+  if (names?.includes(markName)) {
+    await rename(join(rebuilt, markName), join(directory, markName));
+    await Promise.all([disk.syncDirectory(rebuilt), disk.syncDirectory(directory)]);
+  }
+  await moveFilesAside(directory);
+  if (names === undefined) return;
+  for (const name of await readdir(rebuilt)) {
+    await rename(join(rebuilt, name), join(directory, name));
+  }
+  await rmdir(rebuilt);
+  await disk.syncDirectory(directory);
+}
+
+async function moveFilesAside(directory: string): Promise<void> {
   const mark = join(directory, markName);
   const text = await readOptional(mark);
   if (text === undefined) return;
@@ -96,7 +112,11 @@ export async function finishAside(directory: string): Promise<void> {
     const [from, to] = [join(directory, name), join(dir, name)];
     if (movedKinds.includes(kind) || movedNames.includes(name)) await rename(from, to);
     else if (kind === 'metadata' || identityNames.includes(name)) {
-      await replace(to, await readFile(from));
+      const content = await readFile(from).catch((error: unknown) => {
+        if (!isReadError(error)) throw error;
+      });
+      if (content) await replace(to, content);
+      else await rename(from, to);
     }
   }
   const sync = () => Promise.all([disk.syncDirectory(dir), disk.syncDirectory(directory)]);

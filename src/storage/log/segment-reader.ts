@@ -90,20 +90,47 @@ export interface BatchLocation {
 /** Locates the batches of a closed segment from their headers, without verifying their data. */
 export async function listBatches(file: ReadableFile, first: Index): Promise<BatchLocation[]> {
   const window = new Window(file, crc, headerWindowBytes);
-  const locations: BatchLocation[] = [];
-  let at: BatchLocation = { offset: segmentHeaderBytes, first };
-  while (at.offset + batchHeaderBytes <= file.sizeBytes) {
+  return (await listRun(window, { offset: segmentHeaderBytes, first })).batches;
+}
+
+/** Consecutive batches whose headers are intact. */
+export interface BatchRun {
+  readonly batches: BatchLocation[];
+  /** Where the batch after them would be. */
+  readonly end: BatchLocation;
+}
+
+/**
+ * Locates all the batches of a damaged segment. A corrupt header hides how many entries it stood
+ * for, so the entries of each run are numbered from 0. The first run starts the segment.
+ */
+export async function listRuns(file: ReadableFile): Promise<BatchRun[]> {
+  const window = new Window(file, crc, headerWindowBytes);
+  const runs: BatchRun[] = [];
+  for (let offset: number | undefined = segmentHeaderBytes; offset !== undefined; ) {
+    const run = await listRun(window, { offset, first: 0 as Index });
+    runs.push(run);
+    const isLast = await window.isZeroFrom(run.end.offset);
+    offset = isLast ? undefined : await findBatch(window, run.end.offset + 8);
+  }
+  return runs;
+}
+
+async function listRun(window: Window, start: BatchLocation): Promise<BatchRun> {
+  const batches: BatchLocation[] = [];
+  let at = start;
+  while (at.offset + batchHeaderBytes <= window.sizeBytes) {
     const { offset } = at;
-    const count = batchCount(await window.at(offset, batchHeaderBytes), file.sizeBytes - offset);
+    const count = batchCount(await window.at(offset, batchHeaderBytes), window.sizeBytes - offset);
     if (count === undefined) break;
     const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
     const header = await window.at(offset, headerBytes);
     if (!headerMatches(header)) break;
-    locations.push(at);
+    batches.push(at);
     const next = offset + headerBytes + batchDataBytes(header);
     at = { offset: next, first: (at.first + count) as Index };
   }
-  return locations;
+  return { batches, end: at };
 }
 
 /** Reads one batch, or returns undefined if it is corrupt. */

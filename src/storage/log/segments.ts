@@ -1,11 +1,12 @@
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName } from '../directory/file-names.ts';
-import { blockBytes, type Disk, type ReadableFile, removeIfPresent } from '../disk/disk.ts';
+import { blockBytes, type Disk, type ReadableFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
 import type { StallMonitor } from '../disk/stall-monitor.ts';
+import type { FileRemover } from '../recovery/file-remover.ts';
 import { batchHeaderBytes, entryBytes } from './segment.ts';
 import { type ClosedSegment, closeSegmentFile, copySegmentUpTo } from './segment-files.ts';
 import { batchBytesLimit, type FinishedSegment, SegmentWriter } from './segment-writer.ts';
@@ -15,6 +16,7 @@ export interface SegmentsOptions {
   readonly disk: Disk;
   readonly space: Space;
   readonly watch: StallMonitor;
+  readonly remover: Pick<FileRemover, 'remove'>;
   readonly directory: string;
   /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes: number;
@@ -28,6 +30,8 @@ export interface SegmentsOptions {
   readonly next: Index;
   /** Called if the disk fails while a spare segment is being created in the background. */
   readonly failed: (error: unknown) => void;
+  /** Called if an open segment turns out to have been deleted. Only a snapshot can save its entries. */
+  readonly vanished?: (segment: ClosedSegment) => void;
 }
 
 /**
@@ -50,6 +54,8 @@ export class Segments {
   readonly #disk: Disk;
   readonly #space: Space;
   readonly #directory: string;
+  readonly #remover: SegmentsOptions['remover'];
+  readonly #vanished: SegmentsOptions['vanished'];
   readonly #writer: SegmentWriter;
   readonly #spares: SpareSegments;
   readonly #keepsReserve: boolean;
@@ -57,6 +63,7 @@ export class Segments {
   #next: Index;
   /** The index of the first entry in the open segment. */
   #currentFirst: Index;
+  #currentName = '';
   /** Settles once every finished segment has been closed. */
   #closing: Promise<void> = Promise.resolve();
 
@@ -65,6 +72,8 @@ export class Segments {
     assert(segmentBytes % blockBytes === 0, 'a segment is a number of whole blocks');
     this.#disk = disk;
     this.#space = space;
+    this.#remover = options.remover;
+    this.#vanished = options.vanished;
     this.#directory = directory;
     this.#writer = new SegmentWriter(disk, space, watch);
     this.#spares = new SpareSegments(
@@ -91,6 +100,20 @@ export class Segments {
     return this.#currentFirst;
   }
 
+  /** The name of the open segment that received the last entry. */
+  get currentName(): string {
+    return this.#currentName;
+  }
+
+  get closedNames(): string[] {
+    return this.#closed.map(({ first, last }) => closedSegmentName(first, last));
+  }
+
+  /** Closes the open segment if it is not among these file names, so that no more entries go there. */
+  leaveIfMissing(names: readonly string[]): void {
+    if (!names.includes(this.#currentName)) this.finishCurrent();
+  }
+
   /** See `SpareSegments.adopt`. */
   adoptSpares(kept: readonly KeptSpare[]): Promise<void> {
     return this.#spares.adopt(kept);
@@ -107,11 +130,17 @@ export class Segments {
     for (const { batch, sizeBytes } of batches(entries)) {
       if (!this.#writer.hasCapacityFor(sizeBytes) && !(await this.#writer.lengthenFor(sizeBytes))) {
         this.finishCurrent();
-        await this.#writer.begin(await this.#spares.take(), sizeBytes);
+        await this.#beginSegment(sizeBytes);
       }
       if (!(await this.#writer.append(batch))) await this.#appendToSpare(batch, sizeBytes);
       this.#next = (this.#next + batch.length) as Index;
     }
+  }
+
+  async #beginSegment(firstBatchBytes: number): Promise<void> {
+    const spare = await this.#spares.take();
+    this.#currentName = basename(spare.path);
+    await this.#writer.begin(spare, firstBatchBytes);
   }
 
   /**
@@ -124,7 +153,7 @@ export class Segments {
     // segment has been closed, which truncates it, before writing to the next one. Recovery
     // tolerates a partial batch only at the very end of the log.
     await this.settled();
-    await this.#writer.begin(await this.#spares.take(), sizeBytes);
+    await this.#beginSegment(sizeBytes);
     const isWritten = await this.#writer.append(batch);
     assert(isWritten, 'the first batch of a segment waits for space');
   }
@@ -204,25 +233,26 @@ export class Segments {
   /**
    * Removes closed segments that are no longer needed. Only segments that end at or before index
    * `disposable` may be removed. Of those, the newest are kept, up to a total size of `keepBytes`,
-   * except that a segment that ends at or before index `old` is always removed.
+   * except that a segment that ends at or before index `old` is always removed. Returns false if
+   * some have to stay, because no intact snapshot covers them.
    */
-  async removeCovered(old: Index, disposable: Index, keepBytes: number): Promise<void> {
+  async removeCovered(old: Index, disposable: Index, keepBytes: number): Promise<boolean> {
     const covered: ClosedSegment[] = [];
     let bytes = 0;
     for (const segment of this.#closed.filter(({ last }) => last <= disposable).reverse()) {
       bytes += await this.#sizeOf(segment);
       if (segment.last <= old || bytes > keepBytes) covered.unshift(segment);
     }
-    // Filter the current `#closed` list rather than an earlier copy, because `truncate` may have
-    // removed segments during the awaits above.
-    this.#closed = this.#closed.filter((segment) => !covered.includes(segment));
     // Remove the oldest first and make each removal durable before the next, so that after a crash
     // the remaining segments still lead up to the open one without a gap. Recovery relies on this,
     // since an open segment's name does not give its first index.
     for (const segment of covered) {
-      await removeIfPresent(this.#disk, this.#pathOf(segment));
+      const { first, last } = segment;
+      if (!(await this.#remover.remove(closedSegmentName(first, last), last))) return false;
+      this.#closed = this.#closed.filter((one) => one !== segment);
       await this.#disk.syncDirectory(this.#directory);
     }
+    return true;
   }
 
   /**
@@ -288,9 +318,15 @@ export class Segments {
 
   async #close({ file, path, usedBytes }: FinishedSegment, segment: ClosedSegment): Promise<void> {
     await file.close();
-    await this.#space.retryWhileFull(() =>
-      closeSegmentFile(this.#disk, this.#directory, path, usedBytes, segment),
-    );
+    try {
+      await this.#space.retryWhileFull(() =>
+        closeSegmentFile(this.#disk, this.#directory, path, usedBytes, segment),
+      );
+    } catch (error) {
+      // Exiting would discard the databases in memory, which are now the only copy.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || !this.#vanished) throw error;
+      this.#vanished(segment);
+    }
     this.#closed.push(segment);
   }
 

@@ -1,4 +1,5 @@
 import { basename } from 'node:path';
+import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
@@ -22,6 +23,8 @@ export interface Finding {
    * cannot help.
    */
   readonly remedy?: readonly Repair[];
+  /** Set for a warning that a crash can explain, and that therefore says nothing about the disk. */
+  readonly mayBeCrash?: true;
 }
 
 /**
@@ -29,11 +32,10 @@ export interface Finding {
  * work.
  */
 export type Repair =
-  /**
-   * Removes a file with no useful contents, because it is temporary, empty, or covered by a
-   * snapshot.
-   */
+  /** Removes a file with no useful contents, because it is temporary or empty. */
   | { readonly kind: 'remove'; readonly path: string }
+  /** Removes a segment up to entry `last`, or moves it aside if no intact snapshot covers it. */
+  | { readonly kind: 'removeCovered'; readonly path: string; readonly last: Index }
   /** Renames a file to `corrupt-<time>-<name>`. */
   | { readonly kind: 'moveAside'; readonly path: string }
   /** Truncates a segment after its last intact batch, and renames it to match its entries. */

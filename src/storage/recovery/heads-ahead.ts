@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import type { Index } from '../../base/ids.ts';
 import { crc } from '../disk/crc.ts';
-import type { Disk } from '../disk/disk.ts';
 import type { NamedSegment } from '../log/segment-names.ts';
 import { type ReadEntry, readHeads } from './segment-heads.ts';
+import type { LogScanOptions } from './segment-scan.ts';
 
 /**
  * The number of segments read concurrently at startup. The log is not in the kernel's page cache
@@ -18,16 +18,14 @@ type Read = Promise<readonly ReadEntry[] | undefined>;
  * does not need. Several segments are read ahead concurrently.
  */
 export class HeadsAhead {
-  readonly #disk: Disk;
-  readonly #directory: string;
+  readonly #options: LogScanOptions;
   readonly #covered: Index;
   readonly #waiting: NamedSegment[];
   readonly #inFlight: Read[] = [];
 
   /** @param covered the last entry included in the checkpoint */
-  constructor(disk: Disk, directory: string, covered: Index, segments: readonly NamedSegment[]) {
-    this.#disk = disk;
-    this.#directory = directory;
+  constructor(options: LogScanOptions, covered: Index, segments: readonly NamedSegment[]) {
+    this.#options = options;
     this.#covered = covered;
     this.#waiting = [...segments];
   }
@@ -49,11 +47,12 @@ export class HeadsAhead {
   }
 
   async #read({ first, last, name }: NamedSegment): Read {
-    const segment = { path: join(this.#directory, name) };
-    const file = await this.#disk.openForReading(segment.path);
+    const { directory, disk, verifiesParts } = this.#options;
+    const segment = { path: join(directory, name) };
+    const file = await disk.openForReading(segment.path);
     try {
-      const from = { segment, file, checksum: this.#disk.crc ?? crc };
-      const entries = await readHeads(from, first, this.#covered);
+      const from = { segment, file, checksum: disk.crc ?? crc };
+      const entries = await readHeads(from, first, this.#covered, verifiesParts);
       return entries?.length === last - first + 1 ? entries : undefined;
     } finally {
       await file.close();

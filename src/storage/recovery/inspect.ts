@@ -1,22 +1,20 @@
-import { join } from 'node:path';
-import { UsageError, WireError } from '../../base/errors.ts';
+import { UsageError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
-import { decodeConfiguration } from '../../protocol/configuration.ts';
 import type { Configuration, EntryName } from '../../protocol/log.ts';
-import type { SnapshotMeta } from '../../raft/types.ts';
 import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
-import { type Identity, readIdentity } from '../directory/app-files.ts';
-import { readAppendNote } from '../directory/append-note.ts';
-import { readCommitNote } from '../directory/commit-note.ts';
+import { type Identity, readCluster, readIdentity } from '../directory/app-files.ts';
 import { directoryUser } from '../directory/directory-lock.ts';
-import { checkpointName } from '../directory/file-names.ts';
+import { readLogNotes } from '../directory/log-notes.ts';
 import type { Disk } from '../disk/disk.ts';
-import { StorageError } from '../errors.ts';
+import { isReadError } from '../disk/read-errors.ts';
 import type { Finding } from './findings.ts';
-import { findHiddenGap, findMissingEnd } from './missing-end.ts';
-import { firstIndex, type Scan, scan } from './scan.ts';
+import { errorIn, firstIndex, scan } from './scan.ts';
 import type { SnapshotReport } from './scan-snapshots.ts';
 import type { SegmentReport } from './segment-scan.ts';
+import { newestConfiguration, reachVerdict, type Verdict } from './verdict.ts';
+
+/** A truncated checkpoint can have millions of damaged pages. */
+const maxListedDamages = 10;
 
 /** Describes a data directory's contents and any problems with them. */
 export interface DirectoryReport {
@@ -41,11 +39,13 @@ export interface DirectoryReport {
   readonly segments: readonly SegmentReport[];
   /** The snapshots, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The checkpoint's last entry, or undefined if the checkpoint is missing or corrupt. */
+  /** The checkpoint's last entry, or undefined if the checkpoint is missing or unusable. */
   readonly checkpoint: EntryName | undefined;
   readonly findings: readonly Finding[];
   /** Whether a server can start on this directory without `--auto-recovery`. */
   readonly startable: boolean;
+  /** The acknowledged data that these files lack, and that no leader will send again. */
+  readonly losses: readonly string[];
 }
 
 /**
@@ -54,31 +54,39 @@ export interface DirectoryReport {
  */
 export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
   // Read the notes first, so that those of a running server are not ahead of the scan.
-  const committed = readCommitNote(directory);
-  const appended = await readAppendNote(disk, directory, await disk.list(directory));
+  const notes = await readLogNotes(disk, directory);
+  const names = await disk.list(directory);
   const options = { disk, directory, trailingEntries: undefined, allSnapshots: true };
   const whole = await scan(options);
-  const checkpointFindings: Finding[] = [];
-  const checkpoint = await checkpointOrFinding(disk, directory, checkpointFindings);
-  // If no snapshot is intact, the server can still start from the checkpoint.
-  const quick = checkpoint && !whole.snapshot ? await scan({ ...options, checkpoint }) : undefined;
-  const found = quick?.fromCheckpoint && quick.lostSnapshot ? quick : whole;
-  const findings = [...found.findings];
+  const { damagedPages, damages, generation } = await checkCheckpoint(disk, directory);
+  const checkpoint = generation?.meta;
+  const malformed: Finding[] = [];
+  const identity = await parsedOrFinding(readIdentity, directory, malformed);
+  const members = (await parsedOrFinding(readCluster, directory, [])) ?? [];
+  const verdict = await reachVerdict({
+    directory,
+    names,
+    notes,
+    hasOtherVoters: members.some(
+      ({ id, role }) => role === 'voter' && identity && id !== identity.id,
+    ),
+    checkpoint,
+    damagedPages,
+    scanFrom: async (from) => (from ? scan({ ...options, checkpoint: from }) : whole),
+  });
+  const { found, isAlone, lostPages, missingEnd } = verdict;
   const { log, metadata } = found;
-  const reached = findMissingEnd(found, committed?.index, appended);
-  if (reached !== undefined && findings.every(({ severity }) => severity !== 'error')) {
-    findings.push(
-      findHiddenGap(directory, found, appended) ?? {
-        severity: 'warning',
-        path: directory,
-        offset: undefined,
-        what: `the end of the log is missing: it ends at entry ${log.next - 1}, but had reached entry ${reached}`,
-        nextStep:
-          'The server fetches the entries from a leader, and does not vote until then. If it is the only voter, it starts without them, so restore the backup archive instead (`dqlited restore`)',
-      },
-    );
+  const findings = [...found.findings, ...lossFindings(directory, verdict), ...malformed];
+  const unneeded =
+    errorIn(found) || lostPages ? 'See the other findings' : 'The other files hold the same data';
+  // A start does not read everything that is checked here.
+  for (const { offset, path, what } of [
+    ...whole.findings.filter(({ severity }) => severity !== 'note'),
+    ...damages.slice(0, maxListedDamages),
+  ]) {
+    if (found.findings.some((one) => one.path === path)) continue;
+    findings.push({ severity: 'warning', path, offset, what, nextStep: unneeded });
   }
-  const identity = await parsedOrFinding(readIdentity, directory, findings);
   const configuration = newestConfiguration(found);
   if (identity && configuration) checkIdentity(directory, identity, configuration.value, findings);
   return {
@@ -94,26 +102,26 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
     segments: [...whole.log.segments].sort((a, b) => (a.name < b.name ? -1 : 1)),
     snapshots: found.snapshots,
     checkpoint: checkpoint && { index: checkpoint.index, term: checkpoint.term },
-    findings: [...findings, ...checkpointFindings],
-    startable: findings.every(({ severity }) => severity !== 'error'),
+    findings,
+    startable: errorIn({ findings }) === undefined,
+    losses: [missingEnd, lostPages].flatMap((what) => (isAlone && what ? [what] : [])),
   };
 }
 
-async function checkpointOrFinding(
-  disk: Disk,
-  directory: string,
-  findings: Finding[],
-): Promise<SnapshotMeta | undefined> {
-  if (!(await disk.list(directory)).includes(checkpointName)) return undefined;
-  try {
-    return await checkCheckpoint(disk, join(directory, checkpointName));
-  } catch (error) {
-    if (!(error instanceof StorageError)) throw error;
-    const { path, offset, what } = error;
-    const nextStep = 'Nothing needs to be done: snapshot and log hold the same data';
-    findings.push({ severity: 'warning', path, offset, what, nextStep });
-    return undefined;
-  }
+function lossFindings(path: string, { found, isAlone, lostPages, missingEnd }: Verdict): Finding[] {
+  if (errorIn(found)) return [];
+  const alone =
+    'ACKNOWLEDGED DATA IS LOST, unless the archive (--backup-to) has it. The server then starts without it, and reports the loss until you accept it';
+  const losses = [
+    [missingEnd, 'The server fetches the entries from a leader, and does not vote until then'],
+    [lostPages, 'The server fetches the data from the other members'],
+  ] as const;
+  return losses.flatMap(([what, asMember]): Finding[] => {
+    const nextStep = isAlone ? alone : asMember;
+    return what === undefined
+      ? []
+      : [{ severity: 'warning', path, offset: undefined, what, nextStep }];
+  });
 }
 
 /** Reads one of the directory's text files, and adds an error to `findings` if it is malformed. */
@@ -125,8 +133,8 @@ export async function parsedOrFinding<Content>(
   try {
     return await read(directory);
   } catch (error) {
-    if (!(error instanceof UsageError)) throw error;
-    const [what = '', nextStep = ''] = error.message.split(': ');
+    if (!(error instanceof UsageError || isReadError(error))) throw error;
+    const [what = '', nextStep = ''] = (error as Error).message.split(': ');
     findings.push({ severity: 'error', path: directory, offset: undefined, what, nextStep });
     return undefined;
   }
@@ -148,16 +156,4 @@ function checkIdentity(
     what: `this server has id ${id}, but its log lists server ${listed.id} at ${address}`,
     nextStep: 'Unless this server is still replacing that one, correct the ID in info.yaml',
   });
-}
-
-function newestConfiguration({ log, snapshot }: Scan): DirectoryReport['configuration'] {
-  const { lastChange } = log;
-  if (lastChange !== undefined && lastChange.index > (snapshot?.configurationIndex ?? 0)) {
-    try {
-      return { index: lastChange.index, value: decodeConfiguration(lastChange.data) };
-    } catch (error) {
-      if (!(error instanceof WireError)) throw error;
-    }
-  }
-  return snapshot && { index: snapshot.configurationIndex, value: snapshot.configuration };
 }

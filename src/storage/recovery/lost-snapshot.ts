@@ -1,7 +1,11 @@
 import { join } from 'node:path';
 import type { EntryName } from '../../protocol/log.ts';
-import { parseFileName, type SnapshotId, snapshotName } from '../directory/file-names.ts';
-import { compareSnapshots } from '../snapshot/snapshot-files.ts';
+import {
+  compareSnapshots,
+  parseFileName,
+  type SnapshotId,
+  snapshotName,
+} from '../directory/file-names.ts';
 import type { SnapshotScan } from './scan-snapshots.ts';
 
 /*

@@ -1,36 +1,75 @@
+import type { Index, Term } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
-import { type Finding, rejoin } from './findings.ts';
+import { parseFileName } from '../directory/file-names.ts';
+import type { LogNotes } from '../directory/log-notes.ts';
+import type { Positions } from '../directory/positions.ts';
 import type { Scan } from './scan.ts';
+import type { SegmentReport } from './segment-scan.ts';
 
 /**
- * Returns an index that the log once reached and does not reach any more, according to the files
- * `committed` and `appended`. Returns undefined if neither shows a loss.
+ * Returns the notes that apply to a log that ends in `lastTerm`. Under a release that ignores them,
+ * a later leader may have replaced the entries that the others name.
  */
-export function findMissingEnd(
-  { log, snapshot }: Scan,
-  committedIndex: number | undefined,
-  appended: EntryName | undefined,
-): number | undefined {
-  const lastTerm = log.lastTerm ?? snapshot?.term ?? 0;
-  // Under a release that ignores the note, a later leader may have replaced the entry.
-  const appendedIndex = appended !== undefined && appended.term >= lastTerm ? appended.index : 0;
-  const reached = Math.max(committedIndex ?? 0, appendedIndex);
-  return reached >= log.next ? reached : undefined;
+export function currentNotes(notes: LogNotes, lastTerm: Term | undefined): LogNotes {
+  const ifCurrent = <Note extends { readonly term: Term }>(note?: Note): Note | undefined =>
+    note !== undefined && note.term >= (lastTerm ?? 0) ? note : undefined;
+  return { ...notes, appended: ifCurrent(notes.appended), positions: ifCurrent(notes.positions) };
+}
+
+/** Returns the highest index that the log is known to have reached, according to the other files. */
+export function reachedIndex(
+  { appended, committed, positions }: LogNotes,
+  names: readonly string[],
+  checkpoint: EntryName | undefined,
+): Index {
+  const snapshots = names
+    .map(parseFileName)
+    .map((one) => (one.kind === 'snapshot' ? one.id : undefined));
+  const indexes = [appended, committed, checkpoint, ...snapshots].map((one) => one?.index ?? 0);
+  return Math.max(positions?.segments.at(-1)?.first ?? 0, ...indexes) as Index;
 }
 
 /**
- * Returns an error if a segment is lost although an intact open segment remains. An open segment
- * does not record its first index, so its entries would be replayed in place of the lost ones.
+ * Returns an open segment that may not follow the segments before it. It does not record its first
+ * index, so its entries would be replayed in place of the lost ones.
  */
-export function findHiddenGap(
-  directory: string,
-  found: Scan,
-  appended: EntryName | undefined,
-): Finding | undefined {
-  if (findMissingEnd(found, undefined, appended) === undefined) return undefined;
-  const open = found.log.segments.filter(({ kind }) => kind === 'open');
-  const written = open.find(({ entries }) => entries !== undefined);
-  if (written === undefined || open.some(({ end }) => end === 'damaged')) return undefined;
-  const what = `a segment is missing, so the position of ${written.name} in the log is unknown`;
-  return { severity: 'error', path: directory, offset: undefined, what, nextStep: rejoin };
+export function findMisplaced({ log }: Scan, notes: LogNotes): SegmentReport | undefined {
+  const written = writtenIn(log.segments);
+  const recorded = notes.positions?.segments ?? [];
+  const newest = recorded.at(-1);
+  const [oldest] = written;
+  if (oldest?.entries === undefined) return undefined;
+  if (newest === undefined || newest.first < oldest.entries.first) {
+    const isTorn = log.segments.some(({ end, kind }) => kind === 'open' && end === 'damaged');
+    return (notes.appended?.index ?? 0) >= log.next && !isTorn ? oldest : undefined;
+  }
+  // A crash can come between a segment's first write and its record, but only a copy can have caught
+  // the segment before it half full.
+  const mayFollow = !notes.isLiveCopy && written.some(({ name }) => name === newest.name);
+  return written.find(({ entries, name }) => {
+    const first = recorded.find((one) => one.name === name)?.first;
+    if (first !== undefined) return first !== entries?.first;
+    return counterOf(name) > counterOf(newest.name) && !mayFollow;
+  });
+}
+
+/**
+ * Returns whether a copy of a running server's directory has the segment that was open when the
+ * copy began, and so every entry from before then.
+ */
+export function hasOpenSegments({ log }: Scan, positions: Positions | undefined): boolean {
+  const [oldest] = writtenIn(log.segments);
+  const recorded = positions?.segments ?? [];
+  const at = recorded.findIndex(({ name }) => name === oldest?.name);
+  const names = log.segments.map(({ name }) => name);
+  return at >= 0 && recorded.slice(at).every(({ name }) => names.includes(name));
+}
+
+function writtenIn(segments: readonly SegmentReport[]): SegmentReport[] {
+  return segments.filter(({ entries, kind }) => kind === 'open' && entries !== undefined);
+}
+
+function counterOf(name: string): number {
+  const file = parseFileName(name);
+  return file.kind === 'open' ? file.counter : 0;
 }

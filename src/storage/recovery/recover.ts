@@ -1,20 +1,25 @@
 import { basename } from 'node:path';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
+import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
-import { readAppendNote } from '../directory/append-note.ts';
+import { checkpointName, snapshotName } from '../directory/file-names.ts';
+import { readLogNotes, removeLogNotes } from '../directory/log-notes.ts';
+import { recordLoss } from '../directory/losses.ts';
 import { syncMetadata } from '../directory/metadata.ts';
-import { markUnadmitted, unadmittedName } from '../directory/unadmitted.ts';
+import { isUnadmitted, markUnadmitted } from '../directory/unadmitted.ts';
 import { blockBytes } from '../disk/disk.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
 import { useReserve } from '../log/reserve.ts';
 import { openSegments } from '../log/segment-names.ts';
 import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
+import type { DamageAtStart } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
-import { logFinding } from './findings.ts';
-import { findHiddenGap, findMissingEnd } from './missing-end.ts';
+import type { FileRemover } from './file-remover.ts';
+import { logFinding, type Repair, rejoin } from './findings.ts';
 import { bytesBefore, maxBytesBefore } from './needed-segments.ts';
-import { applyRepairs, nanosecondsOf } from './repair.ts';
-import { type Scan, type ScanOptions, scan } from './scan.ts';
+import { applyRepairs } from './repair.ts';
+import { errorIn, type Scan, scan } from './scan.ts';
+import { type Evidence, reachVerdict, type Verdict } from './verdict.ts';
 
 /** The state of a data directory after its repairs. */
 export interface Recovered extends Scan {
@@ -24,10 +29,11 @@ export interface Recovered extends Scan {
   readonly spares: readonly KeptSpare[];
   /** See `Loaded.awaitsAdmission`. */
   readonly awaitsAdmission: boolean;
+  readonly damage: DamageAtStart;
 }
 
 /**
- * Reads the data directory and cleans up after any crash. Also opens the checkpoint, and removes it
+ * Reads the data directory and cleans up after any crash. Also opens the checkpoint, and retires it
  * if the log cannot be replayed from the checkpoint's last entry.
  * @param onSnapshot called with the checkpoint, if there is one, while the log is being read
  * @throws StorageError if the directory is corrupt (see "Recovery" in docs/reference/storage-format.md)
@@ -35,9 +41,10 @@ export interface Recovered extends Scan {
 export async function recover(
   store: DiskRaftStoreOptions,
   checkpoint: CheckpointKeeper,
+  remover: FileRemover,
   onSnapshot?: (snapshot: Snapshot) => void,
 ): Promise<Recovered> {
-  const { clock, directory, disk, logger } = store;
+  const { directory, disk, logger, onLoss } = store;
   if (store.keepsReserve && (await mustKeepSpares(disk, directory))) {
     await useReserve(disk, directory).catch((error: unknown) => {
       // Some file systems need free space even for a rename.
@@ -45,41 +52,125 @@ export async function recover(
     });
   }
   const names = await makeVisibleDurable(store);
-  // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
-  let quick: Promise<Scan | undefined> | undefined;
-  await checkpoint.open(names, (meta) => {
-    quick = scanQuickly(store, meta);
-    // Avoid an unhandled rejection. The error is thrown when the scan is awaited below.
-    quick.catch(() => {});
-  });
-  const { meta } = checkpoint;
-  const data = onSnapshot && meta && checkpoint.read(meta);
-  if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
-  const behindCheckpoint = await (quick ?? scanQuickly(store, meta));
-  let awaitsAdmission = names.includes(unadmittedName);
-  const losesEntries = async (): Promise<void> => {
-    if (store.hasOtherVoters !== true) return;
-    await markUnadmitted(disk, directory);
-    awaitsAdmission = true;
-  };
-  const found = (meta && behindCheckpoint) ?? (await scanFromSnapshot(store, losesEntries));
-  const { committedIndex } = store;
-  const appended = await readAppendNote(disk, directory, names);
-  const gap = findHiddenGap(directory, found, appended);
-  if (gap) throw new StorageError(gap.path, gap.offset, gap.what, gap.nextStep);
-  const reachedIndex = findMissingEnd(found, committedIndex, appended);
-  if (reachedIndex !== undefined) {
-    logger.warn({ reachedIndex, lastIndex: found.log.next - 1 }, 'the end of the log is missing');
-    await losesEntries();
+  const evidence = await gatherEvidence(store, names, checkpoint, onSnapshot);
+  const verdict = await cutIfAllowed(store, remover, evidence);
+  const { found, isAlone, lostPages, missingEnd } = verdict;
+  const error = errorIn(found);
+  if (error) throw new StorageError(error.path, error.offset, error.what, error.nextStep);
+  const loss = lostPages ?? (isAlone ? missingEnd : undefined);
+  if (loss !== undefined && onLoss === 'refuse') {
+    throw new StorageError(directory, undefined, loss, rejoin);
   }
+  if (missingEnd) await noteMissingEntries(store, isAlone, missingEnd);
+  if (lostPages) await noteLoss(store, isAlone, lostPages);
+  if (missingEnd && isAlone && onLoss === 'record') await removeLogNotes(disk, directory);
   for (const finding of found.findings) logFinding(logger, finding);
+  for (const { contentBytes, damage, id } of found.snapshots) {
+    if (contentBytes !== undefined && !damage) remover.markVerified(snapshotName(id));
+  }
   const spares = (await mustKeepSpares(disk, directory)) ? sparesIn(found) : [];
-  const repairs = found.repairs.filter(
-    ({ path }) => !spares.some(({ name }) => name === basename(path)),
-  );
-  await applyRepairs(disk, directory, repairs, nanosecondsOf(clock));
+  const repairs = found.repairs
+    .filter(({ path }) => !spares.some(({ name }) => name === basename(path)))
+    .map((repair) => (missingEnd ? keepingCutEnd(found, repair) : repair));
+  await applyRepairs(store, remover, repairs);
+  if (evidence.damagedPages.length > 0) remover.markDamaged(checkpointName);
+  const damaged = found.findings.filter((one) => one.severity === 'warning' && !one.mayBeCrash);
+  const files =
+    new Set(damaged.map(({ path }) => path)).size +
+    Number(remover.isDamaged(checkpointName) || missingEnd !== undefined);
   if (!found.fromCheckpoint) await checkpoint.drop();
-  return { ...found, names, spares, awaitsAdmission };
+  const awaitsAdmission = await isUnadmitted(disk, directory);
+  return {
+    ...found,
+    names,
+    spares,
+    awaitsAdmission,
+    damage: { files, hasLostPages: lostPages !== undefined },
+  };
+}
+
+/** Opens the checkpoint, and starts to read the log after it. */
+async function gatherEvidence(
+  store: DiskRaftStoreOptions,
+  names: readonly string[],
+  keeper: CheckpointKeeper,
+  onSnapshot: ((snapshot: Snapshot) => void) | undefined,
+): Promise<Evidence> {
+  const { directory, disk, hasOtherVoters = false } = store;
+  const notes = await readLogNotes(disk, directory);
+  const verifiesAll = store.verifiesAll === true || notes.isLiveCopy;
+  // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
+  let begun: Promise<Scan> | undefined;
+  await keeper.open(names, (meta) => {
+    begun = meta && scanFor(store, meta, verifiesAll);
+    // Avoid an unhandled rejection. The error is thrown when the scan is awaited.
+    begun?.catch(() => {});
+  });
+  const checked = verifiesAll && keeper.meta ? await checkCheckpoint(disk, directory) : undefined;
+  // Opening the file does not check that its tables agree with each other.
+  if (checked && !checked.generation) await keeper.abandon(checked.damages[0]?.what);
+  const damagedPages = checked?.damagedPages ?? [];
+  const { meta: checkpoint } = keeper;
+  if (checkpoint === undefined) await begun;
+  const data = onSnapshot && checkpoint && damagedPages.length === 0 && keeper.read(checkpoint);
+  if (checkpoint && data) onSnapshot?.({ meta: checkpoint, data });
+  function scanFrom(from: SnapshotMeta | undefined): Promise<Scan> {
+    const scanned = (from && begun) ?? scanFor(store, from, verifiesAll);
+    begun = undefined;
+    return scanned;
+  }
+  return { directory, names, notes, hasOtherVoters, checkpoint, damagedPages, scanFrom };
+}
+
+/**
+ * Reaches a verdict. If it is a refusal and `autoRecovery` is set, the repairs suggested for the
+ * first error are applied, and the verdict on what remains is returned.
+ */
+async function cutIfAllowed(
+  store: DiskRaftStoreOptions,
+  remover: FileRemover,
+  evidence: Evidence,
+): Promise<Verdict> {
+  const verdict = await reachVerdict(evidence);
+  const error = errorIn(verdict.found);
+  const hasOtherOptions = verdict.isAlone && store.onLoss === 'refuse';
+  if (!store.autoRecovery || error?.remedy === undefined || hasOtherOptions) return verdict;
+  for (const finding of verdict.found.findings) logFinding(store.logger, finding);
+  if (error.remedy.length > 0) {
+    const what = `--auto-recovery has cut the log in ${basename(error.path)}, where ${error.what}`;
+    await noteMissingEntries(store, verdict.isAlone, what);
+  }
+  await applyRepairs(store, remover, error.remedy);
+  return reachVerdict({ ...evidence, notes: { ...evidence.notes, isLiveCopy: false } });
+}
+
+/** A member that has lost entries must not vote until it has them again. */
+async function noteMissingEntries(
+  store: DiskRaftStoreOptions,
+  isAlone: boolean,
+  what: string,
+): Promise<void> {
+  await noteLoss(store, isAlone, what);
+  const isServer = store.hasOtherVoters !== undefined;
+  if (isServer && !isAlone) await markUnadmitted(store.disk, store.directory);
+}
+
+async function noteLoss(
+  store: DiskRaftStoreOptions,
+  isAlone: boolean,
+  what: string,
+): Promise<void> {
+  const { directory, disk, logger, onLoss } = store;
+  if (!isAlone || onLoss !== 'record') return logger.warn({ what }, 'the files are incomplete');
+  logger.error({ what }, 'acknowledged data is lost');
+  await recordLoss(disk, directory, what);
+}
+
+/** When entries are known to be missing, a damaged last write is not a torn one, so a copy stays. */
+function keepingCutEnd({ log }: Scan, repair: Repair): Repair {
+  const segment = log.segments.find(({ name }) => name === basename(repair.path));
+  const cutsDamage = repair.kind === 'close' && segment?.end === 'damaged';
+  return cutsDamage ? { ...repair, kind: 'salvage' } : repair;
 }
 
 /** Returns the open segments that were never written to, in counter order. */
@@ -108,49 +199,16 @@ async function makeVisibleDurable(store: DiskRaftStoreOptions): Promise<readonly
   return names;
 }
 
-/**
- * Reads only what is needed to start from the given checkpoint, without modifying anything. Returns
- * undefined if that is not possible.
- */
-async function scanQuickly(
+/** Reads what is needed to start from a checkpoint or, without one, from the newest intact snapshot. */
+function scanFor(
   store: DiskRaftStoreOptions,
   checkpoint: SnapshotMeta | undefined,
-): Promise<Scan | undefined> {
-  if (checkpoint === undefined) return undefined;
-  const trailingBytes = bytesBefore(checkpoint, store.trailingBytes);
-  const found = await scan({ ...optionsOf(store), checkpoint, trailingBytes });
-  const isWhole = found.findings.every(({ severity }) => severity !== 'error');
-  return isWhole && found.fromCheckpoint ? found : undefined;
-}
-
-/**
- * Verifies the newest snapshot and the log that it needs, in order to start without a checkpoint.
- * If the scan finds an error and `autoRecovery` is set, the repairs suggested for the first error
- * are applied and the scan is repeated once.
- * @throws StorageError if the directory is corrupt
- */
-async function scanFromSnapshot(
-  store: DiskRaftStoreOptions,
-  beforeCut: () => Promise<void>,
+  allSnapshots: boolean,
 ): Promise<Scan> {
-  const { disk, directory, autoRecovery, clock, logger } = store;
-  const { trailingBytes: retainedBytes = Number.POSITIVE_INFINITY } = store;
-  const trailingBytes = Math.min(retainedBytes, maxBytesBefore);
-  const options = { ...optionsOf(store), trailingBytes };
-  let found = await scan(options);
-  const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
-  if (autoRecovery && remedy !== undefined) {
-    for (const finding of found.findings) logFinding(logger, finding);
-    await beforeCut();
-    await applyRepairs(disk, directory, remedy, nanosecondsOf(clock));
-    found = await scan(options);
-  }
-  const error = found.findings.find(({ severity }) => severity === 'error');
-  if (error) throw new StorageError(error.path, error.offset, error.what, error.nextStep);
-  return found;
-}
-
-function optionsOf(store: DiskRaftStoreOptions): ScanOptions {
   const { disk, directory, trailingEntries, logMemoryBytes: memoryBytes, pagesStay } = store;
-  return { disk, directory, trailingEntries, allSnapshots: false, memoryBytes, pagesStay };
+  const trailingBytes = checkpoint
+    ? bytesBefore(checkpoint, store.trailingBytes)
+    : Math.min(store.trailingBytes ?? maxBytesBefore, maxBytesBefore);
+  const kept = { trailingEntries, trailingBytes, memoryBytes, pagesStay };
+  return scan({ disk, directory, checkpoint, allSnapshots, ...kept });
 }

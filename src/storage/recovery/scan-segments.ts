@@ -73,7 +73,7 @@ class LogScan implements LogScanResult {
       const needed = { covered: checkpoint.index, keepFrom: this.#options.keepFrom, keepBytes };
       this.#needed = await firstNeeded(disk, directory, run, needed);
       const wanted = run.filter(({ last }) => last >= this.#needed);
-      this.#heads = new HeadsAhead(disk, directory, checkpoint.index, wanted);
+      this.#heads = new HeadsAhead(this.#options, checkpoint.index, wanted);
     } else if (Number.isFinite(keepBytes)) {
       const needed = { covered: this.#snapshotIndex, keepFrom: 0, keepBytes };
       this.#needed = await firstNeeded(disk, directory, run, needed);
@@ -91,7 +91,7 @@ class LogScan implements LogScanResult {
     if (last < this.#snapshotIndex) {
       const [later] = await this.#written(open);
       if (later !== undefined) return this.#refuseGap(last + 1, this.#snapshotIndex, later);
-      for (const segment of run) this.#removeCovered(segment.name);
+      for (const segment of run) this.#removeCovered(segment);
       return true;
     }
     const oldest = run[0];
@@ -115,7 +115,7 @@ class LogScan implements LogScanResult {
       const following = run[0];
       if (following === undefined || segment.last === following.first - 1) run.unshift(segment);
       else if (segment.last >= following.first) this.#setOverlapAside(segment.name);
-      else if (segment.last <= this.#snapshotIndex) this.#removeCovered(segment.name);
+      else if (segment.last <= this.#snapshotIndex) this.#removeCovered(segment);
     }
     return run;
   }
@@ -142,7 +142,8 @@ class LogScan implements LogScanResult {
       return true;
     }
     if (segment.last <= this.#snapshotIndex) {
-      this.#warn(path, damage.offset, damage.what, 'The snapshot covers it: it is moved aside');
+      const nextStep = 'The snapshot covers it: it is moved aside';
+      this.findings.push({ severity: 'warning', path, ...damage, nextStep });
       this.repairs.push({ kind: 'moveAside', path });
       this.closed = [];
       this.kept.clear();
@@ -365,7 +366,7 @@ class LogScan implements LogScanResult {
     this.repairs.push({ kind: 'moveAside', path });
   }
 
-  #removeCovered(name: string): void {
+  #removeCovered({ last, name }: NamedSegment): void {
     const path = this.#path(name);
     this.findings.push({
       severity: 'note',
@@ -374,11 +375,12 @@ class LogScan implements LogScanResult {
       what: 'the snapshot covers its entries: a crash interrupted its removal',
       nextStep: 'The next start removes it',
     });
-    this.repairs.push({ kind: 'remove', path });
+    this.repairs.push({ kind: 'removeCovered', path, last });
   }
 
+  /** Reports something that a crash can leave behind. */
   #warn(path: string, offset: number | undefined, what: string, nextStep: string): void {
-    this.findings.push({ severity: 'warning', path, offset, what, nextStep });
+    this.findings.push({ severity: 'warning', path, offset, what, nextStep, mayBeCrash: true });
   }
 
   #path(name: string): string {

@@ -1,9 +1,13 @@
 import { join } from 'node:path';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { parseFileName, type SnapshotId, snapshotName } from '../directory/file-names.ts';
+import {
+  compareSnapshots,
+  parseFileName,
+  type SnapshotId,
+  snapshotName,
+} from '../directory/file-names.ts';
 import { type Disk, readWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
-import { compareSnapshots } from '../snapshot/snapshot-files.ts';
 import { decodeSnapshotMeta, snapshotMetaBytesLimit } from '../snapshot/snapshot-meta.ts';
 import { SnapshotReader } from '../snapshot/snapshot-reader.ts';
 import type { Finding, Repair } from './findings.ts';

@@ -1,10 +1,11 @@
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Index } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import { parseFileName, type SnapshotId } from '../directory/file-names.ts';
 import { loadMetadata, type Metadata, metadataName } from '../directory/metadata.ts';
 import type { Disk } from '../disk/disk.ts';
+import { garblingUnreadable } from '../disk/read-errors.ts';
 import { StorageError } from '../errors.ts';
 import { type Finding, type Repair, rejoin } from './findings.ts';
 import type { KeptData } from './kept-entries.ts';
@@ -50,7 +51,7 @@ export interface ScanOptions extends KeptData {
   readonly trailingEntries: number | undefined;
   /**
    * Whether to verify every snapshot. Otherwise, the scan starts with the newest and stops at the
-   * first intact one.
+   * first intact one. With a checkpoint, this also verifies every entry after it.
    */
   readonly allSnapshots: boolean;
   /**
@@ -67,7 +68,11 @@ export interface ScanOptions extends KeptData {
  * docs/reference/storage-format.md.
  */
 export async function scan(options: ScanOptions): Promise<Scan> {
-  const { disk, directory, trailingEntries, checkpoint } = options;
+  const { directory, trailingEntries, checkpoint } = options;
+  const unreadable = new Map<string, number>();
+  const disk = garblingUnreadable(options.disk, (path, offset) => {
+    if (!unreadable.has(path)) unreadable.set(path, offset);
+  });
   const names = [...(await disk.list(directory))].sort();
   const findings: Finding[] = [];
   const repairs: Repair[] = removeTemporary(directory, names);
@@ -84,6 +89,7 @@ export async function scan(options: ScanOptions): Promise<Scan> {
     snapshot: base,
     checkpoint,
     keepBytes: options.trailingBytes,
+    verifiesParts: options.allSnapshots,
     memoryBytes: options.memoryBytes,
     pagesStay: options.pagesStay,
     keepFrom:
@@ -91,7 +97,7 @@ export async function scan(options: ScanOptions): Promise<Scan> {
         ? Number.POSITIVE_INFINITY
         : (checkpoint?.index ?? chosen?.id.index ?? 0) + 1 - trailingEntries,
   });
-  findings.push(...found.findings);
+  findings.push(...[...unreadable].map(readFailure), ...found.findings);
   repairs.push(...found.repairs);
   judgeDamagedSnapshots(found, log, findings, repairs);
   findings.push(...log.findings);
@@ -101,6 +107,19 @@ export async function scan(options: ScanOptions): Promise<Scan> {
   const snapshot = fromCheckpoint ? checkpoint : chosen?.meta;
   const { snapshots } = found;
   return { metadata, snapshots, snapshot, fromCheckpoint, lostSnapshot, log, findings, repairs };
+}
+
+/** In an open segment, an unreadable block must not pass for a torn write, which is cut off. */
+function readFailure([path, offset]: readonly [string, number]): Finding {
+  const where = { path, offset, what: 'the disk cannot read this block' };
+  return parseFileName(basename(path)).kind === 'open'
+    ? { ...where, severity: 'error', nextStep: rejoin }
+    : { ...where, severity: 'warning', nextStep: 'Check the kernel log, and replace the disk' };
+}
+
+/** Returns the first finding that keeps a server from starting. */
+export function errorIn({ findings }: Pick<Scan, 'findings'>): Finding | undefined {
+  return findings.find(({ severity }) => severity === 'error');
 }
 
 /** Decides which snapshots to verify in full. With a checkpoint, none is needed. */

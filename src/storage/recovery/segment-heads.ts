@@ -68,11 +68,13 @@ interface BatchStart {
  * large transactions, and the payloads of entries up to index `covered`, which the checkpoint
  * already includes. Configuration changes are always read in full. Returns undefined if anything is
  * wrong with the segment.
+ * @param verifiesParts whether to read the pages of large transactions after all
  */
 export async function readHeads(
   from: SegmentFile,
   first: Index,
   covered: Index,
+  verifiesParts = false,
 ): Promise<readonly ReadEntry[] | undefined> {
   const { file } = from;
   /** The bytes from `offset` onward that have already been read. */
@@ -97,7 +99,7 @@ export async function readHeads(
     const start = startOf(from, offset, (first + entries.length) as Index, ahead, headerBytes);
     if (start === undefined) return undefined;
     const { sizeBytes } = start;
-    let read = coveredIn(start, covered) ?? partIn(start);
+    let read = coveredIn(start, covered) ?? (verifiesParts ? undefined : partIn(start));
     if (read === undefined) {
       if (ahead.length < sizeBytes) ahead = await readFrom(file, offset, sizeBytes + readBytes);
       read = wholeIn(start, ahead.subarray(0, sizeBytes), covered);

@@ -60,6 +60,8 @@ export interface LogScanOptions extends KeptData {
    */
   readonly checkpoint?: EntryName | undefined;
   readonly keepBytes?: number | undefined;
+  /** Whether to verify the pages of large transactions after the checkpoint. */
+  readonly verifiesParts?: boolean;
   /** The first index to include in the result. Infinity includes no entries. */
   readonly keepFrom: number;
 }

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
-import { appendNoteName } from '../directory/append-note.ts';
-import { commitNoteName } from '../directory/commit-note.ts';
 import { parseFileName } from '../directory/file-names.ts';
+import { removeLogNotes } from '../directory/log-notes.ts';
 import type { Disk } from '../disk/disk.ts';
 import { scan } from './scan.ts';
 
@@ -33,9 +32,7 @@ const kindsInOrder = [
 export async function removeLog(disk: Disk, directory: string): Promise<void> {
   const names = [...(await disk.list(directory))].sort().reverse();
   // Left behind, these would make the next log look as if it had lost its end.
-  for (const name of [appendNoteName, commitNoteName]) {
-    if (names.includes(name)) await disk.remove(join(directory, name));
-  }
+  await removeLogNotes(disk, directory);
   for (const kinds of kindsInOrder) {
     for (const name of names) {
       if (kinds.includes(parseFileName(name).kind)) await disk.remove(join(directory, name));

@@ -47,3 +47,10 @@ export type Damage = {
  * - `replacing`: a new snapshot is being written to replace it.
  */
 export type Repaired = 'mended' | 'unneeded' | 'replacing';
+
+/** The damage that a startup has found. */
+export interface DamageAtStart {
+  readonly files: number;
+  /** Whether the server runs on a checkpoint with damaged pages, for lack of another copy. */
+  readonly hasLostPages: boolean;
+}

@@ -3,9 +3,10 @@ import { assert } from '../../base/assert.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { ReceivedCheckpoint } from '../checkpoint/checkpoint-keeper.ts';
-import { type SnapshotId, snapshotName } from '../directory/file-names.ts';
-import { type Disk, removeIfPresent, writeWhole } from '../disk/disk.ts';
+import { compareSnapshots, type SnapshotId, snapshotName } from '../directory/file-names.ts';
+import { type Disk, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
+import type { FileRemover } from '../recovery/file-remover.ts';
 import { encodeSnapshotMeta } from './snapshot-meta.ts';
 import { SnapshotPages } from './snapshot-pages.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
@@ -17,24 +18,17 @@ import { writeSnapshotData } from './snapshot-writer.ts';
  */
 const worthwhileBytes = 64 * 1024 * 1024;
 
-/** Orders snapshots from oldest to newest: by term, then index, then timestamp. */
-export function compareSnapshots(a: SnapshotId, b: SnapshotId): number {
-  return a.term - b.term || a.index - b.index || a.timestamp - b.timestamp;
-}
-
 /** Manages the snapshots in a directory. Calls to `publish` and `keepNewest` must not overlap. */
 export class SnapshotFiles {
   readonly #disk: Disk;
   readonly #directory: string;
   /** The snapshots in the directory, oldest first. */
   #ids: SnapshotId[];
-  /**
-   * The names of corrupt snapshots. Their files are removed once a new snapshot has been published.
-   */
-  readonly #damaged = new Set<string>();
+  readonly #remover: FileRemover;
   #temporaries = 0;
 
-  constructor(disk: Disk, directory: string, ids: readonly SnapshotId[]) {
+  constructor(disk: Disk, directory: string, remover: FileRemover, ids: readonly SnapshotId[]) {
+    this.#remover = remover;
     this.#disk = disk;
     this.#directory = directory;
     this.#ids = [...ids].sort(compareSnapshots);
@@ -73,6 +67,7 @@ export class SnapshotFiles {
     await this.#disk.syncDirectory(this.#directory);
     await stored.moveTo(path);
     await this.#disk.syncDirectory(this.#directory);
+    this.#remover.markVerified(snapshotName(id));
     this.#ids.push(id);
     this.#ids.sort(compareSnapshots);
   }
@@ -118,12 +113,12 @@ export class SnapshotFiles {
    * been removed.
    */
   markCorrupt(id: SnapshotId): boolean {
-    this.#damaged.add(snapshotName(id));
+    this.#remover.markDamaged(snapshotName(id));
     return this.#ids.some((one) => compareSnapshots(one, id) === 0);
   }
 
   #undamaged(): SnapshotId[] {
-    return this.#ids.filter((id) => !this.#damaged.has(snapshotName(id)));
+    return this.#ids.filter((id) => !this.#remover.isDamaged(snapshotName(id)));
   }
 
   /** Opens the newest snapshot with this term and index. */
@@ -147,19 +142,27 @@ export class SnapshotFiles {
   }
 
   /**
-   * Removes all but the newest `count` intact snapshots, unless none is intact. The data file is
+   * Removes all but the newest `count` intact snapshots, as far as those replace them. The data file is
    * removed before the metadata file. If a crash comes in between, recovery deletes a leftover
    * metadata file, whereas it would keep a leftover data file.
    */
   async keepNewest(count: number): Promise<void> {
     const newest = this.#undamaged().slice(-count);
-    if (newest.length === 0) return;
-    const old = this.#ids.filter((id) => !newest.includes(id)).map((id) => this.#pathOf(id));
-    this.#ids = newest;
+    let old = this.#ids.filter((id) => !newest.includes(id));
     for (const suffix of ['', '.meta']) {
-      for (const path of old) await removeIfPresent(this.#disk, `${path}${suffix}`);
-      if (old.length > 0) await this.#disk.syncDirectory(this.#directory);
+      const removed: SnapshotId[] = [];
+      for (const id of old) {
+        if (await this.#remover.remove(`${snapshotName(id)}${suffix}`, id.index)) removed.push(id);
+        this.#ids = this.#ids.filter((one) => !removed.includes(one));
+      }
+      if (removed.length > 0) await this.#disk.syncDirectory(this.#directory);
+      old = removed;
     }
+  }
+
+  /** The names of the files that the intact snapshots consist of. */
+  get names(): string[] {
+    return this.#undamaged().flatMap((id) => [snapshotName(id), `${snapshotName(id)}.meta`]);
   }
 
   #find({ term, index }: SnapshotMeta): SnapshotId | undefined {

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { unreachable } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -7,10 +8,11 @@ import type { PinnedState } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { isDelta, weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
 import type { CheckpointPace } from '../checkpoint/checkpoint-pace.ts';
-import type { SnapshotId } from '../directory/file-names.ts';
+import { checkpointName } from '../directory/file-names.ts';
 import type { Space } from '../disk/space.ts';
 import type { Segments } from '../log/segments.ts';
 import type { WriteQueue } from '../log/write-queue.ts';
+import type { FileRemover } from '../recovery/file-remover.ts';
 import type { Recovered } from '../recovery/recover.ts';
 import type { Damage, Repaired } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
@@ -51,6 +53,7 @@ export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
   readonly queue: WriteQueue;
   readonly log: () => Segments;
+  readonly remover: FileRemover;
   readonly checkpoint: CheckpointKeeper;
   readonly checkpointPace: CheckpointPace;
 }
@@ -103,7 +106,7 @@ export class SnapshotKeeper {
     this.#deps = deps;
     this.#arriving = new ArrivingFiles(deps.disk, deps.directory);
     this.#pace = new SnapshotPace(deps.clock);
-    this.#files = new SnapshotFiles(deps.disk, deps.directory, []);
+    this.#files = new SnapshotFiles(deps.disk, deps.directory, deps.remover, []);
     this.#settling =
       deps.onOversized &&
       new Settling({
@@ -121,15 +124,20 @@ export class SnapshotKeeper {
    */
   async start(found: Recovered): Promise<void> {
     const { fromCheckpoint, lostSnapshot, names, snapshot: meta, snapshots } = found;
-    const { checkpoint, directory, disk } = this.#deps;
+    const { checkpoint, directory, disk, remover } = this.#deps;
     this.#arriving.found(names);
     const whole = snapshots.filter(({ damage }) => !damage).map(({ id }) => id);
-    this.#files = new SnapshotFiles(disk, directory, lostSnapshot ? [lostSnapshot] : whole);
+    this.#files = new SnapshotFiles(
+      disk,
+      directory,
+      remover,
+      lostSnapshot ? [lostSnapshot] : whole,
+    );
     this.#started = true;
     this.#dataBytes = checkpoint.sizeBytes;
     this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
     if (meta !== undefined && lostSnapshot !== undefined) {
-      this.#markCorrupt(lostSnapshot);
+      this.#files.markCorrupt(lostSnapshot);
       this.#beginWhole(meta);
     }
     if (meta === undefined || fromCheckpoint) return;
@@ -175,6 +183,7 @@ export class SnapshotKeeper {
     );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);
+      if (state === undefined) await queue.watch(checkpoint.dropUnneeded());
       return data.sizeBytes;
     }
     const { deltas, pages } = this.#appended;
@@ -236,7 +245,6 @@ export class SnapshotKeeper {
    */
   async install({ meta, data }: Snapshot): Promise<void> {
     const { checkpoint, log, space } = this.#deps;
-    await checkpoint.drop();
     log().finishCurrent();
     const stored =
       data instanceof StoredSnapshot
@@ -245,6 +253,7 @@ export class SnapshotKeeper {
     await space.retryWhileFull(() => this.#publish(meta, stored));
     // The removal of archived segments can start at any time, and must not run concurrently.
     await this.#publishing.run(() => log().restart((meta.index + 1) as Index));
+    await checkpoint.drop();
     const received = stored.checkpoint;
     stored.checkpoint = undefined;
     if (received !== undefined) await checkpoint.take(received);
@@ -279,7 +288,7 @@ export class SnapshotKeeper {
    * @param page the correct contents of a corrupt page, or undefined if no server has them
    */
   async repair(damage: Damage, page?: Uint8Array): Promise<Repaired> {
-    const { checkpoint, log } = this.#deps;
+    const { checkpoint, log, remover } = this.#deps;
     switch (damage.kind) {
       case 'page':
         // If no server has a copy of the corrupt page, that version of it must have been
@@ -289,13 +298,14 @@ export class SnapshotKeeper {
       case 'checkpoint':
         return checkpoint.repairTables();
       case 'snapshot':
-        if (!this.#markCorrupt(damage.id)) return 'unneeded';
+        if (!this.#files.markCorrupt(damage.id)) return 'unneeded';
         break;
       case 'segment': {
         const { last } = damage.segment;
+        remover.markDamaged(basename(damage.path));
         if (last > (this.#files.oldest?.index ?? 0)) break;
-        await this.#publishing.run(() => log().removeCovered(last, last, 0));
-        return 'unneeded';
+        if (await this.#publishing.run(() => log().removeCovered(last, last, 0))) return 'unneeded';
+        break;
       }
       default:
         return unreachable(damage);
@@ -304,11 +314,19 @@ export class SnapshotKeeper {
     return 'replacing';
   }
 
-  /** See `SnapshotFiles.markCorrupt`. */
-  #markCorrupt(id: SnapshotId): boolean {
-    const exists = this.#files.markCorrupt(id);
-    if (exists) this.#deps.checkpoint.isOnlyCopy = this.#files.newest === undefined;
-    return exists;
+  /** Returns the names of the snapshots, segments and checkpoint that have vanished from the directory. */
+  missingFiles(): Promise<string[]> {
+    const { checkpoint, directory, disk, log } = this.#deps;
+    const own = (): string[] => [
+      ...(checkpoint.meta ? [checkpointName] : []),
+      ...this.#files.names,
+      ...log().closedNames,
+    ];
+    return this.#publishing.run(async () => {
+      const before = own();
+      const present = new Set(await disk.list(directory));
+      return own().filter((name) => before.includes(name) && !present.has(name));
+    });
   }
 
   get isWriting(): boolean {
@@ -325,8 +343,8 @@ export class SnapshotKeeper {
     return isCovered;
   }
 
-  /** Removes the segments up to entry `index`, for which `requireCover` has returned true. */
-  removeLogUpTo(index: Index): Promise<void> {
+  /** Removes the segments up to entry `index`, for which `requireCover` has returned true. See `Segments.removeCovered`. */
+  removeLogUpTo(index: Index): Promise<boolean> {
     const { log, queue } = this.#deps;
     return queue.watch(this.#publishing.run(() => log().removeCovered(index, index, 0)));
   }
@@ -445,7 +463,6 @@ export class SnapshotKeeper {
     return this.#publishing.run(async () => {
       await log().settled();
       await this.#files.publish(meta, stored, Math.floor(clock.now()));
-      this.#deps.checkpoint.isOnlyCopy = false;
       await this.#removeOldSnapshots();
       await this.#removeOldLog();
       await this.#arriving.drop();

@@ -42,8 +42,13 @@ export class SnapshotPages implements OwnPages {
   /**
    * Opens a snapshot file for reading individual pages. Returns undefined if the file does not
    * exist, or if its LZ4 blocks cannot be decoded independently of one another.
+   * @param isDamaged whether to assume our own frame options if the header is invalid
    */
-  static async open(disk: Disk, path: string): Promise<SnapshotPages | undefined> {
+  static async open(
+    disk: Disk,
+    path: string,
+    isDamaged = false,
+  ): Promise<SnapshotPages | undefined> {
     let file: ReadableFile;
     try {
       file = await disk.openForReading(path);
@@ -62,7 +67,7 @@ export class SnapshotPages implements OwnPages {
       header.sizeBytes === frameHeaderBytes &&
       header.maxBlockBytes === frameBlockBytes &&
       !(header.linkedBlocks || header.blockChecksums);
-    if (isReadable) return new SnapshotPages(file);
+    if (isReadable || (isDamaged && typeof header === 'string')) return new SnapshotPages(file);
     await file.close();
     return undefined;
   }
@@ -79,6 +84,20 @@ export class SnapshotPages implements OwnPages {
       pages.push(isThere ? await this.#content(at, pageBytes) : undefined);
     }
     return pages;
+  }
+
+  /** Lists the databases with their page counts, except those whose header is damaged. */
+  async databases(): Promise<Map<string, number>> {
+    const found = new Map<string, number>();
+    while (this.#nextDatabase !== undefined) {
+      this.#nextDatabase = await this.#readHead(this.#nextDatabase);
+    }
+    for (const [name, { at, pageCount }] of this.#databases) {
+      // SQLite's header repeats the page count.
+      const declared = await this.#content(at + 28, 4);
+      if (pageCount > 0 && declared?.readUInt32BE() === pageCount) found.set(name, pageCount);
+    }
+    return found;
   }
 
   close(): Promise<void> {

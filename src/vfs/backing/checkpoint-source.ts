@@ -36,10 +36,7 @@ export interface PageFile {
    * second. Returns undefined if no server has it. Absent if there are no other servers to ask.
    */
   readonly rescue?: ((checksum: number) => Uint8Array | undefined) | undefined;
-  /**
-   * Reports an unreadable page. The server must shut down, and must not use this file when it
-   * restarts.
-   */
+  /** Reports an unreadable page. The other pages stay readable. */
   failed(offset: number, cause: unknown): void;
   close(): Promise<void>;
 }
@@ -202,7 +199,6 @@ export class CheckpointSource implements PageSource {
     const rescued = this.#rescue(slot);
     if (rescued !== undefined) return rescued;
     const offset = this.#slots.blockOf(slot) * pageBytes;
-    this.close();
     this.#file.failed(offset, cause);
     throw new LostPageError();
   }

@@ -67,6 +67,8 @@ export interface SharedSources {
    * changes.
    */
   readonly retryCounter: Int32Array;
+  /** The slot that the main thread could not read either in its last attempt, or 0. */
+  readonly lostSlot: Int32Array;
   /** The shared memory of the table that locates pages in the Raft log files (see `LogRuns`). */
   readonly logRuns: readonly SharedArrayBuffer[];
 }
@@ -86,6 +88,7 @@ export class PageSources {
     kinds: sharedWords(idCount),
     descriptors: sharedWords(idCount),
     retryCounter: sharedWords(1),
+    lostSlot: sharedWords(1),
     logRuns: this.logRuns.memory,
   };
   /** The number of pages (slots) that have a copy on disk. */

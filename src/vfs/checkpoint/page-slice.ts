@@ -24,6 +24,8 @@ export interface PageSlice {
    * that stay valid until the state is released.
    */
   readonly pages: Uint8Array | readonly PageRun[];
+  /** The checksum that each page got when it was committed, or 0 where it is unknown. */
+  readonly checksums?: readonly number[];
 }
 
 /** Returns a slice's pages as a buffer owned by the caller. */

@@ -134,14 +134,16 @@ export class BufferPool extends PageMemory {
    * lost.
    */
   tryAgain(slot: number): void {
+    const { lostSlot, retryCounter } = this.sources.shared;
+    Atomics.store(lostSlot, 0, 0);
     try {
       // If the page can be recovered from another server, this call leaves it in memory, where the
       // SQL thread will find it.
       this.page(slot);
     } catch (error) {
       if (!(error instanceof LostPageError)) throw error;
+      Atomics.store(lostSlot, 0, slot);
     }
-    const { retryCounter } = this.sources.shared;
     Atomics.add(retryCounter, 0, 1);
     Atomics.notify(retryCounter, 0);
   }

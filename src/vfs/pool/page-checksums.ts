@@ -3,7 +3,8 @@ import { checkpointSourceId, type SlotTable } from '../backing/slot-table.ts';
 /**
  * Remembers the checksum that each page had when it became part of a version, so that a page that
  * has since been corrupted in memory is not used as the base of a delta. No server, not even this
- * one after a restart, could apply that delta.
+ * one after a restart, could apply that delta. Checkpoints and snapshots check their pages against
+ * these checksums too.
  */
 export class PageChecksums {
   readonly #slots: SlotTable;
@@ -30,10 +31,15 @@ export class PageChecksums {
     this.#known.fill(0, first, first + count);
   }
 
+  /** Returns the checksum of a slot's page, or 0 if it is unknown. */
+  of(slot: number): number {
+    const isStored = this.#slots.sourceOf(slot) === checkpointSourceId;
+    return (this.#known[slot] || (isStored ? this.#slots.checksumOf(slot) : 0)) >>> 0;
+  }
+
   /** Returns false if a slot's page is known to have changed. */
   isIntact(slot: number, page: Uint8Array): boolean {
-    const isStored = this.#slots.sourceOf(slot) === checkpointSourceId;
-    const known = this.#known[slot] || (isStored ? this.#slots.checksumOf(slot) : 0);
-    return known === 0 || known >>> 0 === this.#checksum(page) >>> 0;
+    const known = this.of(slot);
+    return known === 0 || known === this.#checksum(page) >>> 0;
   }
 }

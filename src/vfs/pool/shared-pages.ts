@@ -141,6 +141,7 @@ export class SharedPages {
     if (isClosed) throw new LostPageError();
     this.#reading.ask(slot);
     Atomics.wait(sources.retryCounter, 0, retryCounter);
+    if (Atomics.load(sources.lostSlot, 0) === slot) throw new LostPageError();
     return undefined;
   }
 

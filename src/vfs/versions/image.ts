@@ -34,6 +34,8 @@ export interface Image {
    * be evicted at any time while there is a checkpoint
    */
   runsOf(numbers: readonly number[], areChanged: boolean): readonly PageRun[] | undefined;
+  /** Returns the checksums that these pages got when they were committed, or 0 where unknown. */
+  checksumsOf(numbers: readonly number[]): number[];
   /**
    * Returns the pages that differ from `version`, an earlier committed version of this database.
    */
@@ -78,6 +80,11 @@ export function imageOf(database: PinnableDatabase, version: Version): Image {
       const slots = numbers.map((number) => database.slotOf(number, version));
       return slots.every((slot) => memory.isOnlyInMemory(slot)) ? memory.runsOf(slots) : undefined;
     },
+    checksumsOf: (numbers) =>
+      numbers.map((number) => {
+        const slot = database.slotOf(number, version);
+        return slot === 0 ? 0 : (memory.checksums?.of(slot) ?? 0);
+      }),
     changedSince: (earlier) => changedPages(database.store, version, earlier),
     release: () => {
       if (!released) database.unpin(version);

@@ -1,0 +1,65 @@
+import type { Dial } from '../../packages/client/src/socket.ts';
+import { shellWord } from '../base/shell-word.ts';
+import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
+import { MalformedFileError } from '../storage/directory/app-files.ts';
+import { DataDirectory } from '../storage/directory/directory.ts';
+import { NodeDisk } from '../storage/disk/node-disk.ts';
+import { isReadError } from '../storage/disk/read-errors.ts';
+import { isStorageError } from '../storage/errors.ts';
+import { onlyCopyAdvice, rejoin } from '../storage/recovery/findings.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { openArchive } from './start-archive.ts';
+
+/**
+ * Tries to make a data directory usable after a start has failed on `damage`: by rebuilding the data
+ * from the files and the archive, or else by arranging to fetch it from the leader. If neither is
+ * possible, nothing changes.
+ * @param dial undefined if the start failed before it could connect to other servers
+ */
+export async function repairFiles(
+  deps: DaemonDependencies,
+  damage: Error,
+  dial: Dial | undefined,
+): Promise<void> {
+  const { config, logger } = deps;
+  const [why = ''] = damage.message.split(`. ${rejoin}`);
+  const directory = await DataDirectory.open(config.dataDir);
+  try {
+    logger.warn({ damage: why }, 'the files are damaged: looking for other copies of the data');
+    if (await rebuildFiles(deps, directory, why)) {
+      logger.warn({}, 'the data has been rebuilt, and the old files are set aside');
+      return;
+    }
+    const identity = await directory.identity();
+    if (dial === undefined || identity === undefined) return;
+    await prepareSelfRepair({ ...deps, identity, directory, disk: new NodeDisk(), dial }, why);
+  } finally {
+    await directory.close();
+  }
+}
+
+async function rebuildFiles(
+  { config, logger }: DaemonDependencies,
+  directory: DataDirectory,
+  why: string,
+): Promise<boolean> {
+  // Loaded lazily, because few servers ever need it.
+  const { rebuild } = await import('../admin/offline/rebuild.ts');
+  try {
+    const archive = await openArchive(config, directory);
+    return await rebuild({ disk: new NodeDisk(), directory: directory.path, archive, logger }, why);
+  } catch (error) {
+    logger.warn({ err: error }, 'the data cannot be rebuilt');
+    return false;
+  }
+}
+
+/** If `error` is a refusal to start on damaged files, adds how to get the data out. */
+export function withSalvageAdvice(error: unknown, directory: string): unknown {
+  const isDamage =
+    isStorageError(error) || error instanceof MalformedFileError || isReadError(error);
+  if (!(isDamage && error instanceof Error)) return error;
+  const salvage = `To write what is readable as SQLite files: dqlited doctor ${shellWord(directory)} --salvage OUT`;
+  error.message = `${error.message.replace(rejoin, onlyCopyAdvice)}. ${salvage}`;
+  return error;
+}

@@ -1,0 +1,40 @@
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Index, Term } from '../../base/ids.ts';
+import { crc } from '../disk/crc.ts';
+import { type Disk, readWhole } from '../disk/disk.ts';
+
+/**
+ * An open segment does not record the index of its first entry, so this file does. It exists from a
+ * server's first append until it stops cleanly, and is written like `appended`. It holds one line
+ * of JSON, and then a line with the CRC-32 of that JSON. A missing, torn or stale file proves nothing.
+ */
+export const positionsName = 'positions';
+const format = 1;
+
+export interface Positions {
+  /** The term of an entry in the newest segment. */
+  readonly term: Term;
+  /** The inode number of the data directory, by which a copy of it is recognized. */
+  readonly inode: string | undefined;
+  /** The most recent open segments, oldest first. They may have been closed since. */
+  readonly segments: readonly { readonly name: string; readonly first: Index }[];
+}
+
+export function encodePositions(positions: Positions): Buffer {
+  const json = JSON.stringify({ format, ...positions });
+  return Buffer.from(`${json}\n${crc(Buffer.from(json))}\n`);
+}
+
+/** Returns undefined if the file is missing or invalid. */
+export async function readPositions(disk: Disk, directory: string): Promise<Positions | undefined> {
+  const bytes = await readWhole(disk, join(directory, positionsName)).catch(() => '');
+  const [json = '', checksum] = String(bytes).split('\n');
+  if (json === '' || checksum !== String(crc(Buffer.from(json)))) return undefined;
+  const positions = JSON.parse(json);
+  return positions.format === format ? positions : undefined;
+}
+
+export function inodeOf(directory: string): string | undefined {
+  return statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino.toString();
+}

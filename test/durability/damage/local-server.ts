@@ -1,0 +1,170 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { rebuild } from '../../../src/admin/offline/rebuild.ts';
+import type { Archive } from '../../../src/archive/archive.ts';
+import { needsRestart } from '../../../src/base/errors.ts';
+import { ownPage } from '../../../src/cluster/scrub/lost-pages.ts';
+import { loadInto } from '../../../src/raft/load.ts';
+import type { Entry, SnapshotMeta } from '../../../src/raft/types.ts';
+import { SqlStateMachine } from '../../../src/replica/state-machine.ts';
+import { noteArchivedEnd } from '../../../src/server/note-archived-end.ts';
+import { openPageFile } from '../../../src/storage/checkpoint/open-page-file.ts';
+import { formatNote } from '../../../src/storage/directory/commit-note.ts';
+import { crc } from '../../../src/storage/disk/crc.ts';
+import type { Disk } from '../../../src/storage/disk/disk.ts';
+import { garblingUnreadable } from '../../../src/storage/disk/read-errors.ts';
+import { isStorageError } from '../../../src/storage/errors.ts';
+import { deltaCodec } from '../../../src/storage/log/delta-codec.ts';
+import type { DiskRaftStore } from '../../../src/storage/raft-store.ts';
+import { scrubDirectory } from '../../../src/storage/scrub/scrub-directory.ts';
+import { LostPageError } from '../../../src/vfs/backing/page-source.ts';
+import { sqlStateFormat } from '../../../src/vfs/checkpoint/sql-state-format.ts';
+import { PageStore } from '../../../src/vfs/page-store.ts';
+import { append, steppingClock, storeOn, vote } from '../../storage/store-support.ts';
+
+export interface Place {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly isMember: boolean;
+  readonly archive?: Archive;
+}
+
+/** A store and a state machine, wired as in a server, but without Raft, threads or clients. */
+export class LocalServer {
+  readonly store: DiskRaftStore;
+  readonly machine: SqlStateMachine;
+  readonly #place: Place;
+  /** The last entry applied, and the members. */
+  meta: SnapshotMeta;
+  awaitsAdmission = false;
+  /** Set once the server has asked to be restarted. */
+  damage: unknown;
+  #term = 0;
+
+  /**
+   * Goes through the same steps as `Daemon.start`. Resolves to `fetch` where a member would set its
+   * files aside and fetch the data from the leader, and to the error if the server refuses to start.
+   */
+  static async start(place: Place, verifiesAll = false): Promise<LocalServer | 'fetch' | Error> {
+    const attempt = async (onLoss) => {
+      if (!place.isMember)
+        await noteArchivedEnd(place.disk, place.directory, async () => place.archive);
+      const server = new LocalServer(place, { onLoss, verifiesAll });
+      try {
+        return await server.#load();
+      } catch (error) {
+        await server.stop().catch(() => {});
+        if (isStorageError(error)) return error;
+        throw error;
+      }
+    };
+    const first = await attempt('refuse');
+    if (first instanceof LocalServer) return first;
+    const isRebuilt = await rebuild(place, first.message);
+    return place.isMember && !isRebuilt ? 'fetch' : attempt('record');
+  }
+
+  private constructor(place: Place, options) {
+    const { directory, disk, isMember } = place;
+    this.#place = place;
+    const onDamage = (error: unknown) => {
+      if (!needsRestart(error)) throw error;
+      if (!this.store.damageAtStart.hasLostPages) this.damage = error;
+    };
+    this.store = storeOn(disk, directory, {
+      trailingEntries: 4,
+      segmentBytes: 16 * 1024,
+      spareSegments: 1,
+      checkpointFromBytes: 0,
+      keepsAppendNote: true,
+      hasOtherVoters: isMember,
+      onDamagedMemory: onDamage,
+      ...options,
+    });
+    this.machine = new SqlStateMachine({
+      clock: steppingClock(),
+      store: new PageStore({}, { pageChecksum: crc }),
+      limits: { maxDatabases: 9, maxSpeculativeTransactions: 9, maxSpeculativePages: 99 },
+      deltaCodec: deltaCodec(crc),
+      openPageFile: (path) => openPageFile(disk, directory, path, onDamage),
+      onStopped: () => {},
+    });
+  }
+
+  async #load(): Promise<this> {
+    const { machine, store } = this;
+    const restore = (snapshot) => machine.restore(snapshot, store.holdCheckpoint(snapshot.data));
+    const loaded = await loadInto({ restore }, store, sqlStateFormat);
+    this.meta = loaded.snapshot;
+    this.awaitsAdmission = loaded.awaitsAdmission === true;
+    this.#term = loaded.vote.term;
+    for (const entry of loaded.entries)
+      if (entry.index > (this.meta?.index ?? 0)) this.#apply(entry);
+    return this;
+  }
+
+  async write(entry: Entry): Promise<void> {
+    while (this.#term < entry.term) await this.store.persist(vote(++this.#term));
+    await this.store.persist(append(entry));
+    this.#apply(entry);
+    writeFileSync(join(this.#place.directory, 'committed'), formatNote(entry));
+  }
+
+  #apply(entry: Entry): void {
+    this.machine.apply([{ entry, ticket: undefined }]);
+    this.meta = { ...this.meta, index: entry.index, term: entry.term };
+  }
+
+  /** Takes a snapshot, and waits for any full one that this starts. A failure is not fatal. */
+  async snapshot(): Promise<void> {
+    const data = this.machine.takeSnapshot();
+    await this.store.writeSnapshot({ meta: this.meta, data }).catch(() => {});
+    data.release();
+    await this.untilIdle();
+  }
+
+  async untilIdle(): Promise<void> {
+    while (this.store.isWritingSnapshot) await new Promise(setImmediate);
+  }
+
+  /** Scrubs the files and repairs them. Returns the number of damaged places. */
+  async scrub(): Promise<number> {
+    const { directory, disk } = this.#place;
+    const damages = await this.store.missingFiles();
+    for await (const one of scrubDirectory(garblingUnreadable(disk), directory)) damages.push(one);
+    let needsSnapshot = false;
+    for (const damage of damages) {
+      const page = damage.kind === 'page' ? ownPage(this.machine, damage.page) : undefined;
+      if ((await this.store.repair(damage, page)) === 'replacing') needsSnapshot = true;
+    }
+    if (needsSnapshot) await this.snapshot();
+    return damages.length;
+  }
+
+  /** As `Daemon.saveDatabases` does before a restart. */
+  async save(): Promise<void> {
+    if (this.machine.stopped !== undefined) return;
+    await this.store.repair({ kind: 'checkpoint', path: '', offset: undefined, what: '' });
+    await this.snapshot();
+  }
+
+  /** Returns the file of each database that can be read in full. */
+  read(): Map<string, Buffer> {
+    const files = new Map<string, Buffer>();
+    for (const [name, { database }] of this.machine.stopped ? [] : this.machine.replicas) {
+      const { committed } = database;
+      const pageAt = (_, at: number) =>
+        Buffer.from(database.page(at + 1, committed) ?? Buffer.alloc(4096));
+      try {
+        files.set(name, Buffer.concat(Array.from({ length: committed.pageCount }, pageAt)));
+      } catch (error) {
+        if (!(error instanceof LostPageError)) throw error;
+      }
+    }
+    return files;
+  }
+
+  stop(): Promise<void> {
+    return this.store.close();
+  }
+}

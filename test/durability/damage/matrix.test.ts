@@ -1,0 +1,250 @@
+import assert from 'node:assert/strict';
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import t from 'tap';
+import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
+import { salvage } from '../../../src/admin/offline/salvage.ts';
+import { DirectoryStore } from '../../../src/archive/directory-store.ts';
+import { seededRandom } from '../../../src/base/random.ts';
+import { readLosses } from '../../../src/storage/directory/losses.ts';
+import { numberSetting, textSetting } from '../../support/settings.ts';
+import {
+  applyDamages,
+  archivedLog,
+  type Damage,
+  describe,
+  pairs,
+  singles,
+  storeFiles,
+  Tally,
+} from './damages.ts';
+import { databases, History } from './history.ts';
+import { LocalDisk } from './local-disk.ts';
+import { LocalServer, type Place } from './local-server.ts';
+import { type Image, imageOf, type Prepared, prepare, writeImage } from './prepared.ts';
+
+/*
+ * Applies every kind of damage to every kind of file, singly and in pairs, and runs the real store,
+ * recovery, scrub, rebuild, doctor and salvage on the result, in this process. program.test.ts does
+ * the same with real servers, for fewer combinations.
+ */
+
+const seed = numberSetting('DAMAGE_SEED', 1);
+/** The percentage of the pairs that run. */
+const share = numberSetting('DAMAGE_PAIRS', { short: 1, full: 1, nightly: 100 });
+const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
+t.setTimeout(4 * 3_600_000);
+
+const history = await History.record();
+const alone = await prepare(history, ['127.0.0.1:1']);
+const member = await prepare(history, ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3']);
+const modes = {
+  'stopped, alone': { prepared: alone, hasArchive: true },
+  'stopped, alone, without an archive': { prepared: alone },
+  'running, alone': { prepared: alone, hasArchive: true, isRunning: true },
+  'stopped, one of three': { prepared: member },
+  'running, one of three': { prepared: member, isRunning: true },
+};
+
+interface Mode {
+  readonly prepared: Prepared;
+  readonly hasArchive?: boolean;
+  readonly isRunning?: boolean;
+}
+
+for (const [title, mode] of Object.entries<Mode>(modes)) {
+  await t.test(`${title}: all data is served, or the loss is clear`, async (t) => {
+    const random = seededRandom(seed);
+    const files = storeFiles.filter((file) => mode.hasArchive || file !== archivedLog);
+    const chosen = [...singles(files), ...pairs(files)]
+      .map((damages, number) => ({ damages, number }))
+      .filter(({ damages }) => damages.length === 1 || random.int(0, 99) < share)
+      .filter(({ damages }) => only.test(`${title}: ${describe(damages)}`));
+    const tally = new Tally();
+    const failures: string[] = [];
+    // A few runs at a time, because a rebuild waits for the thread pool.
+    const work = async () => {
+      for (let next = chosen.shift(); next !== undefined; next = chosen.shift()) {
+        const { damages, number } = next;
+        const root = join(history.root, `run-${number}`);
+        await run(mode, damages, root, seed * 10_000 + number).then(
+          (outcome) => tally.add(outcome),
+          (error) =>
+            failures.push(
+              `${describe(damages)}: ${error.stack.split('\n', 3).join(' ').slice(0, 400)}`,
+            ),
+        );
+        rmSync(root, { recursive: true, force: true, maxRetries: 5 });
+      }
+    };
+    await Promise.all(Array.from({ length: 6 }, work));
+    t.comment(`${title}: ${tally}`);
+    t.same(failures.slice(0, 25), [], `${failures.length} combinations fail`);
+  });
+}
+
+async function run(mode: Mode, damages: readonly Damage[], root: string, seed: number) {
+  const { hasArchive, isRunning, prepared } = mode;
+  const disk = new LocalDisk();
+  const directory = join(root, 'data');
+  const harmsArchive = damages.some(({ file }) => file === archivedLog);
+  const archivePath = harmsArchive ? join(root, 'archive') : history.archivePath;
+  if (harmsArchive) cpSync(history.archivePath, archivePath, { recursive: true });
+  const store = new DirectoryStore(archivePath);
+  const place = {
+    disk,
+    directory,
+    isMember: prepared === member,
+    archive: hasArchive ? history.archive(store) : undefined,
+  };
+  function makeUnreadable(path: string, offset: number): void {
+    if (!path.startsWith(archivePath)) {
+      disk.makeUnreadable(path, offset);
+      return;
+    }
+    const get = store.get.bind(store);
+    const fail = () => Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+    store.get = (name) => (name.endsWith(basename(path)) ? fail() : get(name));
+  }
+  writeImage(isRunning ? prepared.beforeOpen : prepared.image, directory);
+  try {
+    const running = isRunning && (await LocalServer.start({ ...place, archive: undefined }));
+    for (const entry of running ? prepared.openEntries : []) await running.write(entry);
+    applyDamages(damages, prepared, { directory, archivePath, makeUnreadable }, seededRandom(seed));
+    const before = imageOf(directory);
+    const isDue = running ? await keepRunning(running) : false;
+    const outcome = await startAndJudge(place, root, isDue, !running);
+    await checkNothingDestroyed(before, place, root, outcome, isRunning);
+    if (outcome === 'quiet loss') assert.ok(isUndetectable(mode, damages), 'data is lost quietly');
+    const needsArchive = damages.some(({ file }) => /after the|open/.test(file));
+    const isRedundant = damages.length === 1 && !needsArchive;
+    if (!place.isMember && (isRedundant || (hasArchive && !harmsArchive))) {
+      assert.match(outcome, /^served/, 'the files and the archive hold all the data');
+    }
+    return outcome;
+  } finally {
+    disk.closeAll();
+  }
+}
+
+/**
+ * If an open segment loses its end, only `committed`, the archive or a leader can tell. A member
+ * learns it from the leader, which this test does not have.
+ */
+function isUndetectable({ hasArchive }: Mode, damages: readonly Damage[]): boolean {
+  return !hasArchive && damages.map(({ file }) => file).join() === 'open segment,committed';
+}
+
+/** Lets a server deal with damage, and stops it. Returns whether it had asked for a restart. */
+async function keepRunning(server: LocalServer): Promise<boolean> {
+  for (let scrubs = 0; scrubs < 2 && !server.damage && (await server.scrub()) > 0; ) scrubs++;
+  const files = server.read();
+  for (const [name, file] of files) assert.equal(history.rowsIn(file), history.reference(name));
+  assert.ok(server.damage || files.size === databases.length, 'a lost page goes unreported');
+  if (server.damage) await server.save();
+  await server.stop();
+  return server.damage !== undefined;
+}
+
+async function startAndJudge(
+  place: Place,
+  root: string,
+  verifiesAll: boolean,
+  asksDoctor: boolean,
+) {
+  const { archive, directory, disk } = place;
+  const doctor = asksDoctor ? await inspectDataDirectory(directory, disk) : undefined;
+  let server = await LocalServer.start(place, verifiesAll);
+  let files = server instanceof LocalServer ? server.read() : undefined;
+  if (server instanceof LocalServer && server.damage) {
+    await server.save();
+    await server.stop();
+    server = await LocalServer.start(place, true);
+    files = server instanceof LocalServer ? server.read() : undefined;
+  }
+  if (server === 'fetch') return 'fetches from the leader';
+  // The doctor knows nothing of the archive.
+  if (doctor && (doctor.startable || !archive)) {
+    assert.equal(
+      doctor.startable,
+      server instanceof LocalServer,
+      `the doctor disagrees: ${server}`,
+    );
+  }
+  if (server instanceof Error) {
+    await checkSalvage(place, join(root, 'salvaged'));
+    return 'refused';
+  }
+  await server.untilIdle();
+  await server.stop();
+  assert.equal(server.damage, undefined, 'the restarts do not end');
+  const { index } = server.meta;
+  for (const [name, file] of files)
+    assert.equal(history.rowsIn(file), history.reference(name, index));
+  const isLossKnown = readLosses(directory).length > 0;
+  if (doctor && !archive)
+    assert.equal(doctor.losses.length > 0, isLossKnown, 'the doctor disagrees');
+  if (index === history.lastIndex && files.size === databases.length) {
+    const isRebuilt = readdirSync(directory).some((name) => name.startsWith('aside-'));
+    return `served${isRebuilt ? ' after a rebuild' : ''}${isLossKnown ? ' with a false alarm' : ''}`;
+  }
+  if (isLossKnown) return 'condition';
+  return server.awaitsAdmission ? 'awaits admission' : 'quiet loss';
+}
+
+/** Returns the entry of each database that is salvaged intact. */
+async function checkSalvage({ directory, disk }: Place, out: string): Promise<Map<string, number>> {
+  const before = imageOf(directory);
+  const salvaged = await salvage(directory, out, disk);
+  assert.deepEqual(imageOf(directory), before, 'the salvage has changed the directory');
+  const intact = salvaged.databases.filter((one) => one.lostPages + one.unverifiedPages === 0);
+  for (const { index, name, path } of intact) {
+    assert.equal(history.rowsIn(readFileSync(path)), history.reference(name, index));
+  }
+  if (salvaged.hasAllDatabases) assert.equal(salvaged.databases.length, databases.length);
+  const copies = ['checkpoint', alone.files.snapshot.name];
+  const hasCopy = copies.some((name) =>
+    alone.image.get(name).equals(before.get(name) ?? Buffer.of()),
+  );
+  if (hasCopy && !disk.hasUnreadable)
+    assert.equal(intact.length, databases.length, 'a copy is intact');
+  return new Map(intact.map(({ index, name }) => [name, index]));
+}
+
+/**
+ * Every snapshot, checkpoint and segment must still exist under some name. Otherwise, what is left
+ * must be as good.
+ */
+async function checkNothingDestroyed(
+  before: Image,
+  place: Place,
+  root: string,
+  outcome: string,
+  wasRunning?: boolean,
+) {
+  const aside = readdirSync(place.directory).filter((name) => name.startsWith('aside-'));
+  const kept = ['', ...aside].flatMap((name) => [...imageOf(join(place.directory, name)).values()]);
+  const used = (bytes: Buffer) => bytes.subarray(0, bytes.findLastIndex((byte) => byte !== 0) + 1);
+  const gone = [...before].filter(([name, bytes]) => {
+    const content = used(bytes);
+    const isData = /^(snapshot-[\d-]+|checkpoint|open-\d+|\d+-\d+)$/.test(name);
+    return isData && !kept.some((one) => one.subarray(0, content.length).equals(content));
+  });
+  if (gone.length === 0) return;
+  if (outcome.startsWith('served')) {
+    // The start that followed the damage to a running server has already shown it.
+    if (wasRunning) return;
+    assert.match(
+      await startAndJudge({ ...place, archive: undefined }, root, true, false),
+      /^served/,
+    );
+    return;
+  }
+  const original = join(root, 'before');
+  writeImage(new Map([...before].filter(([name]) => name !== 'positions')), original);
+  const then = await checkSalvage({ ...place, directory: original }, join(root, 'then'));
+  const now = await checkSalvage(place, join(root, 'now'));
+  if (place.disk.hasUnreadable) return;
+  for (const [name, index] of then)
+    assert.ok(now.get(name) >= index, `${gone.map(([file]) => file)} was needed`);
+}
