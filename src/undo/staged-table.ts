@@ -135,10 +135,20 @@ export class StagedTable {
         `${joined} ON ${this.#isSameRow}
   WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`,
       ),
+      ...this.#findOtherHalves(),
       `CREATE TABLE ${this.#ready} AS
   SELECT s.id, s.op, s.mask, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
   FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
     ];
+  }
+
+  /** A row whose key changed is a delete and an insert in the same place. Neither may go alone. */
+  #findOtherHalves(): string[] {
+    const { counts, shape } = this.reversal;
+    if (counts.insert === 0 || counts.delete === 0) return [];
+    const disputed = `SELECT ${shape.locator.map((_, at) => `d.k${at}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} d ON d.id = f.id`;
+    const source = `${this.#changes} s WHERE (${this.#keys.join(', ')}) IN (${disputed}) AND ${isUndisputed}`;
+    return [finding("'its change of key cannot be reversed'", phase.beforeWrite, source)];
   }
 
   /** Removes the rows that the commit wrote, and inserts the ones that it replaced. */

@@ -57,7 +57,7 @@ def effect(before, after):
             if old and new and table == "named" and old[0] != new[0]:
                 changes[table, key] = (old, new, "replaced")
             elif old and new and old != new:
-                changes[table, key] = tuple((a, b) if a != b else None for a, b in zip(old, new))
+                changes[table, key] = [(a, b) if a != b else None for a, b in zip(old, new)]
             elif old != new:
                 changes[table, key] = (old, new)
     return changes
@@ -187,6 +187,9 @@ def verdict(case):
     is_vacuumed = "VACUUM" in case["later"]
     (effects, live), (other_effects, without) = run(db, case["later"], after), run(other, case["later"], before)
     is_independent = effects == other_effects
+    # A change of key replaces the row, so a later write to any of its columns depends on it.
+    replaced = [row for row, change in changes.items() if change[-1] == "replaced"]
+    is_independent &= all(live[table].get(key) == after[table][key] for table, key in replaced)
     # VACUUM renumbers the rows of a table that has no key.
     is_independent &= not is_vacuumed or before["loose"] == after["loose"]
     listed, is_undone, first, second = outcomes(case, db, images)
@@ -206,9 +209,7 @@ def verdict(case):
         for table, key in effect(live, second):
             old, new, now, got = (found[table].get(key) for found in (before, after, live, second))
             is_intact = now == new or (old and new and now and all(b == c for a, b, c in zip(old, new, now) if a != b))
-            # The two halves of a change of key are skipped separately.
-            allowed = (wanted[table].get(key), None if table == "named" else now)
-            assert (table, key) in changes and is_intact and got in allowed, f"--skip-conflicts overwrote {table} {key}"
+            assert (table, key) in changes and is_intact and got == wanted[table].get(key), f"--skip-conflicts overwrote {table} {key}"
         return "refused"
     assert is_undone, "the undo was refused"
     same(first, wanted, "after the undo")
