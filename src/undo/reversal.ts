@@ -31,7 +31,7 @@ export interface TableReversal {
   readonly counts: RowCounts;
   /** The case-folded names of the stored columns that no update changed. */
   readonly untouched: ReadonlySet<string>;
-  /** The positions of the columns without affinity in which a new value is 0.0 or -0.0. */
+  /** The positions of the columns in which a new value is 0.0 or -0.0. */
   readonly zeros: ReadonlySet<number>;
   /** Reads the changes from the pages again, so that they need not be held in memory. */
   changes(): Iterable<RowChange>;
@@ -174,14 +174,12 @@ class Planner {
     }
     const counts = noRows();
     const zeros = new Set<number>();
-    const keepsSign = (at: number): boolean =>
-      table.isVirtual || table.definition.columns[at]?.affinity === 'blob';
     let untouched: Set<string> | undefined;
     for (const change of changes()) {
       counts[change.op]++;
       untouched ??= new Set(change.columns.map(foldedName));
       for (const [at, value] of change.new?.entries() ?? []) {
-        if (value === 0 && keepsSign(at)) zeros.add(at);
+        if (value === 0) zeros.add(at);
         if (change.old === undefined || isSameValue(value, change.old[at])) continue;
         untouched.delete(foldedName(change.columns[at] ?? ''));
       }

@@ -113,13 +113,14 @@ export class StagedTable {
   }
 
   /** Finds the rows that have changed since the commit, and works out the rows to insert. */
-  compare(schemaCookie: number): string[] {
+  compare(schemaCookie: number, hasMath: boolean): string[] {
     const { columns, isKeyless, locator } = this.reversal.shape;
+    const { zeros } = this.reversal;
     // VACUUM may have given the rowid to another row, which only the other columns can reveal.
     const mayBeRenumbered = `(SELECT schema_version FROM pragma_schema_version) <> ${schemaCookie}`;
     const differences = columns.map((column, at) => {
       const matters = `substr(s.mask, ${at + 1}, 1) <> '0'`;
-      const same = this.#isSame(`s.n${at}`, column);
+      const same = this.#isSame(`s.n${at}`, column.name, hasMath && zeros.has(column.at));
       return `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
     });
     const isGone = `t.${quotedName(locator[0]?.name ?? '')} IS NULL`;
@@ -162,7 +163,7 @@ export class StagedTable {
     ];
     const values = [...(hasHiddenRowid ? ['s.k0'] : []), ...columns.map((_, at) => `s.o${at}`)];
     const isTaken = `EXISTS (SELECT 1 FROM ${main} t WHERE ${this.#isSameRow})`;
-    const isRestored = columns.map((column, at) => this.#isSame(`s.o${at}`, { ...column, at: -1 }));
+    const isRestored = columns.map(({ name }, at) => this.#isSame(`s.o${at}`, name, false));
     return [
       `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete')`,
       finding(
@@ -280,9 +281,9 @@ export class StagedTable {
    * The condition that a live value is identical to a staged one. The staged operand comes first,
    * so that its BINARY collation applies. Only `atan2` reveals the sign of a zero.
    */
-  #isSame(staged: string, { at, name }: { name: string; at: number }): string {
+  #isSame(staged: string, name: string, comparesSign: boolean): string {
     const live = `t.${quotedName(name)}`;
-    const sign = this.reversal.zeros.has(at)
+    const sign = comparesSign
       ? ` AND (${staged} IS NOT 0.0 OR atan2(${staged}, -1) = atan2(${live}, -1))`
       : '';
     return `(${staged} IS +${live} AND typeof(${staged}) = typeof(${live})${sign})`;

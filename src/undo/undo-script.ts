@@ -20,6 +20,8 @@ export interface ScriptOptions {
   readonly skipsConflicts: boolean;
   /** Whether the database's connections enforce foreign keys. */
   readonly checksForeignKeys: boolean;
+  /** Whether SQLite has its math functions. Without them, SQL cannot tell 0.0 from -0.0. */
+  readonly hasMath: boolean;
 }
 
 /** The conditions that the script asserts, with the errors that SQLite reports if they are false. */
@@ -157,7 +159,7 @@ export class UndoScript {
   #compare(schemaCookie: number, isIncluded: (table: string) => boolean): string[] {
     return this.#tables
       .filter(({ reversal }) => isIncluded(reversal.shape.name))
-      .flatMap((table) => table.compare(schemaCookie));
+      .flatMap((table) => table.compare(schemaCookie, this.#options.hasMath));
   }
 
   /** Checks only the rows that the undo writes, so that an older violation does not block it. */

@@ -8,7 +8,7 @@ import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { Refusal } from './reversal.ts';
 import { findings, phase } from './staged-table.ts';
-import type { Skipped, UndoScript } from './undo-script.ts';
+import type { ScriptOptions, Skipped, UndoScript } from './undo-script.ts';
 
 /** The most conflicts that are described. The printed script lists all. */
 const maxListedConflicts = 1000;
@@ -29,9 +29,8 @@ export interface Outcome {
 }
 
 /** What the plan of an undo needs to know about the live database. */
-export interface LiveDatabase {
+export interface LiveDatabase extends Omit<ScriptOptions, 'skipsConflicts'> {
   readonly schema: readonly SchemaEntry[];
-  readonly checksForeignKeys: boolean;
 }
 
 /**
@@ -63,7 +62,9 @@ export class UndoSession {
     return this.#onLeader(async (connection) => {
       const query = 'SELECT type, name, tbl_name, rootpage, sql FROM sqlite_master ORDER BY rowid';
       const rows = await this.#query(connection, query);
+      const atan2 = "SELECT count(*) FROM pragma_function_list WHERE name = 'atan2'";
       return {
+        hasMath: (await this.#number(connection, atan2)) > 0,
         schema: rows.map((row) => new SchemaEntry(row, queries)),
         checksForeignKeys: (await this.#number(connection, 'PRAGMA foreign_keys')) === 1,
       };

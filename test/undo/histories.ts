@@ -35,24 +35,27 @@ export function historyOf(seed: number): History {
   const id = () => int(1, 12);
   const text = () => `'${pick(words)} ${pick(words)}'`;
   const long = (length) => `(printf('%.*c', ${length}, 'x') || '${int(0, 9)}')`;
-  const value = () => {
+  const valueAmong = (floats) => {
     const kind = int(0, 3999);
     if (kind === 0) return `CAST(${long(1_200_000)} || x'00ff' AS ${pick(['BLOB', 'TEXT'])})`;
     if (kind < 200) return long(pick([5000, 9000, 40_000]));
-    return pick(kind < 1500 ? reals : others);
+    return pick(kind < 1500 ? floats : others);
   };
+  const value = () => valueAmong(reals);
+  // Versions of SQLite differ in how an affinity converts -0.0, and long fractions to text.
+  const typed = () => valueAmong(['0.0', '1.0', '1.5']);
   const reference = () =>
     int(0, 4) === 0 ? 'NULL' : `(SELECT max(id) FROM parent WHERE id <= ${id()})`;
   const tables = {
-    parent: { key: ['id'], columns: { code: () => int(1, 60), a: value, b: value } },
-    child: { key: ['id'], columns: { parent: reference, a: value, b: () => int(0, 99) } },
+    parent: { key: ['id'], columns: { code: () => int(1, 60), a: typed, b: value } },
+    child: { key: ['id'], columns: { parent: reference, a: typed, b: () => int(0, 99) } },
     tree: {
       key: ['id'],
       columns: { up: () => `(SELECT max(id) FROM tree WHERE id < ${id()})`, a: value },
     },
-    pairs: { key: ['k', 'n'], columns: { parent: reference, a: value } },
+    pairs: { key: ['k', 'n'], columns: { parent: reference, a: typed } },
     named: { key: ['rowid'], columns: { name: () => `'n${int(1, 60)}'`, a: value } },
-    loose: { key: ['rowid'], columns: { a: value, b: value } },
+    loose: { key: ['rowid'], columns: { a: value, b: typed } },
     docs: { key: ['id'], columns: { body: text, a: value } },
     notes: { key: ['rowid'], columns: { body: text, a: () => pick(['1', '1.5', 'NULL', "'x'"]) } },
   };
@@ -63,17 +66,17 @@ export function historyOf(seed: number): History {
     CREATE TABLE marks (id INTEGER PRIMARY KEY);
     CREATE TABLE audit (id INTEGER PRIMARY KEY AUTOINCREMENT, what);
     CREATE TABLE parent (id INTEGER PRIMARY KEY ${pick(['', 'AUTOINCREMENT'])},
-      code INT UNIQUE ${pick(['', 'ON CONFLICT REPLACE'])}, a ${type()}, b ${type()});
+      code INT UNIQUE ${pick(['', 'ON CONFLICT REPLACE'])}, a ${type()}, b);
     CREATE TABLE child (id INTEGER PRIMARY KEY, parent INT ${refers('parent')}, twice AS (2 * b) STORED,
       a ${type()}, kind AS (typeof(a)), b INT NOT NULL CHECK (b >= 0));
     CREATE INDEX by_parent ON child (parent, kind);
     CREATE UNIQUE INDEX by_twice ON child (twice + 1) WHERE b > 50;
-    CREATE TABLE tree (id INTEGER PRIMARY KEY, up ${refers('tree')}, a ANY);
+    CREATE TABLE tree (id INTEGER PRIMARY KEY, up ${refers('tree')}, a);
     CREATE TABLE pairs (a ${type()}, n INT, parent, k TEXT,
       PRIMARY KEY (k ${pick(['', 'COLLATE NOCASE'])}, n ${pick(['', 'DESC'])}),
       FOREIGN KEY (parent) ${refers('parent (id)')}) WITHOUT ROWID;
     CREATE TABLE named (name TEXT PRIMARY KEY, a ANY) STRICT;
-    CREATE TABLE loose (a ${type()});
+    CREATE TABLE loose (a);
     INSERT INTO loose VALUES (1), (2), (2);
     ALTER TABLE loose ADD COLUMN b ${type()} DEFAULT 7;
     CREATE TABLE docs (id INTEGER PRIMARY KEY, body TEXT, a);

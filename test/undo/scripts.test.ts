@@ -62,12 +62,13 @@ async function answer(directory, { skips }) {
   let script = '';
   try {
     const reversal = planReversal(versions, schema, {}, queries);
-    await new UndoScript(reversal, { skipsConflicts: skips, checksForeignKeys: true }).print(
-      (sql) => {
-        script += `${sql};\n`;
-      },
-      [],
-    );
+    await new UndoScript(reversal, {
+      skipsConflicts: skips,
+      checksForeignKeys: true,
+      hasMath: true,
+    }).print((sql) => {
+      script += `${sql};\n`;
+    }, []);
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
   }

@@ -101,7 +101,7 @@ async function reverse(
   // The time that the user takes to confirm must not count against --timeout.
   const leader = (): LeaderAccess =>
     new LeaderAccess(options.servers, options.dial, signalOf({ timeoutMs: options.timeout }));
-  const { checksForeignKeys, schema } = await new UndoSession(leader(), database).inspect(queries);
+  const { schema, ...abilities } = await new UndoSession(leader(), database).inspect(queries);
   const selection = { tables: options.table, kinds: options.kind };
   const reversal = planReversal(effect, schema, selection, queries);
   if (schema.length === 0) await checkExists(new Databases(leader()), database);
@@ -113,7 +113,7 @@ async function reverse(
   }
   say(terminal, summaryOf(undo, effect, steps));
   const skipsConflicts = options.skipConflicts === true;
-  const script = new UndoScript(reversal, { skipsConflicts, checksForeignKeys });
+  const script = new UndoScript(reversal, { ...abilities, skipsConflicts });
   if (options.sql) {
     const session = new UndoSession(leader(), database);
     // A script cannot start over, so a trial run finds the rows that violate constraints.
