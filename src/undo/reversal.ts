@@ -314,9 +314,12 @@ export function has(schema: readonly SchemaEntry[], { name, sql }: SchemaEntry):
   return schema.some((entry) => entry.name === name && entry.sql === sql);
 }
 
-/** Returns false for the objects that SQLite and virtual tables create on their own. */
-function isDeclared({ isInternal, shadowOf }: SchemaEntry): boolean {
-  return !isInternal && shadowOf === undefined;
+/**
+ * Returns false for the objects that SQLite, virtual tables and the client create on their own. The
+ * client's record of a write must outlive the write, or a delayed request could repeat it.
+ */
+function isDeclared({ isInternal, name, shadowOf }: SchemaEntry): boolean {
+  return !isInternal && shadowOf === undefined && name !== 'dqlited_outcomes';
 }
 
 function tableIn(schema: readonly SchemaEntry[], name: string): SchemaEntry | undefined {

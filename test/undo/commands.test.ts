@@ -233,6 +233,33 @@ t.test('--kind narrows a commit, with reserved ids and the change feed on', asyn
   await feed.return();
 });
 
+t.test(
+  'the writes of an exactly-once client do not conflict through its bookkeeping',
+  async (t) => {
+    await sql('once', shop);
+    const database = await connect(`dqlite://${site.daemon.address}/once?exactlyOnce=true`);
+    t.teardown(() => database.close());
+    const period = await site.period(() => database.exec('DELETE FROM posts'));
+    await database.exec('UPDATE users SET score = 1');
+    const [{ id }] = await site.history('once', ...period, '--table', 'posts');
+    t.equal((await undo('once', id, '--yes')).code, 0);
+    t.equal(await sql('once', posts, 'SELECT number FROM dqlited_outcomes'), '3\n2');
+  },
+);
+
+t.test('an import that shrank the database is reversed, across a later import', async (t) => {
+  await sql('imported', shop);
+  const small = await site.dump('imported');
+  await sql('imported', 'INSERT INTO log SELECT randomblob(3000) FROM generate_series(1, 300)');
+  const before = await contentOf('imported');
+  const replace = () => dqlited(['import', 'imported', small, '--skip-check', ...site.servers]);
+  const [{ id, tables }] = await site.history('imported', ...(await site.period(replace)));
+  t.strictSame(tables, { log: { inserted: 0, updated: 0, deleted: 300 } });
+  await replace();
+  t.equal((await undo('imported', id, '--yes')).code, 0);
+  t.equal(await contentOf('imported'), before);
+});
+
 t.test('what cannot be reversed exactly is refused by name', async (t) => {
   const docs = `CREATE TABLE docs (id INTEGER PRIMARY KEY, body); INSERT INTO docs VALUES (1, 'a'), (2, 'b'), (3, 'c')`;
   const partial = `${docs}; CREATE VIRTUAL TABLE s USING fts5 (body, content = docs, content_rowid = id);
