@@ -187,6 +187,8 @@ const nightlyFiles = [
   'multi-server/old-copy',
   'cli/many-databases',
   'portable/laptop',
+  'undo/generated',
+  'undo/shop',
   'archive/damage',
   // These repeat large parts of the test suite.
   'releases/old-tests/',

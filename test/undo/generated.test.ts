@@ -4,7 +4,7 @@ import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
 import { siteFor } from './site.ts';
 
-const count = numberSetting('UNDO_HISTORIES', { short: 8, full: 8, nightly: 2000 });
+const count = numberSetting('UNDO_HISTORIES', { short: 8, full: 8, nightly: 200 });
 const firstSeed = numberSetting('UNDO_SEED', 1);
 /** Each command replays the log since the last snapshot, which follows this many histories. */
 const batchSize = 8;

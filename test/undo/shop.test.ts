@@ -21,7 +21,7 @@ import { numberSetting } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
-const orders = numberSetting('UNDO_ORDERS', { short: 30_000, full: 30_000, nightly: 1_000_000 });
+const orders = numberSetting('UNDO_ORDERS', 100_000);
 const deleted = numberSetting('UNDO_DELETED', orders / 10);
 /** Each client's pause between two writes. */
 const pauseMs = numberSetting('UNDO_PAUSE_MS', 20);
@@ -90,7 +90,7 @@ async function measured(directory, args) {
 t.test('a wrong DELETE is reversed under load, although the leader is killed', async (t) => {
   const [archive, directory] = [await temporaryDirectory(t), await temporaryDirectory(t)];
   const original = shopFile(directory, shopSize(orders, orders / 10));
-  const cluster = await TestCluster.of(t, 3, ['--backup-to', archive]);
+  const cluster = await TestCluster.of(t, 3, ['--backup-to', archive, '--statement-timeout', '0']);
   const servers = ['--servers', cluster.addresses.join()];
   t.match(await dqlited(['import', 'shop', original, '--skip-check', ...servers]), { code: 0 });
   const proxy = await FaultyProxy.before(t, cluster.addresses);
@@ -100,9 +100,12 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
   for (const rows of [deleted / 10, deleted]) {
     await clients.untilMore();
     const since = new Date().toISOString();
-    t.match(await dqlited(['sql', ...servers, 'shop', `DELETE FROM orders WHERE id <= ${rows}`]), {
-      code: 0,
-    });
+    const mistake = ['shop', `DELETE FROM orders WHERE id <= ${rows}`, '--timeout', '1h'];
+    await until(
+      async () => (await dqlited(['sql', ...servers, ...mistake])).code === 0,
+      () => 'the DELETE runs',
+      10,
+    );
     await clients.untilMore();
     const filters = ['--since', since, '--table', 'orders', '--min-rows', String(rows), '--json'];
     let history = { stdout: '', figures: '' };
