@@ -131,7 +131,7 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
     const undo = await measured(directory, ['undo', 'shop', id, ...flags]);
     t.ok(proxy.arm(undefined), 'the leader was killed');
     t.comment(
-      `${rows} of ${1.1 * orders} orders: history ${history.figures}; undo ${undo.figures}`,
+      `${rows} of ${orders + orders / 10} orders: history ${history.figures}; undo ${undo.figures}`,
     );
     await leader.process.kill();
     await cluster.start(leader);
