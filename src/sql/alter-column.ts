@@ -48,7 +48,8 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
       });
       if (hasForeignKeys) check = checkForeignKeys(connection, table, change.column, inTransaction);
     });
-    if (check !== undefined) connection.schemaLog.add('checks', [check]);
+    const { history } = connection.schemaLog;
+    if (check !== undefined) history.checks = [...history.checks, check];
   } catch (error) {
     if (!isFailedConstraint(error)) throw error;
     throw DqliteError.fromSqlite(

@@ -168,7 +168,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   noteQueried(tables: readonly string[]): void {
-    this.schemaLog.addQueried(tables);
+    this.schemaLog.addReads(tables, true);
   }
 
   get busyTimeoutMs(): number {

@@ -1,7 +1,7 @@
 import { isSameName } from '../base/sql-kinds.ts';
 import type { DropReport } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { childRows, type ForeignKey, foreignKeys } from './foreign-keys.ts';
+import { childRows, deleteActionOf, type ForeignKey, foreignKeys } from './foreign-keys.ts';
 import { quotedName, runOwn } from './own-sql.ts';
 
 /**
@@ -10,15 +10,18 @@ import { quotedName, runOwn } from './own-sql.ts';
  */
 export function reportActions(
   connection: CoreConnection,
-  name: string,
+  name: string | undefined,
   drop: () => void,
 ): DropReport[] {
-  const table = foreignKeys(connection, name)[0]?.parent ?? name;
+  const table = name && foreignKeys(connection, name)[0]?.parent;
+  if (!table) {
+    drop();
+    return [];
+  }
   const reached = new Map<string, ForeignKey[]>([[table, []]]);
   for (const parent of reached.keys()) {
     for (const key of foreignKeys(connection, parent)) {
-      if (key.onDelete !== 'CASCADE' && !key.onDelete.startsWith('SET')) continue;
-      if (isSameName(key.child, table)) continue;
+      if (deleteActionOf(key) === undefined || isSameName(key.child, table)) continue;
       reached.set(key.child, [...(reached.get(key.child) ?? []), key]);
     }
   }

@@ -1,9 +1,8 @@
 import { DqliteError } from '../base/errors.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { quotedName, runOwn } from './own-sql.ts';
+import { failedForeignKey } from './sqlite-failures.ts';
 
-/** SQLITE_CONSTRAINT_FOREIGNKEY */
-const failedForeignKey = 787;
 /** SQLITE_DBCONFIG_ENABLE_FKEY */
 const enableForeignKeys = 1002;
 
@@ -58,6 +57,18 @@ export function childRows(key: ForeignKey, rows: 'all' | 'orphans'): string {
   const filter = rows === 'all' ? 'WHERE' : withoutParent(key);
   const refers = key.from.map((name) => `c.${quotedName(name)} NOT NULL`).join(' AND ');
   return `FROM main.${quotedName(key.child)} AS c ${filter} ${refers}`;
+}
+
+/**
+ * Returns a key's ON DELETE action as a statement on the child rows `c`, without a WHERE clause.
+ * Returns undefined if the key forbids the deletion instead.
+ */
+export function deleteActionOf(key: ForeignKey): string | undefined {
+  const table = `main.${quotedName(key.child)} AS c`;
+  if (key.onDelete === 'CASCADE') return `DELETE FROM ${table}`;
+  if (!key.onDelete.startsWith('SET')) return undefined;
+  const columns = key.from.map(quotedName).join();
+  return `UPDATE OR ABORT ${table} SET (${columns}) = (${key.replacements.join()})`;
 }
 
 function withoutParent(key: ForeignKey): string {

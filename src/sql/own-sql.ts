@@ -63,6 +63,20 @@ export function atomically<Result>(connection: CoreConnection, work: () => Resul
   }
 }
 
+/**
+ * Returns the name of an ordinary table as the schema spells it.
+ * @param schema in upper case
+ */
+export function findTable(
+  connection: CoreConnection,
+  name: string,
+  schema = 'MAIN',
+): string | undefined {
+  if (schema !== 'MAIN' && !connection.hasTemporary) return undefined;
+  const query = `SELECT name FROM ${quotedName(schema)}.sqlite_master WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE`;
+  return runOwn(connection, query, name)[0]?.[0]?.toString();
+}
+
 /** Quotes an identifier for use in SQL. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;

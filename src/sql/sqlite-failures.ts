@@ -20,6 +20,13 @@ export function isFailedConstraint(error: unknown): error is DqliteError {
   return baseCodeOf(error) === baseCode.constraint;
 }
 
+/** SQLITE_CONSTRAINT_FOREIGNKEY */
+export const failedForeignKey = 787;
+
+export function isForeignKeyError(error: unknown): boolean {
+  return isFailedConstraint(error) && error.wire === failedForeignKey;
+}
+
 /**
  * Returns true for SQLITE_CORRUPT, which a virtual table also reports when its shadow tables are
  * inconsistent.

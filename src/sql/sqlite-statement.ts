@@ -1,6 +1,7 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { foldCase, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
@@ -59,9 +60,9 @@ export class SqliteStatement implements Statement {
   readonly writesTemporaryOnly: boolean;
   readonly inserts: boolean;
   readonly table: string | undefined;
+  readonly schemaChange: SchemaChange | undefined;
   readonly #connection: CoreConnection;
   readonly #control: TransactionControl | undefined;
-  readonly #schemaChange: SchemaChange | undefined;
   /** See `ConnectionUses.insertsInto`. */
   #insertsInto: readonly string[];
   readonly #showsSchema: boolean;
@@ -126,7 +127,7 @@ export class SqliteStatement implements Statement {
     this.#usesTables = !explains && !connection.uses.paused;
     this.#reported = connection.uses.takeReads() ?? [];
     const isClientWrite = !this.readOnly && this.#usesTables;
-    this.#schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
+    this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
     connection.statements.add(this);
@@ -146,8 +147,8 @@ export class SqliteStatement implements Statement {
   }
 
   get reads(): readonly string[] {
-    const change = this.#schemaChange;
-    const selects = change === undefined || (change.action === 'create' && change.runsQuery);
+    const change = this.schemaChange;
+    const selects = change === undefined || change.action === 'fill';
     const sql = (): Uint8Array => this.#sql ?? this.#sqlInPlace();
     this.#reads ??=
       selects && this.#usesTables ? tablesRead(sql(), this.#reported, this.columnCount > 0) : [];
@@ -235,12 +236,19 @@ export class SqliteStatement implements Statement {
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
     if (this.#control !== undefined) return this.#stepControl(this.#control);
-    return this.#isTracked() ? this.#stepTracked(() => this.#run()) : this.#run();
+    if (!this.#isTracked()) return this.#run();
+    const filled = this.#insertsInto.map((name) => foldCase(textOfName(name)));
+    return runInTransaction(this.#connection, this, filled, () => this.#run());
   }
 
   #run(): boolean {
-    if (this.#schemaChange?.action !== 'drop') return this.#step();
-    dropTable(this.#connection, this.#schemaChange, this.sql, () => this.#step());
+    const connection = this.#connection;
+    const change = this.schemaChange;
+    if (change?.action !== 'drop' || !connection.holds('PRAGMA foreign_keys')) return this.#step();
+    const reports = dropTable(connection, change, this.sql, () => this.#step());
+    const { history } = connection.schemaLog;
+    if (connection.autocommit) connection.dropReports.push(...reports);
+    else history.reports = [...history.reports, ...reports];
     return false;
   }
 
@@ -248,16 +256,6 @@ export class SqliteStatement implements Statement {
   #isTracked(): boolean {
     if (this.#hasBegun || !this.#usesTables) return false;
     return this.#connection.foreignKeyMode === 'auto' && !this.#connection.autocommit;
-  }
-
-  #stepTracked(step: () => boolean): boolean {
-    const use = {
-      change: this.#schemaChange,
-      reads: () => this.reads,
-      insertsInto: this.#insertsInto,
-      returnsRows: this.columnCount > 0,
-    };
-    return runInTransaction(this.#connection, use, step);
   }
 
   #stepControl(control: TransactionControl): boolean {

@@ -168,6 +168,12 @@ const migrations = {
     `ALTER TABLE users RENAME TO x; ${copy('users', '* FROM x')}; DROP TABLE x`,
     0,
   ],
+  'a drop for good, with two keys to it whose default has no parent': [
+    `CREATE TABLE pairs (a DEFAULT 1 REFERENCES users ON DELETE SET DEFAULT, b REFERENCES users ON DELETE SET NULL);
+      INSERT INTO pairs VALUES (2, 2); CREATE TRIGGER t AFTER INSERT ON pairs BEGIN SELECT 1; END;
+      ${copy('x')}; DROP TABLE users`,
+    /^failure 787 .*rows of pairs refer to rows of users that are gone/,
+  ],
   'a copy that is undone': [
     `SAVEPOINT s; ${copy('x')}; ROLLBACK TO s; DROP TABLE users; ${copy('users', "1, 'Cy'")}`,
     0,
