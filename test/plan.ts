@@ -13,6 +13,7 @@ const longFiles = [
   'docs/failover',
   'sim/',
   'judge/',
+  'programs/',
   'changes/feed/rebuild',
   'mixed/',
   'interop/',
@@ -192,6 +193,7 @@ const nightlyFiles = [
   'archive/damage',
   // These repeat large parts of the test suite.
   'releases/old-tests/',
+  'programs/releases',
 ];
 
 /**

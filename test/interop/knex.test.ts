@@ -56,6 +56,19 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
   await db('tags').insert({ note: 1 });
   t.same(await database.query('SELECT note FROM tags'), [{ note: 1 }], 'a later write commits');
 
+  // Knex runs all pending migrations in one transaction, and drops a column by rebuilding its table.
+  const steps = {
+    '1_drop_text': (k) => k.schema.alterTable('notes', (table) => table.dropColumn('text')),
+    '2_add_tag': (k) => k('tags').insert({ note: 2 }),
+  };
+  const migrationSource = {
+    getMigrations: async () => Object.keys(steps),
+    getMigrationName: (name) => name,
+    getMigration: async (name) => ({ up: steps[name], down: async () => {} }),
+  };
+  await db.migrate.latest({ migrationSource });
+  t.strictSame(await db('tags').pluck('note'), [1, 2], 'a migration keeps the child rows');
+
   await db.raw('PRAGMA foreign_keys = OFF');
   await t.rejects(db.raw('SELECT ?', [{}]));
   t.same(await db.raw('PRAGMA foreign_keys'), [{ foreign_keys: 0 }], 'the session survives');

@@ -31,8 +31,9 @@ export class SqlConnection {
   }
 
   /** Connects and opens `database`. @throws WireFailure | NoResponse */
-  static async open(port: number, database: string): Promise<SqlConnection> {
+  static async open(port: number, database: string, timeoutMs?: number): Promise<SqlConnection> {
     const connection = new SqlConnection(await WireConnection.connect(port));
+    connection.timeoutMs = timeoutMs ?? connection.timeoutMs;
     connection.wire.send(handshake);
     await connection.call(request.open(database));
     return connection;

@@ -1,0 +1,234 @@
+"""Runs programs on native SQLite. Reads one JSON request in each line, and answers with one line."""
+
+import contextlib
+import json
+import re
+import sqlite3
+import sys
+
+TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
+IS_OLD = sqlite3.sqlite_version_info < (3, 51)
+KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
+
+
+class Native:
+    """A database, and a connection that does exactly what SQLite does."""
+
+    is_covered = False
+    # SQLite's count of violations can drop below zero for rows that it has never counted. Only recent releases take that for a violation.
+    may_miscount = False
+
+    def __init__(self, setup, enforces):
+        self.enforces = enforces
+        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        for sql in setup:
+            self.db.execute(sql)
+        self.db.execute(f"PRAGMA foreign_keys = {enforces:d}")
+
+    def reconnect(self):
+        image = self.db.serialize()
+        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.db.deserialize(image)
+        self.db.execute(f"PRAGMA foreign_keys = {self.enforces:d}")
+
+    def rows(self, sql, *args):
+        return self.db.execute(sql, args).fetchall()
+
+    def run(self, sql):
+        if sql.startswith("DROP TABLE") and self.rows("PRAGMA foreign_keys")[0][0]:
+            self.note_orphans(sql.split()[-1])
+        return self.rows(sql)
+
+    def note_orphans(self, table):
+        with contextlib.suppress(sqlite3.Error):
+            self.may_miscount |= bool(self.rows(f"PRAGMA foreign_key_check({table})"))
+
+
+class Model(Native):
+    """The rule of `foreign-keys auto`, less the clause `without`.
+
+    SQLite itself carries out the actions: the model points a child table at a ghost of its old parent, and deletes the ghost's rows.
+    """
+
+    def __init__(self, setup, without):
+        super().__init__([*setup, "CREATE TABLE ghost (id INTEGER PRIMARY KEY)"], True)
+        self.without = without
+
+    def run(self, sql):
+        verb, *words = sql.split()
+        if not self.db.in_transaction:
+            self.created, self.read, self.copied, self.owed, self.savepoints = set(), set(), set(), [], []
+            self.old_orphans = self.orphans() if verb in ("BEGIN", "SAVEPOINT") else set()
+        names = [name for name, _ in self.savepoints]
+        if verb == "COMMIT" or (verb == "RELEASE" and names[:1] == words):
+            return self.commit(sql)
+        if match := re.match(r"INSERT .*?INTO (\w+)", sql):
+            self.db.execute(f"EXPLAIN {sql}").close()
+            self.restore(match[1])
+        rows = self.drop(words[-1], sql) if sql.startswith("DROP TABLE") else self.rows(sql)
+        if match and any(parent == match[1] for _, parent, _, _ in self.owed):
+            self.note_orphans(match[1])
+        if verb in ("BEGIN", "SAVEPOINT"):
+            self.savepoints.append((words[0] if verb == "SAVEPOINT" else None, (self.created, self.read, self.copied, self.owed)))
+        elif verb == "RELEASE":
+            del self.savepoints[names.index(words[0]) :]
+        elif verb == "ROLLBACK":
+            self.rows("PRAGMA writable_schema = RESET")
+            if words and self.without != "savepoints":
+                self.created, self.read, self.copied, self.owed = self.savepoints[names.index(words[1])][1]
+        elif verb == "ALTER":
+            self.rename(words[1], words[-1])
+        elif not sql.startswith("CREATE VIEW"):
+            self.note(sql)
+        return rows
+
+    def note(self, sql):
+        read = set(re.findall(r"SELECT .* FROM (\w+)", sql))
+        if "shown" in read:
+            read = {self.rows("SELECT sql FROM sqlite_schema WHERE name = 'shown'")[0][0].split()[-1].strip('"')}
+        self.read = self.read | read
+        if sql.startswith("SELECT"):
+            self.savepoints = [(name, (made, seen | read, *rest)) for name, (made, seen, *rest) in self.savepoints]
+        created = re.match(r"CREATE (?:TEMP )?TABLE (\w+)( AS)?", sql)
+        inserted = re.match(r"INSERT .*?INTO (\w+)", sql)
+        if created:
+            self.created = self.created | {created[1]}
+        if (created and (created[2] or self.without == "fills")) or (inserted and (inserted[1] in self.created or self.without == "created")):
+            self.copied = self.copied | (set(dict(self.rows(TABLES))) if self.without == "reads" else self.read)
+
+    def rename(self, old, new):
+        def follow(tables):
+            return {new if table == old else table for table in tables} - {None}
+
+        self.created, self.copied = follow(self.created), follow(self.copied)
+        self.read = follow(self.read) | (self.read if self.without == "rebuilt child" else set())
+        self.owed = [
+            (new if child == old else child, new or old if parent == old else parent, ids, follow(restorers))
+            for child, parent, ids, restorers in self.owed
+            if child != old or new
+        ]
+
+    def children(self, parent, action=""):
+        key = re.compile(rf'REFERENCES "?{parent}\b"?( \(id\))? ON DELETE {action}')
+        return [name for name, sql in self.rows(TABLES) if name != parent and key.search(sql)]
+
+    def restorers(self, child, seen=()):
+        if child in seen or (child not in self.read and self.without != "reads child"):
+            return set()
+        return {child}.union(*(self.restorers(one, (*seen, child)) for one in self.children(child, "CASCADE")))
+
+    def drop(self, table, sql):
+        tables = dict(self.rows(TABLES))
+        enforces = self.rows("PRAGMA foreign_keys")[0][0] and table in tables
+        is_exempt = self.without != "prefixes" and any(prefix + table in tables for prefix in ("__new_", "_alembic_tmp_"))
+        is_copied = table in self.copied and self.children(table) and self.without != "keeps"
+        if enforces and (is_exempt or is_copied) and any(key[1] == table for one in tables.values() for key in KEY.finditer(one)):
+            self.is_covered = True
+            ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
+            before = self.orphans()
+            owed = [] if is_exempt else [(child, table, ids, self.restorers(child)) for child in self.children(table)]
+            with self.pointing(lambda child, parent: None if table in (child, parent) else parent):
+                self.rows(sql)
+            self.owed = self.owed + owed
+            if is_exempt:
+                self.old_orphans = self.old_orphans | (self.orphans() - before)
+            if self.without == "inserts":
+                for child in sorted(self.read):
+                    self.restore(child)
+        else:
+            super().run(sql)
+        self.rename(table, None)
+        return []
+
+    def restore(self, table):
+        for at, (child, parent, ids, restorers) in enumerate(self.owed):
+            if table in restorers and child != parent and self.without != "restores":
+                self.act(child, parent, ids)
+                self.owed = [*self.owed[:at], (child, parent, [], set()), *self.owed[at + 1 :]]
+
+    def act(self, child, parent, ids):
+        """Does to a child table what the deletion of these parent rows does. The commit checks the result."""
+        tables = dict(self.rows(TABLES))
+        defers = self.rows("PRAGMA defer_foreign_keys")[0][0]
+        self.db.executemany("REPLACE INTO ghost VALUES (?)", [(id,) for id in ids])
+        with self.pointing(lambda one, to: "ghost" if (one, to) == (child, parent) else to if to in tables else None):
+            self.rows("PRAGMA defer_foreign_keys = ON")
+            self.rows("DELETE FROM ghost")
+            self.rows(f"PRAGMA defer_foreign_keys = {defers}")
+
+    @contextlib.contextmanager
+    def pointing(self, target):
+        """Points each foreign key at `target(child, parent)` for a while, or removes the key if that is None."""
+
+        def write(definitions):
+            self.rows("PRAGMA writable_schema = ON")
+            self.db.executemany("UPDATE sqlite_schema SET sql = ?2 WHERE name = ?1", definitions)
+            self.rows("PRAGMA writable_schema = RESET")
+
+        def pointed(child, key):
+            parent = target(child, key[1])
+            return f"REFERENCES {parent}{key[2]}" if parent else ""
+
+        original = self.rows(TABLES)
+        write([(name, KEY.sub(lambda key: pointed(name, key), sql)) for name, sql in original])
+        try:
+            yield
+        finally:
+            write(original)
+
+    def commit(self, sql):
+        if not self.owed:
+            return self.rows(sql)
+        for child, parent, ids, _ in self.owed if self.without != "commit" else ():
+            is_back = parent in dict(self.rows(TABLES))
+            present = {id for id, in self.rows(f"SELECT id FROM main.{parent}")} if is_back else set()
+            if gone := set(ids) - present:
+                self.act(child, parent, gone)
+        if self.without != "commit" and self.orphans() - self.old_orphans:
+            self.run("ROLLBACK")
+            raise sqlite3.IntegrityError("FOREIGN KEY constraint failed")
+        try:
+            return self.rows(sql)
+        except sqlite3.IntegrityError:
+            # SQLite has counted violations that no longer exist, so commit by way of a copy.
+            self.reconnect()
+            return []
+
+    def orphans(self):
+        """Returns each reference without a parent, in a form that survives renames."""
+        found = self.rows("PRAGMA foreign_key_check")
+        return {self.rows(f"SELECT id, up, side, ? FROM main.{table} WHERE rowid = ?", key, row)[0] for table, row, _, key in found}
+
+
+def outcome_of(database, sql):
+    try:
+        rows = database.run(sql.replace("BEGIN CONCURRENT", "BEGIN"))
+    except sqlite3.Error as error:
+        return {"error": str(error)}
+    return {"rows": rows, "changes": database.rows("SELECT changes()")[0][0]}
+
+
+def answer(setup, scripts, mode, without, is_session, stops_at_error):
+    database = Model(setup, without) if mode == "auto" else Native(setup, mode == "on")
+    outcomes = []
+    for script in scripts:
+        if outcomes and not is_session:
+            database.reconnect()
+        outcomes.append([])
+        for sql in script:
+            outcomes[-1].append(outcome_of(database, sql))
+            if stops_at_error and "error" in outcomes[-1][-1]:
+                break
+        if database.db.in_transaction:
+            database.run("ROLLBACK")
+    schema = database.rows("SELECT type, name, sql FROM main.sqlite_schema WHERE name <> 'ghost'")
+    tables = [name for type, name, _ in schema if type == "table" and not name.startswith("search_")]
+    rows = [[name, *row] for name in tables for row in database.rows(f"SELECT * FROM main.{name}")]
+    return {"outcomes": outcomes, "schema": schema, "rows": rows, "isCovered": database.is_covered, "mayMiscount": database.may_miscount and IS_OLD}
+
+
+for line in sys.stdin:
+    try:
+        print(json.dumps(answer(**json.loads(line))), flush=True)
+    except sqlite3.Error as error:
+        print(json.dumps({"badSetup": str(error)}), flush=True)

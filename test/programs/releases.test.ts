@@ -1,0 +1,81 @@
+/**
+ * Runs the generated programs on the last two releases, and sorts those whose result has changed into
+ * classes. programs.test.ts shows that today's results are those of the reference.
+ */
+import t from 'tap';
+import { noNativeSqlite } from '../judge/native.ts';
+import { builtRelease } from '../support/built-release.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { releases } from '../support/releases.ts';
+import { numberSetting } from '../support/settings.ts';
+import { frontEndOf } from './front-ends.ts';
+import { programOf, shrink, textOf } from './program.ts';
+import { Reference } from './reference.ts';
+import { differences, hasFailure } from './result.ts';
+import { forSeeds, Subject } from './subject.ts';
+
+const first = numberSetting('PROGRAM_SEED', 1);
+const seeds = numberSetting('PROGRAM_SEEDS', 1000);
+const options = { skip: noNativeSqlite, timeout: 600_000 + seeds * 500 };
+const broken = 'ran as in SQLite without a failure, and now fails';
+
+t.setTimeout(2 * options.timeout);
+
+/** Says how a program's result has changed, by comparing both results with that of SQLite. */
+function classOf(before, now, inSqlite): string | undefined {
+  const isSame = (one, other) => differences(one, other).length === 0;
+  if (isSame(before, now)) return undefined;
+  if (isSame(before, inSqlite)) {
+    if (!hasFailure(before))
+      return hasFailure(now) ? broken : 'ran as in SQLite, and now keeps child rows';
+    return `failed as in SQLite, and now ${hasFailure(now) ? 'follows the rule, with a failure' : 'succeeds'}`;
+  }
+  const isRefused = before.outcomes.some(
+    (line) => line.includes(' fails: ') && !inSqlite.outcomes.includes(line),
+  );
+  const was = isRefused ? 'failed unlike SQLite' : 'skipped actions or checks';
+  if (isSame(now, inSqlite)) return `${was}, and now runs as in SQLite`;
+  return `${was}, and now follows the rule${hasFailure(now) && !hasFailure(before) ? ', with a new failure' : ''}`;
+}
+
+for (const { commit, version } of releases().slice(-2)) {
+  t.test(`no program that ${version} ran correctly fails`, options, async (t) => {
+    const directory = await temporaryDirectory(t);
+    const server = await startDaemon({
+      directory,
+      command: builtRelease(commit),
+      flags: ['--sql-threads', '0'],
+    });
+    const reference = new Reference();
+    t.teardown(async () => {
+      reference.close();
+      await server.kill();
+    });
+    const subjects = await Subject.openLanes(t, server, 'auto');
+    const classes = new Map<string, number[]>();
+    await forSeeds(first, seeds, subjects, async (seed, subject) => {
+      const frontEnd = frontEndOf(seed, 'auto');
+      const classify = async (program) => {
+        const now = await reference.run(program, frontEnd, 'auto');
+        if (now === undefined) return undefined;
+        const inSqlite = now.isCovered ? await reference.run(program, frontEnd, 'on') : now;
+        return classOf(await subject.run(program, frontEnd), now.result, inSqlite.result);
+      };
+      const name = (await classify(programOf(seed))) ?? 'is unchanged';
+      if (!classes.has(name)) classes.set(name, []);
+      if (seed % 100 === 0)
+        t.comment(
+          `seed ${seed}: ${[...classes].map(([one, all]) => `${one}: ${all.length}`).join('; ')}`,
+        );
+      if (classes.get(name).push(seed) <= 3 && name === broken)
+        t.comment(
+          textOf(await shrink(programOf(seed), async (one) => (await classify(one)) === broken)),
+        );
+      return true;
+    });
+    for (const [name, all] of classes)
+      t.comment(`told: ${version}: ${name}: ${all.length}, such as seeds ${all.slice(0, 5)}`);
+    t.ok(classes.has('is unchanged'));
+    t.strictSame(classes.get(broken) ?? [], [], broken);
+  });
+}
