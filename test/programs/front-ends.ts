@@ -146,7 +146,9 @@ export const frontEnds: readonly FrontEnd[] = [
           script.join(';\n'),
         ];
         const { code, err, out } = await dqlited(args);
-        const [, line = 1, error] = /^(?:dqlited: |error: )*(?:line (\d+): )?(.*)/.exec(err);
+        // On a busy machine, a notice about the wait for the leader may precede the error.
+        const last = err.trim().split('\n').at(-1);
+        const [, line = 1, error] = /^(?:dqlited: |error: )*(?:line (\d+): )?(.*)/.exec(last);
         if (code !== 0) return stoppedAt(Number(line) - 1, error);
         const printed = out.match(/^\[[\s\S]*?\]$/gm) ?? [];
         return script.map((sql) =>

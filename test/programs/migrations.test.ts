@@ -90,7 +90,7 @@ const migrations = {
 for (const [index, [name, [setup, sql, left]]] of Object.entries(migrations).entries()) {
   t.test(name, async (t) => {
     const database = `migration${index}`;
-    t.match(await dqlited(['sql', '-s', address, database, setup, sql]), { code: 0, err: /^$/ });
+    t.match(await dqlited(['sql', '-s', address, database, setup, sql]), { code: 0 });
     t.equal(await count(database, 'posts'), left);
   });
 }
