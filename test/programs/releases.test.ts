@@ -17,7 +17,8 @@ import { forSeeds, Subject } from './subject.ts';
 const first = numberSetting('PROGRAM_SEED', 1);
 const seeds = numberSetting('PROGRAM_SEEDS', 1000);
 const options = { skip: noNativeSqlite, timeout: 600_000 + seeds * 500 };
-const broken = 'ran as in SQLite without a failure, and now fails';
+const broken = 'ran as in SQLite with foreign keys on or off, and now fails';
+const failsOnKeptRows = 'cascaded as in SQLite, and now fails on the rows that are kept';
 
 t.setTimeout(2 * options.timeout);
 
@@ -27,7 +28,7 @@ function classOf(before, now, inSqlite): string | undefined {
   if (isSame(before, now)) return undefined;
   if (isSame(before, inSqlite)) {
     if (!hasFailure(before))
-      return hasFailure(now) ? broken : 'ran as in SQLite, and now keeps child rows';
+      return hasFailure(now) ? failsOnKeptRows : 'ran as in SQLite, and now keeps child rows';
     return `failed as in SQLite, and now ${hasFailure(now) ? 'follows the rule, with a failure' : 'succeeds'}`;
   }
   const isRefused = before.outcomes.some(
@@ -59,7 +60,12 @@ for (const { commit, version } of releases().slice(-2)) {
         const now = await reference.run(program, frontEnd, 'auto');
         if (now === undefined) return undefined;
         const inSqlite = now.isCovered ? await reference.run(program, frontEnd, 'on') : now;
-        return classOf(await subject.run(program, frontEnd), now.result, inSqlite.result);
+        const before = await subject.run(program, frontEnd);
+        const name = classOf(before, now.result, inSqlite.result);
+        if (name !== failsOnKeptRows) return name;
+        // A program that has lost its child rows to a cascade has not run correctly.
+        const { result } = await reference.run(program, frontEnd, 'off');
+        return differences(before, result).length === 0 ? broken : name;
       };
       const name = (await classify(programOf(seed))) ?? 'is unchanged';
       if (!classes.has(name)) classes.set(name, []);
