@@ -142,7 +142,8 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
   await clients.stop();
   t.comment(`unacknowledged writes: ${JSON.stringify(Object.fromEntries(clients.failures))}`);
   const result = join(directory, 'result.db');
-  t.match(await dqlited(['dump', '--from', cluster.addresses.join(), 'shop', result]), { code: 0 });
+  const { address } = await cluster.leader();
+  t.match(await dqlited(['dump', '--from', address, 'shop', result]), { code: 0 });
   const lost = `SELECT count(*) FROM old.orders o LEFT JOIN main.orders n USING (id)
     WHERE (o.ref, o.customer, o.created, o.note) IS NOT (n.ref, n.customer, n.created, n.note)
       OR o.total <> n.total AND n.total < 1e6`;
