@@ -1,4 +1,4 @@
-import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
@@ -54,7 +54,8 @@ t.test(
       while (names.length > 0) {
         const [name] = names.splice(random.int(0, names.length - 1), 1);
         try {
-          copyFileSync(join(original, name), join(copy, name));
+          // `copyFileSync` never returns if the file shrinks, as a segment does when it is closed.
+          writeFileSync(join(copy, name), readFileSync(join(original, name)));
         } catch (error) {
           if (error.code !== 'ENOENT') throw error;
         }

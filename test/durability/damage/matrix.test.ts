@@ -115,7 +115,7 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
     const isDue = running ? await keepRunning(running) : false;
     const outcome = await startAndJudge(place, root, isDue, !running);
     await checkNothingDestroyed(before, place, root, outcome, isRunning);
-    if (outcome === 'quiet loss') assert.ok(isUndetectable(mode, damages), 'data is lost quietly');
+    if (outcome === 'undetected') assert.ok(isUndetectable(mode, damages), 'data is lost quietly');
     const needsArchive = damages.some(({ file }) => /after the|open/.test(file));
     const isRedundant = damages.length === 1 && !needsArchive;
     if (!place.isMember && (isRedundant || (hasArchive && !harmsArchive))) {
@@ -189,7 +189,7 @@ async function startAndJudge(
     return `served${isRebuilt ? ' after a rebuild' : ''}${isLossKnown ? ' with a false alarm' : ''}`;
   }
   if (isLossKnown) return 'condition';
-  return server.awaitsAdmission ? 'awaits admission' : 'quiet loss';
+  return server.awaitsAdmission ? 'awaits admission' : 'undetected';
 }
 
 /** Returns the entry of each database that is salvaged intact. */

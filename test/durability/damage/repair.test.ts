@@ -1,5 +1,4 @@
 import {
-  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -253,7 +252,7 @@ await t.test(
       for (const name of names.filter(
         (one) => pattern.test(one) && existsSync(join(directory, one)),
       )) {
-        copyFileSync(join(directory, name), join(copy, name));
+        writeFileSync(join(copy, name), readFileSync(join(directory, name)));
       }
     };
     copyFiles(/^(?!open-)/);
