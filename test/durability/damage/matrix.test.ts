@@ -202,10 +202,12 @@ async function checkSalvage({ directory, disk }: Place, out: string): Promise<Ma
     assert.equal(history.rowsIn(readFileSync(path)), history.reference(name, index));
   }
   if (salvaged.hasAllDatabases) assert.equal(salvaged.databases.length, databases.length);
-  const copies = ['checkpoint', alone.files.snapshot.name];
-  const hasCopy = copies.some((name) =>
-    alone.image.get(name).equals(before.get(name) ?? Buffer.of()),
-  );
+  const isUnharmed = (file: string): boolean => {
+    const { name } = alone.files[file];
+    return before.get(name)?.equals(alone.image.get(name)) === true;
+  };
+  const hasCopy =
+    isUnharmed('checkpoint') || ['snapshot', 'segment before the checkpoint'].every(isUnharmed);
   if (hasCopy && !disk.hasUnreadable)
     assert.equal(intact.length, databases.length, 'a copy is intact');
   return new Map(intact.map(({ index, name }) => [name, index]));
