@@ -75,7 +75,11 @@ class Run {
     const isReady = await this.#start(0);
     await Promise.all(others);
     if (!isReady) {
-      assert.match(this.#servers[0].log(), /dqlited doctor \S+ --salvage OUT/);
+      const log = this.#servers[0].log();
+      // info.yaml has no checksum, so damage to it can pass for a wrong --address or --id.
+      const harmsIdentity = this.#damages.some(({ file }) => file === 'info.yaml');
+      if (harmsIdentity && /belongs to server/.test(log)) return 'refused as another server';
+      assert.match(log, /dqlited doctor \S+ --salvage OUT/);
       if (this.#unreadable.length === 0) assert.equal(doctor.code, 1, 'the doctor disagrees');
       await this.#checkSalvage();
       return 'refused';
