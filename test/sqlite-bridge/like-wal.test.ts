@@ -1,8 +1,11 @@
 // Runs the same statements on a mapped file and on a local file in WAL mode, with the same SQLite.
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
+import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { outside } from '../support/outside.ts';
 import { Application, drivers } from './application.ts';
 
 const mode = (value: string) => [`PRAGMA journal_mode=${value}`, 'PRAGMA journal_mode'];
@@ -62,3 +65,45 @@ for (const name of ['libsqlite3', 'APSW'] as const) {
     }
   });
 }
+
+// Runs each script on a file of its own, and then looks at that file through another connection.
+const onNewFiles = `
+import json, os, sqlite3, sys
+os.chdir(sys.argv[1])
+for number, script in enumerate(json.loads(sys.argv[2])):
+    db, seen = sqlite3.connect(f'{number}.db', isolation_level=None), []
+    for sql in script:
+        seen.append(db.execute(sql).fetchall())
+        if os.path.exists('copy'):
+            seen.append(open('copy', 'rb').read(18)[16:].hex())
+            os.remove('copy')
+    db = sqlite3.connect(f'{number}.db')
+    for name in 'auto_vacuum', 'freelist_count', 'integrity_check', 'page_count', 'page_size':
+        seen.append(db.execute(f'PRAGMA {name}').fetchall())
+    print(script, seen)`;
+
+t.test('the format of a new file and of its copies is chosen as for a local one', async (t) => {
+  const [wal, copy] = ['PRAGMA journal_mode=WAL', "VACUUM INTO 'copy'"];
+  const table = ['CREATE TABLE t (v)', 'INSERT INTO t VALUES (zeroblob(50000))', 'DELETE FROM t'];
+  const sized = (size: number) => [wal, ...table, `PRAGMA page_size=${size}`];
+  const full = 'PRAGMA auto_vacuum=FULL';
+  const cases = [
+    [...sized(8192), copy, 'BEGIN EXCLUSIVE', "INSERT INTO t VALUES ('vacuum')", 'COMMIT', copy],
+    [...sized(1024), copy, '; /* a */ -- b\n Vacuum', copy],
+    [wal, ...table, "ATTACH ':memory:' AS other", 'PRAGMA other.page_size=512', 'VACUUM'],
+    [full, 'PRAGMA auto_vacuum'],
+    [full, wal, ...table],
+    ['PRAGMA auto_vacuum=2', wal, ...table, 'PRAGMA incremental_vacuum(3)'],
+    ['SELECT * FROM sqlite_schema', full, 'BEGIN', ...table, 'ROLLBACK', ...table],
+    [wal, full, ...table],
+    ['PRAGMA user_version=1', full, ...table],
+    [...table, full, 'INSERT INTO t VALUES (1)'],
+  ];
+  const [cwd, local] = [await temporaryDirectory(t), await temporaryDirectory(t)];
+  const args = (directory: string) => ['-c', onNewFiles, directory, JSON.stringify(cases)];
+  const maps = cases.map((_, number) => `--map=${number}.db=new${number}`);
+  const run = ['run', '--servers', daemon.address, ...maps, '--', 'python3', ...args(cwd)];
+  const { code, err, out } = await builtDqlited(run, { cwd });
+  t.equal(code, 0, 'the program succeeds', { err });
+  t.equal(out, execFileSync(...outside('python3', args(local)), { encoding: 'utf8' }));
+});

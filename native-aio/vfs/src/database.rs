@@ -9,11 +9,11 @@ use crate::cache::{Page, PAGE_BYTES};
 use crate::file::OpenFile;
 use crate::header::{self, Header};
 use crate::link::{Change, Link};
-use crate::pragmas::{self, JournalMode};
+use crate::pragmas::{self, AutoVacuum, JournalMode};
 use crate::settings::Settings;
 use crate::spool::Spool;
 use crate::sqlite::{self, Api, Result};
-use crate::{contention, idle_links, report};
+use crate::{contention, idle_links, report, vacuum};
 
 /// How long the server holds the lock for a connection whose busy handler is certain to try again.
 const HOLD_FOR_HANDLER: Duration = Duration::from_millis(250);
@@ -54,6 +54,8 @@ impl Changes {
 
 pub struct Database {
     api: Api,
+    /// Where SQLite keeps the connection that is using the file. In a shared cache, that changes.
+    connection: *const *mut c_void,
     link: Link,
     header: Header,
     changes: Changes,
@@ -79,6 +81,7 @@ impl Database {
     pub fn new(api: Api, settings: &Settings, link: Link) -> Self {
         Self {
             api,
+            connection: std::ptr::null(),
             link,
             header: Header::default(),
             changes: Changes {
@@ -236,13 +239,13 @@ impl Database {
             (!word.is_null()).then(|| CStr::from_ptr(word).to_string_lossy().to_ascii_lowercase())
         };
         let (name, value) = (lowercase(words[1]).unwrap_or_default(), lowercase(words[2]));
-        if name == "page_size" && value.as_ref().is_some_and(|value| !value.is_empty()) {
-            // In WAL mode, VACUUM ignores a new page size. SQLite does not know that we are in that mode, so
-            // the value, of which it has made a copy, becomes one that it always ignores. Answering the
-            // pragma ourselves would add a column without a name, which drivers take for a lack of memory.
-            words[2].copy_from_nonoverlapping(c"0".as_ptr(), 2);
-        }
         let in_transaction = self.level != sqlite::LOCK_NONE;
+        // A request for WAL mode writes the header of a local file, after which it is too late.
+        let may_choose = !in_transaction && self.journal_mode != JournalMode::WalByRequest;
+        if let ("auto_vacuum", Some(value), true) = (name.as_str(), &value, may_choose) {
+            self.header.auto_vacuum = AutoVacuum::parse(value);
+            self.is_cache_suspect = true;
+        }
         let answer = pragmas::answer(&mut self.journal_mode, &name, value.as_deref(), in_transaction)
             .ok_or(sqlite::NOTFOUND)?;
         let (Ok(text) | Err(text)) = answer;
@@ -307,6 +310,13 @@ impl OpenFile for Database {
         result
     }
 
+    unsafe fn locked(this: *const Self, level: c_int) {
+        let (api, connection) = ((*this).api, (*this).connection);
+        if level == sqlite::LOCK_EXCLUSIVE && !connection.is_null() {
+            vacuum::keep_page_size(api, *connection);
+        }
+    }
+
     fn unlock(&mut self, level: c_int) {
         if level >= self.level {
             return;
@@ -336,6 +346,7 @@ impl OpenFile for Database {
                 self.has_committed = false;
             }
             sqlite::FCNTL_PRAGMA => self.pragma(&mut *argument.cast())?,
+            sqlite::FCNTL_PDB => self.connection = argument.cast(),
             sqlite::FCNTL_MMAP_SIZE => *argument.cast::<i64>() = 0,
             sqlite::FCNTL_VFSNAME => *argument.cast() = self.api.copy(sqlite::VFS_NAME),
             _ => return Err(sqlite::NOTFOUND),

@@ -16,6 +16,8 @@ pub trait OpenFile: Sized {
     fn lock(&mut self, _level: c_int) -> Result {
         Ok(())
     }
+    /// Runs after `lock` has succeeded. The file is not borrowed, so SQLite may call its methods meanwhile.
+    unsafe fn locked(_this: *const Self, _level: c_int) {}
     fn unlock(&mut self, _level: c_int) {}
     unsafe fn control(&mut self, _operation: c_int, _argument: *mut c_void) -> Result {
         Err(sqlite::NOTFOUND)
@@ -93,7 +95,7 @@ unsafe extern "C" fn file_size<F: OpenFile>(file: *mut File, size: *mut i64) -> 
 }
 
 unsafe extern "C" fn lock<F: OpenFile>(file: *mut File, level: c_int) -> c_int {
-    code_of(state::<F>(file).lock(level))
+    code_of(state::<F>(file).lock(level).map(|()| F::locked((*file).state.cast(), level)))
 }
 
 unsafe extern "C" fn unlock<F: OpenFile>(file: *mut File, level: c_int) -> c_int {

@@ -2,6 +2,7 @@
 //! See <https://www.sqlite.org/fileformat2.html#the_database_header>.
 
 use crate::cache::Page;
+use crate::pragmas::AutoVacuum;
 
 /// How every database in the cluster begins: the magic string, and a page size of 4096.
 pub const PREFIX: &[u8] = b"SQLite format 3\0\x10\x00";
@@ -11,6 +12,10 @@ const ROLLBACK_FORMAT: [u8; 2] = [1, 1];
 const CHANGE_COUNTER: usize = 24;
 const PAGE_COUNT: usize = 28;
 const SCHEMA_COOKIE: usize = 40;
+const LARGEST_ROOT_PAGE: usize = 52;
+const USER_VERSION: usize = 60;
+const INCREMENTAL_VACUUM: usize = 64;
+const APPLICATION_ID: usize = 68;
 const VERSION_VALID_FOR: usize = 92;
 
 /// The header fields that are private to a connection, and with which SQLite validates its caches.
@@ -22,6 +27,8 @@ pub struct Header {
     /// The last schema cookie that SQLite has read or committed.
     cookie: Option<u32>,
     is_schema_stale: bool,
+    /// The mode that the connection has chosen for a new database. It must not change during a transaction.
+    pub auto_vacuum: AutoVacuum,
 }
 
 impl Header {
@@ -38,6 +45,11 @@ impl Header {
 
     /// Rewrites page 1 of the snapshot for SQLite.
     pub fn present(&mut self, page: &mut Page, page_count: u32) {
+        // SQLite takes the mode from the header, which a new local file would not have yet.
+        if self.auto_vacuum != AutoVacuum::None && is_new(page, page_count) {
+            put_word(page, LARGEST_ROOT_PAGE, 1);
+            put_word(page, INCREMENTAL_VACUUM, u32::from(self.auto_vacuum == AutoVacuum::Incremental));
+        }
         let stored = word(page, SCHEMA_COOKIE);
         if let (true, Some(seen)) = (std::mem::take(&mut self.is_schema_stale), self.cookie) {
             self.cookie_offset = seen.wrapping_add(1).wrapping_sub(stored);
@@ -65,6 +77,12 @@ impl Header {
         self.counter = word(written, CHANGE_COUNTER);
         self.cookie = Some(word(written, SCHEMA_COOKIE));
     }
+}
+
+/// Returns true if nothing has been stored in the database.
+fn is_new(page: &Page, page_count: u32) -> bool {
+    let fields = [SCHEMA_COOKIE, LARGEST_ROOT_PAGE, USER_VERSION, APPLICATION_ID];
+    page_count == 1 && fields.into_iter().all(|field| word(page, field) == 0)
 }
 
 pub fn claims_wal(page: &Page) -> bool {

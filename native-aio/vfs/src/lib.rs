@@ -21,6 +21,7 @@ mod settings;
 mod spool;
 mod sqlite;
 mod trust;
+mod vacuum;
 mod vfs;
 
 use std::ffi::{c_char, c_int, c_void};

@@ -22,6 +22,25 @@ pub enum JournalMode {
     Rollback,
 }
 
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum AutoVacuum {
+    #[default]
+    None,
+    Full,
+    Incremental,
+}
+
+impl AutoVacuum {
+    /// `value` is in lower case.
+    pub fn parse(value: &str) -> Self {
+        match (value, value.parse()) {
+            ("full", _) | (_, Ok(1)) => Self::Full,
+            ("incremental", _) | (_, Ok(2)) => Self::Incremental,
+            _ => Self::None,
+        }
+    }
+}
+
 /// Returns `None` if SQLite should handle the pragma. `name` and `value` are in lower case.
 pub fn answer(
     mode: &mut JournalMode,

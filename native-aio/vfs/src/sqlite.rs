@@ -25,6 +25,7 @@ pub const OUTCOME_UNKNOWN: c_int = 10506;
 pub const LOCK_NONE: c_int = 0;
 pub const LOCK_SHARED: c_int = 1;
 pub const LOCK_RESERVED: c_int = 2;
+pub const LOCK_EXCLUSIVE: c_int = 4;
 
 pub const OPEN_READONLY: c_int = 0x1;
 pub const OPEN_READWRITE: c_int = 0x2;
@@ -38,6 +39,7 @@ pub const FCNTL_PRAGMA: c_int = 14;
 pub const FCNTL_MMAP_SIZE: c_int = 18;
 pub const FCNTL_SYNC: c_int = 21;
 pub const FCNTL_COMMIT_PHASETWO: c_int = 22;
+pub const FCNTL_PDB: c_int = 30;
 
 pub const IOCAP_SAFE_APPEND: c_int = 0x200;
 pub const IOCAP_SEQUENTIAL: c_int = 0x400;
@@ -96,6 +98,11 @@ pub struct Vfs {
 #[derive(Clone, Copy)]
 pub struct Api {
     malloc: unsafe extern "C" fn(c_int) -> *mut c_char,
+    pub exec:
+        unsafe extern "C" fn(*mut c_void, *const c_char, *mut c_void, *mut c_void, *mut c_void) -> c_int,
+    pub next_stmt: unsafe extern "C" fn(*mut c_void, *mut c_void) -> *mut c_void,
+    pub sql: unsafe extern "C" fn(*mut c_void) -> *const c_char,
+    pub stmt_busy: unsafe extern "C" fn(*mut c_void) -> c_int,
     pub vfs_find: unsafe extern "C" fn(*const c_char) -> *mut Vfs,
     pub vfs_register: unsafe extern "C" fn(*mut Vfs, c_int) -> c_int,
 }
@@ -105,6 +112,10 @@ impl Api {
     pub unsafe fn resolve(function: impl Fn(&CStr, usize) -> Option<*mut c_void>) -> Option<Self> {
         Some(Self {
             malloc: transmute_copy(&function(c"sqlite3_malloc", 68)?),
+            exec: transmute_copy(&function(c"sqlite3_exec", 55)?),
+            next_stmt: transmute_copy(&function(c"sqlite3_next_stmt", 152)?),
+            sql: transmute_copy(&function(c"sqlite3_sql", 153)?),
+            stmt_busy: transmute_copy(&function(c"sqlite3_stmt_busy", 184)?),
             vfs_find: transmute_copy(&function(c"sqlite3_vfs_find", 141)?),
             vfs_register: transmute_copy(&function(c"sqlite3_vfs_register", 142)?),
         })
