@@ -1,9 +1,10 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
+import { root } from '../docs/page.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
@@ -26,6 +27,20 @@ t.test('the streams, the arguments and the exit code are passed on', async (t) =
 
 t.test('--print-extension names a file', async (t) => {
   t.ok(existsSync((await builtDqlited(['run', '--print-extension'])).out.trim()));
+});
+
+t.test('native code that is left over from another release is refused', async (t) => {
+  const copy = await temporaryDirectory(t);
+  for (const name of ['bin', 'dist/js', 'package.json'])
+    cpSync(join(root, name), join(copy, name), { recursive: true });
+  symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
+  const filter = (path: string) => /(native-aio|\.node|\.so|\.bin)$/.test(path);
+  cpSync(join(root, 'native-aio'), join(copy, 'native-aio'), { recursive: true, filter });
+  writeFileSync(join(copy, 'native-aio/package.json'), '{ "version": "99.0.0" }');
+  const options = { cwd: copy, encoding: 'utf8' } as const;
+  const result = spawnSync(join(copy, 'bin/dqlited'), [...mapped, '--', 'true'], options);
+  t.equal(result.status, 1);
+  t.match(result.stderr, /the addon is version [\d.]+, not 99.0.0: install cargo, and run/);
 });
 
 t.test('mistakes in the command line are explained', async (t) => {

@@ -20,24 +20,38 @@ export function findSupervisor(): string {
   return findBuilt('the supervisor of dqlited run', 'dqlited-supervisor', 'bin');
 }
 
-/** Loads the addon that was built with the extension. Unlike a server, `dqlited run` cannot do without it. */
+/**
+ * Loads the addon that was built with the extension. Unlike a server, `dqlited run` cannot do without it.
+ * @throws Failure if there is none, or if a failed build has left that of another release in place
+ */
 export function loadLauncherAddon(): NativeAddon {
-  return createRequire(import.meta.url)(findBuilt('the addon', 'native-aio', 'node'));
+  const require = createRequire(import.meta.url);
+  const addon: NativeAddon = require(findBuilt('the addon', 'native-aio', 'node'));
+  const { version } = require(join(nativeDirectory(), 'package.json'));
+  if (addon.version() === version) return addon;
+  throw needsBuild(`the addon is version ${addon.version()}, not ${version}`);
 }
 
 function findBuilt(title: string, stem: string, suffix: string): string {
   if (process.platform !== 'linux')
     throw new Failure(`dqlited run needs Linux, and this is ${process.platform}`);
-  // This module is nested more deeply in the source tree than in the compiled dist/js/.
-  const root = import.meta.url.endsWith('.ts') ? '../../..' : '../..';
-  const directory = fileURLToPath(new URL(`${root}/native-aio`, import.meta.url));
+  const directory = nativeDirectory();
   const platform = `linux-${process.arch}-${usesMusl() ? 'musl' : 'gnu'}`;
   const name = `${stem}.${platform}.${suffix}`;
   const found = [join(directory, name), join(directory, 'npm', platform, name)].find((path) =>
     existsSync(path),
   );
   if (found !== undefined) return found;
-  throw new Failure(
-    `${title} is not built: install cargo, and run "node ${join(directory, 'build.mjs')}"`,
-  );
+  throw needsBuild(`${title} is not built`);
+}
+
+function needsBuild(problem: string): Failure {
+  const script = join(nativeDirectory(), 'build.mjs');
+  return new Failure(`${problem}: install cargo, and run "node ${script}"`);
+}
+
+function nativeDirectory(): string {
+  // This module is nested more deeply in the source tree than in the compiled dist/js/.
+  const root = import.meta.url.endsWith('.ts') ? '../../..' : '../..';
+  return fileURLToPath(new URL(`${root}/native-aio`, import.meta.url));
 }
