@@ -221,6 +221,8 @@ export class ArchivedCommits {
       try {
         const stretch = { first: plan.stretch.first, last };
         await restoreFromIntact({ ...plan, stretch, replaysAfter: after }, databases, nodeClock);
+        // A piece that was read ahead can still arrive, when the command has moved on.
+        plan.timeline.onRead = undefined;
         file?.keepOpen();
         return await use(journal, files);
       } finally {
