@@ -1,6 +1,7 @@
 import { Failure } from '../base/errors.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
+import { alterationOf } from '../changes/diff/alteration.ts';
 import { isSameValue, type RowChange } from '../changes/diff/change.ts';
 import { DatabaseFile } from '../changes/diff/database-file.ts';
 import { PageParents } from '../changes/diff/page-parents.ts';
@@ -29,6 +30,8 @@ export interface Selection {
 export interface TableReversal {
   readonly shape: TableShape;
   readonly counts: RowCounts;
+  /** The stored columns that were added after the commit. A restored row gets their defaults. */
+  readonly laterColumns: readonly string[];
   /** The case-folded names of the stored columns that no update changed. */
   readonly untouched: ReadonlySet<string>;
   /** The positions of the columns in which a new value is 0.0 or -0.0. */
@@ -119,7 +122,7 @@ class Planner {
     const candidates = [...kept, ...dropped, ...created].filter(({ type }) => type === 'table');
     const ordinary = candidates
       .filter(({ isVirtual, name }) => !isVirtual && this.#isNamed(name))
-      .flatMap((table) => this.#reversalOf(table, shapeOf(table), table.name));
+      .flatMap((table) => this.#reversalOf(table, shapeOf(this.#extended(table)), table));
     const virtual = candidates
       .filter(({ isVirtual }) => isVirtual)
       .flatMap((table) => this.#virtualReversalOf(table, ordinary));
@@ -155,6 +158,18 @@ class Planner {
     return entry !== undefined && has(this.#before, entry) && has(this.#after, entry);
   }
 
+  /** Returns the live version of a table if that has only gained columns, and otherwise `table`. */
+  #extended(table: SchemaEntry): SchemaEntry {
+    const live = tableIn(this.#live, table.name);
+    if (live?.name !== table.name || live.sql === table.sql) return table;
+    if (!(live.hasRows && table.hasRows && this.#isKept(table))) return table;
+    const alteration = alterationOf(table, live);
+    if (alteration === undefined) return table;
+    const { droppedColumns, references, renamedColumns } = alteration;
+    const keepsParents = references.every(({ oldSpelling, spelling }) => spelling === oldSpelling);
+    return keepsParents && droppedColumns.length + renamedColumns.length === 0 ? live : table;
+  }
+
   /** Reads all changes to a table that stores rows. */
   #changesOf(name: string): Iterable<RowChange> {
     const [old, now] = [tableIn(this.#before, name), tableIn(this.#after, name)];
@@ -166,11 +181,22 @@ class Planner {
   }
 
   /** @param stored the table that stores the rows of `table` */
-  #reversalOf(table: SchemaEntry, shape: TableShape, stored: string): TableReversal[] {
+  #reversalOf(table: SchemaEntry, shape: TableShape, stored: SchemaEntry): TableReversal[] {
     const kinds = this.#isKept(table) ? this.#kinds : changeKinds;
-    const all = (): Iterable<RowChange> => this.#changesOf(stored);
+    const all = (): Iterable<RowChange> => this.#changesOf(stored.name);
+    const live = this.#extended(stored);
+    const later = live.definition.columns.slice(stored.definition.columns.length);
+    // ADD COLUMN gives its default to every row, and would have given it to these too.
+    const filled = (row: RowChange['old']): RowChange['old'] =>
+      row && [...row, ...later.map(({ defaultValue }) => defaultValue)];
     function* changes(): Generator<RowChange> {
-      for (const change of all()) if (kinds.includes(change.op)) yield change;
+      const columns = live.definition.columnNames;
+      for (const change of all()) {
+        if (!kinds.includes(change.op)) continue;
+        yield later.length === 0
+          ? change
+          : { ...change, columns, old: filled(change.old), new: filled(change.new) };
+      }
     }
     const counts = noRows();
     const zeros = new Set<number>();
@@ -185,10 +211,11 @@ class Planner {
       }
     }
     if (untouched === undefined) return [];
-    if (shape.hasHiddenRowid && table.hasRows && hidesRowid(table, shape)) {
+    if (shape.hasHiddenRowid && table.hasRows && hidesRowid(live, shape)) {
       throw new Refusal(`the columns of ${table.name} hide its rowid`);
     }
-    return [{ shape, counts, untouched, zeros, changes }];
+    const laterColumns = later.map(({ name }) => name);
+    return [{ shape, counts, laterColumns, untouched, zeros, changes }];
   }
 
   /**
@@ -218,7 +245,7 @@ class Planner {
     if (text?.definition.columns.length !== shape.columns.length + 1) {
       throw refusal('a full-text table with locales');
     }
-    return this.#reversalOf(table, shape, text.name);
+    return this.#reversalOf(table, shape, text);
   }
 
   #hasChangedShadows(owner: string): boolean {
@@ -268,7 +295,9 @@ class Planner {
     tables: readonly TableReversal[],
   ): void {
     const written = tables.flatMap(({ shape }) => tableIn(this.#after, shape.name) ?? []);
-    const changed = [...written, ...created].find((entry) => !has(this.#live, entry));
+    const changed = [...written, ...created].find(
+      (entry) => !has(this.#live, this.#extended(entry)),
+    );
     if (changed !== undefined) {
       throw new Refusal(`the ${changed.type} ${changed.name} has been altered or dropped since`);
     }

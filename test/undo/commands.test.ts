@@ -206,6 +206,46 @@ t.test('the child rows that a migration lost come back without the migration', a
   );
 });
 
+t.test('after ADD COLUMN, the result is that of the history without the mistake', async (t) => {
+  const tables = {
+    aliased: '(id INTEGER PRIMARY KEY, v)',
+    keyed: '(id TEXT PRIMARY KEY, v)',
+    clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
+    typed: '(id INT PRIMARY KEY, v ANY) STRICT',
+  };
+  const columns = [
+    'a TEXT DEFAULT 1',
+    'b REAL NOT NULL DEFAULT 2',
+    'g INT AS (v + 1)',
+    'rowid INT',
+  ];
+  const forAll = (statements) => Object.keys(tables).map(statements).join(';');
+  const setup = forAll(
+    (name) => `CREATE TABLE ${name} ${tables[name]};
+      INSERT INTO ${name} (id, v) VALUES (1, 1), (2, 2), (3, 3)`,
+  );
+  const mistake = forAll(
+    (name) => `INSERT INTO ${name} (id, v) VALUES (4, 4); DELETE FROM ${name} WHERE v = 1;
+      UPDATE ${name} SET v = 0 WHERE v = 2`,
+  );
+  const later = forAll(
+    (name) => `${columns.map((column) => `ALTER TABLE ${name} ADD ${column}`).join(';')};
+      UPDATE ${name} SET a = 'later' WHERE id = 2`,
+  );
+  const id = await mistaken('widened', setup, `BEGIN; ${mistake}; COMMIT`);
+  await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
+  t.match(await undo('widened', id, '--yes'), {
+    code: 1,
+    err: /aliased \(id = 4\): the row has changed since\n.*conflict with 1 row:/,
+  });
+  await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
+  t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, rowid\)/ });
+  const native = join(site.directory, 'widened.db');
+  sqlite(native, setup, later);
+  const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);
+  t.equal(sqlite(await site.dump('widened'), rows), sqlite(native, rows));
+});
+
 t.test('--kind narrows a commit, with reserved ids and the change feed on', async (t) => {
   const id = await mistaken(
     'narrowed',
@@ -270,7 +310,7 @@ t.test('what cannot be reversed exactly is refused by name', async (t) => {
     [
       docs,
       'DELETE FROM docs',
-      'ALTER TABLE docs ADD c',
+      'ALTER TABLE docs RENAME body TO c',
       /table docs has been altered or dropped since/,
     ],
     [docs, 'DROP TABLE docs', 'CREATE TABLE DOCS (a)', /the name docs is in use again/],

@@ -128,9 +128,11 @@ async function reverse(
 }
 
 function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
-  const rows = tables.map(({ counts, shape }) => {
+  const rows = tables.map(({ counts, laterColumns, shape }) => {
+    const defaults =
+      laterColumns.length > 0 ? ` (with the default for ${laterColumns.join(', ')})` : '';
     const parts = [
-      counts.delete > 0 && `restore ${counted(counts.delete, 'deleted row')}`,
+      counts.delete > 0 && `restore ${counted(counts.delete, 'deleted row')}${defaults}`,
       counts.update > 0 && `revert ${counted(counts.update, 'updated row')}`,
       counts.insert > 0 && `remove ${counted(counts.insert, 'inserted row')}`,
     ];
