@@ -198,7 +198,10 @@ t.test('the child rows that a migration lost come back without the migration', a
   const { code, err } = await undo('migrated', id, '--yes');
   t.match({ code, err }, { code: 1, err: /it altered the table users/ });
   const { time } = (await site.history('migrated')).at(-1);
-  t.match(err, `restore ${from.join(' ')} --at ${time} --database migrated --as migrated_before\n`);
+  t.match(
+    err,
+    `restore ${from.join(' ')} --at ${time} --database migrated --as migrated_before ${site.servers.join(' ')}\n`,
+  );
   t.equal((await undo('migrated', id, '--yes', '--table', 'posts')).code, 0);
   t.equal(
     await sql('migrated', posts, 'SELECT * FROM users LIMIT 1', 'SELECT count(*) FROM log'),
@@ -213,12 +216,7 @@ t.test('after ADD COLUMN, the result is that of the history without the mistake'
     clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
     typed: '(id INT PRIMARY KEY, v ANY) STRICT',
   };
-  const columns = [
-    'a TEXT DEFAULT 1',
-    'b REAL NOT NULL DEFAULT 2',
-    'g INT AS (v + 1)',
-    'rowid INT',
-  ];
+  const columns = ['a TEXT DEFAULT 1', 'b REAL NOT NULL DEFAULT 2', 'g INT AS (v + 1)', 'c INT'];
   const forAll = (statements) => Object.keys(tables).map(statements).join(';');
   const setup = forAll(
     (name) => `CREATE TABLE ${name} ${tables[name]};
@@ -239,7 +237,7 @@ t.test('after ADD COLUMN, the result is that of the history without the mistake'
     err: /aliased \(id = 4\): the row has changed since\n.*conflict with 1 row:/,
   });
   await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
-  t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, rowid\)/ });
+  t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });
   const native = join(site.directory, 'widened.db');
   sqlite(native, setup, later);
   const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);

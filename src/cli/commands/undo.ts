@@ -83,7 +83,7 @@ Examples:
       await withCommits(terminal, database, options, (reader) =>
         reader.commits.withRange(range, (effect) =>
           reverse(undo, reader, effect).catch((error: unknown) => {
-            throw error instanceof Refusal ? withAlternative(undo, effect, error) : error;
+            throw error instanceof Refusal ? withAlternative(undo, command, effect, error) : error;
           }),
         ),
       );
@@ -195,7 +195,12 @@ function report({ range, terminal }: Undo, outcome: Outcome): void {
 }
 
 /** Adds the `restore` command that brings back the state before the commit. */
-function withAlternative(undo: Undo, { first }: RangeEffect, refusal: Refusal): Failure {
+function withAlternative(
+  undo: Undo,
+  command: Command,
+  { first }: RangeEffect,
+  refusal: Refusal,
+): Failure {
   const { database, options, range } = undo;
   const flags = {
     from: options.from,
@@ -203,9 +208,11 @@ function withAlternative(undo: Undo, { first }: RangeEffect, refusal: Refusal): 
     'backup-key-file': options.backupKeyFile,
     'backup-endpoint': options.backupEndpoint,
     'backup-region': options.backupRegion,
+    timeline: range.timeline > 1 ? String(range.timeline) : undefined,
     at: new Date(first.timeMs).toISOString(),
     database,
     as: `${database}_before`,
+    ...connectionFlagsOf(command),
   };
   const words = Object.entries(flags).flatMap(([flag, value]) =>
     value === undefined ? [] : [`--${flag} ${shellWord(value)}`],
@@ -215,6 +222,18 @@ function withAlternative(undo: Undo, { first }: RangeEffect, refusal: Refusal): 
   );
 }
 
+/** Returns the flags by which the user chose the cluster, except the token, which is a secret. */
+function connectionFlagsOf(command: Command): Record<string, string> {
+  const typed = command.options.filter(
+    (option) =>
+      /^(servers|tls)/.test(option.name()) &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
+  );
+  return Object.fromEntries(
+    typed.map((option) => [option.name(), String(command.getOptionValue(option.attributeName()))]),
+  );
+}
+
 function shellWord(text: string): string {
-  return /^[\w./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  return /^[\w.,/:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
