@@ -77,6 +77,14 @@ export function findTable(
   return runOwn(connection, query, name)[0]?.[0]?.toString();
 }
 
+/** Returns true if a table, index, view or trigger has exactly this name. */
+export function isInSchema(connection: CoreConnection, name: string): boolean {
+  return (connection.hasTemporary ? ['main', 'temp'] : ['main']).some((schema) => {
+    const query = `SELECT 1 FROM ${schema}.sqlite_master WHERE name = ?`;
+    return runOwn(connection, query, name).length > 0;
+  });
+}
+
 /** Quotes an identifier for use in SQL. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;

@@ -151,7 +151,9 @@ export class SqliteStatement implements Statement {
     const selects = change === undefined || change.action === 'fill';
     const sql = (): Uint8Array => this.#sql ?? this.#sqlInPlace();
     this.#reads ??=
-      selects && this.#usesTables ? tablesRead(sql(), this.#reported, this.columnCount > 0) : [];
+      selects && this.#usesTables
+        ? tablesRead(this.#connection, sql(), this.#reported, this.columnCount > 0)
+        : [];
     return this.#reads;
   }
 

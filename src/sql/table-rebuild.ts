@@ -6,7 +6,7 @@ import type { DropReport, Statement } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { countOrphans, foreignKeyError, foreignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { atomically, findTable, quotedName, runOwn } from './own-sql.ts';
-import type { SchemaChange } from './schema-log.ts';
+import type { PostponedActions, SchemaChange } from './schema-log.ts';
 import { isDeterministic, isForeignKeyError } from './sqlite-failures.ts';
 
 /*
@@ -40,8 +40,12 @@ export function dropTable(
       keys.length > 0 && (hasHint(sql, 0, keepChildRowsHint) || scratchPrefixes.some(hasScratch));
     const isCopied = !(autocommit || isExempt) && history.copied.includes(name);
     const kept = isCopied ? keys.filter(({ child }) => child !== table) : [];
-    if (table === undefined || !(isExempt || kept.length > 0))
+    if (table === undefined || !(isExempt || kept.length > 0)) {
+      // SQLite fails a drop that cascades from rows whose own parent is missing.
+      if (keys.some(({ child }) => child !== table))
+        settle(connection, 'orphans', ({ child }) => child === name);
       return reportActions(connection, table, step);
+    }
     const added = kept.map((key) => postpone(connection, key, restorers(connection, key.child)));
     withoutForeignKeys(connection, step);
     history.postponed = [...history.postponed, ...added];
@@ -73,11 +77,7 @@ export function runInTransaction(
   const { history } = connection.schemaLog;
   const { action, newName, schema, table = '' } = statement.schemaChange ?? {};
   const isNew = (action === 'create' || action === 'fill') && !findTable(connection, table, schema);
-  for (const actions of history.postponed) {
-    if (!actions.restoredBy.some((one) => filled.includes(one))) continue;
-    const owed = atomically(connection, () => applyActions(connection, actions, 'all'));
-    history.postponed = [...history.postponed.filter((one) => one !== actions), ...owed];
-  }
+  settle(connection, 'all', ({ restoredBy }) => restoredBy.some((one) => filled.includes(one)));
   const isQuery = statement.columnCount > 0;
   const isRefill = !isQuery && history.postponed.some(({ parent }) => parent === filled[0]);
   const more = isRefill ? refill(connection, filled[0] ?? '', step) : step();
@@ -92,10 +92,25 @@ export function runInTransaction(
   return more;
 }
 
+/** Applies the postponed actions that are due before COMMIT. */
+function settle(
+  connection: CoreConnection,
+  rows: 'all' | 'orphans',
+  isDue: (actions: PostponedActions) => boolean,
+): void {
+  const { history } = connection.schemaLog;
+  for (const actions of history.postponed.filter(isDue)) {
+    const owed = atomically(connection, () => applyActions(connection, actions, rows));
+    history.postponed = [...history.postponed.filter((one) => one !== actions), ...owed];
+  }
+}
+
 /** Makes the history follow a table to its new name, or forget the table if it was dropped. */
 function renameTable({ schemaLog: { history } }: CoreConnection, from: string, to?: string): void {
   const renamed = (tables: readonly string[]): string[] =>
     tables.flatMap((table) => (table === from ? (to ?? []) : table));
+  // A copy that takes a table's place is a new table, which has not been read.
+  if (history.created.includes(from)) history.read = history.read.filter((one) => one !== from);
   for (const list of ['created', 'read', 'copied'] as const) history[list] = renamed(history[list]);
   history.postponed = history.postponed.flatMap((actions) => {
     const [child] = renamed([actions.child]);

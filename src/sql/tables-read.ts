@@ -1,40 +1,47 @@
 import { foldCase } from '../base/sql-kinds.ts';
 import { atFirstToken } from '../base/sql-statements.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import type { CoreConnection } from './engines/core.ts';
+import { isInSchema } from './own-sql.ts';
 
 /** A read that the authorizer has reported. Names are decoded as Latin-1. */
 export interface TableRead {
   readonly table: string;
-  /** The view or trigger that reads the table, or '' if the statement itself does. */
+  /** The view, trigger or CTE that reads the table, or '' if the statement itself does. */
   readonly through: string;
 }
 
 /**
- * Returns the tables that a statement selects rows from, directly or through views, in upper case.
+ * Returns the tables whose rows a statement returns or inserts, directly or through views, in upper
+ * case.
  *
- * The authorizer also reports the reads of foreign key checks, triggers and a write's own WHERE
- * clause. Those save no rows, so a read counts only if its table or view is named after FROM. The
- * first such name always counts, because SQLite reports no read for a plain copy of a whole table.
+ * The authorizer also reports the reads of foreign key checks, triggers, UPDATE and DELETE. Those
+ * save no rows, so a read counts only if its table or view is named after FROM. The first such name
+ * always counts, because SQLite reports no read for a plain copy of a whole table.
  */
 export function tablesRead(
+  connection: CoreConnection,
   sql: Uint8Array,
   reads: readonly TableRead[],
   returnsRows: boolean,
 ): string[] {
   const lexer = atFirstToken(sql);
-  let isDelete = false;
-  while (!lexer.is('FROM') || isDelete) {
-    isDelete = !returnsRows && lexer.is('DELETE');
-    if (!lexer.next()) return [];
-  }
   const tokens: string[] = [];
-  while (lexer.next()) tokens.push(foldCase(lexer.unquoted()));
+  let savesRows = returnsRows || lexer.is('CREATE');
+  for (let isAfterFrom = false; lexer.next(); isAfterFrom ||= lexer.is('FROM')) {
+    savesRows ||= lexer.is('INTO');
+    if (isAfterFrom) tokens.push(foldCase(lexer.unquoted()));
+  }
+  if (!savesRows || tokens.length === 0) return [];
   const named = new Set(tokens);
   const tables = new Set([tokens[tokens[1] === '.' ? 2 : 0] ?? '']);
   // SQLite reports the innermost view first.
   for (const read of reads.toReversed()) {
     const table = foldCase(textOfName(read.table));
-    if (!named.has(foldCase(textOfName(read.through)) || table)) continue;
+    const through = textOfName(read.through);
+    const isNamed = named.has(foldCase(through) || table);
+    // A name that is not in the schema belongs to a common table expression within a view.
+    if (!isNamed && (through === '' || isInSchema(connection, through))) continue;
     named.add(table);
     tables.add(table);
   }

@@ -70,6 +70,36 @@ const migrations = {
       PRAGMA foreign_keys = OFF; ${rebuild()}; INSERT INTO posts VALUES (4, 4); COMMIT`,
     4,
   ],
+  'a copy reads through a view with a common table expression': [
+    `${blog()}; CREATE VIEW shown AS WITH every AS (SELECT * FROM users) SELECT * FROM every`,
+    `BEGIN; ${users('next')}; INSERT INTO next SELECT * FROM shown; DROP VIEW shown;
+      DROP TABLE users; ALTER TABLE next RENAME TO users; COMMIT`,
+    2,
+  ],
+  'a child table is rebuilt and counted before its parent is rebuilt': [
+    blog(),
+    `BEGIN; ${posts().replace('posts', 'copy')}; INSERT INTO copy SELECT * FROM posts; SELECT count(*) FROM copy;
+      DROP TABLE posts; ALTER TABLE copy RENAME TO posts; ${rebuild()}; INSERT INTO posts VALUES (3, 1); COMMIT`,
+    3,
+  ],
+  'an UPDATE and a DELETE save no child rows': [
+    blog(),
+    `BEGIN; DELETE FROM posts WHERE NOT EXISTS (SELECT 1 FROM users WHERE users.id = posts.user);
+      UPDATE posts SET user = users.id FROM users WHERE users.id = posts.user;
+      ${rebuild()}; INSERT INTO posts VALUES (3, 1); COMMIT`,
+    3,
+  ],
+  'nor does a trigger that reads them': [
+    `${blog()}; CREATE TABLE log (id); CREATE TRIGGER logs AFTER INSERT ON posts BEGIN INSERT INTO log VALUES (new.id); END`,
+    `BEGIN; INSERT INTO posts SELECT 3, id FROM users LIMIT 1; ${rebuild()}; INSERT INTO posts VALUES (4, 1); COMMIT`,
+    4,
+  ],
+  'a parent is archived and dropped, and then its child': [
+    `${users('teams')}; CREATE TABLE users (id INTEGER PRIMARY KEY, team REFERENCES teams ON DELETE CASCADE); ${posts()};
+      INSERT INTO teams VALUES (1, 'Sales'); INSERT INTO users VALUES (1, 1), (2, 1); INSERT INTO posts VALUES (1, 1), (2, 2)`,
+    'BEGIN; CREATE TABLE keep AS SELECT * FROM teams; DROP TABLE teams; DROP TABLE users; COMMIT',
+    0,
+  ],
   'a copy without a key is copied back': [
     blog(),
     `BEGIN; CREATE TABLE keep AS SELECT * FROM users; ${refill}; COMMIT`,

@@ -100,8 +100,8 @@ class Model(Native):
         def follow(tables):
             return {new if table == old else table for table in tables} - {None}
 
+        self.read = follow(self.read - (self.created & {old})) | (self.read if self.without == "rebuilt child" else set())
         self.created, self.copied = follow(self.created), follow(self.copied)
-        self.read = follow(self.read) | (self.read if self.without == "rebuilt child" else set())
         self.owed = [
             (new if child == old else child, new or old if parent == old else parent, ids, follow(restorers))
             for child, parent, ids, restorers in self.owed
@@ -135,10 +135,33 @@ class Model(Native):
             if self.without == "inserts":
                 for child in sorted(self.read):
                     self.restore(child)
+        elif enforces and self.children(table) and any(child == table for child, *_ in self.owed):
+            self.drop_owing(table, sql)
         else:
             super().run(sql)
         self.rename(table, None)
         return []
+
+    def drop_owing(self, table, sql):
+        """Drops a child table with children of its own, once its rows without a parent are dealt with."""
+        self.rows("SAVEPOINT owing")
+        try:
+            for child, parent, ids, _ in self.owed:
+                if child == table:
+                    self.act_on_orphans(child, parent, ids)
+            super().run(sql)
+        except sqlite3.Error:
+            self.rows("ROLLBACK TO owing")
+            self.rows("PRAGMA writable_schema = RESET")
+            raise
+        finally:
+            self.rows("RELEASE owing")
+
+    def act_on_orphans(self, child, parent, ids):
+        is_back = parent in dict(self.rows(TABLES))
+        present = {id for id, in self.rows(f"SELECT id FROM main.{parent}")} if is_back else set()
+        if gone := set(ids) - present:
+            self.act(child, parent, gone)
 
     def restore(self, table):
         for at, (child, parent, ids, restorers) in enumerate(self.owed):
@@ -180,10 +203,7 @@ class Model(Native):
         if not self.owed:
             return self.rows(sql)
         for child, parent, ids, _ in self.owed if self.without != "commit" else ():
-            is_back = parent in dict(self.rows(TABLES))
-            present = {id for id, in self.rows(f"SELECT id FROM main.{parent}")} if is_back else set()
-            if gone := set(ids) - present:
-                self.act(child, parent, gone)
+            self.act_on_orphans(child, parent, ids)
         if self.without != "commit" and self.orphans() - self.old_orphans:
             self.run("ROLLBACK")
             raise sqlite3.IntegrityError("FOREIGN KEY constraint failed")

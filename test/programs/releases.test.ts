@@ -64,8 +64,12 @@ for (const { commit, version } of releases().slice(-2)) {
         const name = classOf(before, now.result, inSqlite.result);
         if (name !== failsOnKeptRows) return name;
         // A program that has lost its child rows to a cascade has not run correctly.
-        const { result } = await reference.run(program, frontEnd, 'off');
-        return differences(before, result).length === 0 ? broken : name;
+        const scripts = program.scripts.map((script) =>
+          script.map((sql) => sql.replace('foreign_keys = ON', 'foreign_keys = OFF')),
+        );
+        const { result } = await reference.run({ ...program, scripts }, frontEnd, 'off');
+        const isIntact = !hasFailure(result) && `${before.contents}` === `${result.contents}`;
+        return isIntact ? broken : name;
       };
       const name = (await classify(programOf(seed))) ?? 'is unchanged';
       if (!classes.has(name)) classes.set(name, []);
