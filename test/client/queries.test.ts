@@ -223,6 +223,9 @@ t.test('a handler does not make a query run again', async (t) => {
   t.strictSame(await count, [{ n: 2 }]);
   await insert();
   t.strictSame(await count, [{ n: 3 }], 'without a handler, each await runs the query');
+  const third = insert();
+  const observed = third.then(([row]) => row);
+  t.strictSame([await third, await observed], [[{ id: 4 }], { id: 4 }], 'waiters share a run');
 });
 
 t.test('a reserved session keeps its connection until it is released', async (t) => {

@@ -10,15 +10,16 @@ import type { ColumnValue, Reading } from './values.ts';
 export type Row = { [column: string]: ColumnValue };
 
 /**
- * The result of a query: a lazy promise of all its rows. The query runs each time you await this
- * object, iterate over it or call a method that reads rows. Leaving a loop early interrupts the
- * query. A `catch` or `finally` handler belongs to one run, which every later `await` shares.
+ * The result of a query: a lazy promise of all its rows. Awaiting it runs the query, unless it is
+ * already running for another `await` or has a `catch` or `finally` handler. The query also runs each
+ * time you iterate over it or call a method that reads rows. Leaving a loop early interrupts it.
  */
 export class Rows<T extends object = Row> extends Promise<T[]> implements AsyncIterable<T> {
   readonly #run: () => Promise<FirstRows>;
   readonly #reading: Reading;
   /** The latest run that was awaited. The state of the base class is never used. */
   #awaited: Promise<T[]> | undefined;
+  #isRunning = false;
   #hasHandler = false;
 
   /** @internal */
@@ -40,7 +41,7 @@ export class Rows<T extends object = Row> extends Promise<T[]> implements AsyncI
     fulfilled?: ((rows: T[]) => A | PromiseLike<A>) | null,
     rejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    if (!this.#hasHandler) this.#awaited = undefined;
+    if (!(this.#isRunning || this.#hasHandler)) this.#awaited = undefined;
     return this.#result().then(fulfilled, rejected);
   }
 
@@ -58,8 +59,17 @@ export class Rows<T extends object = Row> extends Promise<T[]> implements AsyncI
   }
 
   #result(): Promise<T[]> {
-    this.#awaited ??= this.all().then(withMethods);
+    this.#awaited ??= this.#runOnce();
     return this.#awaited;
+  }
+
+  async #runOnce(): Promise<T[]> {
+    this.#isRunning = true;
+    try {
+      return withMethods(await this.all());
+    } finally {
+      this.#isRunning = false;
+    }
   }
 
   /** Yields each row as an array of values, in column order. */
