@@ -230,6 +230,8 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
 
   /** Returns the files that have vanished, which a scan of the directory cannot notice. */
   async missingFiles(): Promise<Damage[]> {
+    // A server that is waiting for its cluster has not loaded any files yet.
+    if (this.#segments === undefined) return [];
     const { directory, disk } = this.#options;
     await this.#queue.between(async () => this.#log().leaveIfMissing(await disk.list(directory)));
     await this.#log().settled();

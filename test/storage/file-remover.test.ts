@@ -64,3 +64,11 @@ t.test('a damaged file is set aside instead', async (t) => {
     [/^corrupt-/],
   );
 });
+
+t.test('a scrub that comes before the store is loaded leaves it usable', async (t) => {
+  const server = new Server(new MemoryDisk([directory]));
+  t.same(await server.store.missingFiles(), []);
+  await server.start();
+  await t.resolves(server.write(new Life(seededRandom(7)).next()));
+  await server.stop();
+});
