@@ -1,12 +1,11 @@
 import type { Dial } from '../../packages/client/src/socket.ts';
-import { shellWord } from '../base/shell-word.ts';
 import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
 import { MalformedFileError } from '../storage/directory/app-files.ts';
 import { DataDirectory } from '../storage/directory/directory.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { isReadError } from '../storage/disk/read-errors.ts';
 import { isStorageError } from '../storage/errors.ts';
-import { onlyCopyAdvice, rejoin } from '../storage/recovery/findings.ts';
+import { onlyCopyAdvice, rejoin, salvageAdvice } from '../storage/recovery/findings.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { openArchive } from './start-archive.ts';
 
@@ -54,12 +53,14 @@ async function rebuildFiles(
   }
 }
 
+/** Whether `error` is a refusal to start on damaged files. */
+export function isDamage(error: unknown): error is Error {
+  return isStorageError(error) || error instanceof MalformedFileError || isReadError(error);
+}
+
 /** If `error` is a refusal to start on damaged files, adds how to get the data out. */
 export function withSalvageAdvice(error: unknown, directory: string): unknown {
-  const isDamage =
-    isStorageError(error) || error instanceof MalformedFileError || isReadError(error);
-  if (!(isDamage && error instanceof Error)) return error;
-  const salvage = `To write what is readable as SQLite files: dqlited doctor ${shellWord(directory)} --salvage OUT`;
-  error.message = `${error.message.replace(rejoin, onlyCopyAdvice)}. ${salvage}`;
+  if (!isDamage(error)) return error;
+  error.message = `${error.message.replace(rejoin, onlyCopyAdvice)}. ${salvageAdvice(directory)}`;
   return error;
 }

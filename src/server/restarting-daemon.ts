@@ -1,13 +1,19 @@
 import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import { needsRestart } from '../base/errors.ts';
 import type { Status } from '../observe/status.ts';
 import { Daemon } from './daemon.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { isDamage } from './repair-files.ts';
 
 /** How long a daemon with damaged files gets to stop, before the whole process exits instead. */
 const stopAfterDamageMs = 60_000;
 /** Damage that recurs points to a failing disk, so the pause between restarts doubles up to `maxMs`. */
 const repairPause = { firstMs: 1000, maxMs: 10 * 60_000 };
+
+function doubled(pauseMs: number): number {
+  return Math.min(repairPause.maxMs, Math.max(repairPause.firstMs, 2 * pauseMs));
+}
 
 /**
  * Wraps a `Daemon`, and restarts it when it has a problem that only startup can solve. If its history
@@ -21,7 +27,9 @@ export class RestartingDaemon {
   #daemon!: Daemon;
   /** Settles when the most recent start has completed. */
   #started!: Promise<unknown>;
-  #isStopping = false;
+  readonly #stopping = new AbortController();
+  /** False from when a daemon has stopped for a restart until the next one has started. */
+  #isUp = false;
   readonly #fatal: DaemonDependencies['fatal'];
   /** Set from when damage is reported until the daemon that reported it has stopped. */
   #repairTimer: NodeJS.Timeout | undefined;
@@ -67,14 +75,31 @@ export class RestartingDaemon {
   }
 
   async stop(): Promise<void> {
-    this.#isStopping = true;
+    this.#stopping.abort();
     clearTimeout(this.#repairTimer);
     await this.#started;
-    await this.#daemon.stop();
+    if (this.#isUp) await this.#daemon.stop();
   }
 
   async #start(verifiesAll = false): Promise<void> {
     this.#daemon = await Daemon.start({ ...this.#deps, verifiesAll });
+    this.#isUp = true;
+  }
+
+  /** Keeps trying while the files are refused, since the archive or an operator may yet mend them. */
+  async #startAfterDamage(): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      try {
+        return await this.#start(true);
+      } catch (error) {
+        if (!isDamage(error)) throw error;
+        this.#pauseMs = doubled(this.#pauseMs);
+        const fields = { err: error, afterMs: this.#pauseMs };
+        this.#deps.logger.error(fields, 'the server cannot repair its files, and will try again');
+        await pause(this.#pauseMs, undefined, { signal }).catch(() => {});
+      }
+    }
   }
 
   #fail(error: unknown): void {
@@ -82,10 +107,9 @@ export class RestartingDaemon {
       this.#fatal(error);
       return;
     }
-    if (this.#isStopping || this.#repairTimer !== undefined) return;
-    const { firstMs, maxMs } = repairPause;
-    const recurs = performance.now() - this.#repairedAt < maxMs;
-    this.#pauseMs = recurs ? Math.min(maxMs, Math.max(firstMs, 2 * this.#pauseMs)) : 0;
+    if (this.#stopping.signal.aborted || this.#repairTimer !== undefined) return;
+    const recurs = performance.now() - this.#repairedAt < repairPause.maxMs;
+    this.#pauseMs = recurs ? doubled(this.#pauseMs) : 0;
     const fields = { err: error, afterMs: this.#pauseMs };
     this.#deps.logger.error(fields, 'the server is restarting to repair its files');
     this.#repairTimer = setTimeout(() => this.#renew(error), this.#pauseMs);
@@ -93,17 +117,18 @@ export class RestartingDaemon {
 
   /** @param damage the reason for the restart, if that is a damaged file */
   #renew(damage?: Error): void {
-    if (this.#isStopping) return;
+    if (this.#stopping.signal.aborted) return;
     this.#started = this.#started
       .then(async () => {
         const deadline = damage && setTimeout(() => this.#fatal(damage), stopAfterDamageMs);
         if (damage) await this.#daemon.saveDatabases().catch(() => {});
         await this.#daemon.stop();
+        this.#isUp = false;
         clearTimeout(deadline);
         clearTimeout(this.#repairTimer);
         this.#repairTimer = undefined;
         if (damage) this.#repairedAt = performance.now();
-        await this.#start(damage !== undefined);
+        await (damage ? this.#startAfterDamage() : this.#start());
       })
       .catch(this.#fatal);
   }

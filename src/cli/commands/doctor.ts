@@ -34,7 +34,8 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
-directory or, with --salvage, if no database could be written.
+directory or, with --salvage, if no database could be written. The verdict is that of a server on its own:
+this command consults neither the other members nor the archive, from which a start may get what is missing.
 
 Examples:
   dqlited doctor /var/lib/dqlited
@@ -60,7 +61,7 @@ Examples:
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {
       throw new Failure(
-        `a server would refuse to start with ${report.directory} on its own: see the errors. It fetches the data from the other members if they have a leader, or from its archive if it is the only voter. To get out what is readable: dqlited doctor ${shellWord(directory)} --salvage OUT`,
+        `a server would refuse to start with ${report.directory} on its own: see the errors. A start may still succeed, by fetching the data from the other members if they have a leader, or from its archive if it is the only voter. This command consults neither. To get out what is readable: dqlited doctor ${shellWord(directory)} --salvage OUT`,
       );
     }
   });

@@ -13,6 +13,7 @@ import {
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
+import { salvageAdvice } from '../../storage/recovery/findings.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { setWrongDataAside } from './divergence.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
@@ -79,7 +80,8 @@ async function identityOf(
       await directory.writeIdentity(moved);
       return moved;
     }
-    if (!fresh || !joining) throw new StartFailure(contradiction);
+    if (!fresh) throw new StartFailure(await withDoubt(contradiction, directory, disk, remembered));
+    if (!joining) throw new StartFailure(contradiction);
   } else if (!fresh) {
     const member = await memberInLog(config, directory, disk, claim);
     await directory.writeIdentity(member);
@@ -159,6 +161,24 @@ function contradictionOf(
   return `${owner}, and the cluster uses this address: start it with --address ${address} (and --listen, if it must listen on another address). To change the address: ${change}`;
 }
 
+/** info.yaml has no checksum, so damage to it can pass for a wrong --id or --address. */
+async function withDoubt(
+  contradiction: string,
+  { path }: DataDirectory,
+  disk: Disk,
+  { id, address }: Identity,
+): Promise<string> {
+  const members = (await inspectDirectory(disk, path)).configuration?.value.servers ?? [];
+  if (members.some((member) => member.id === id && member.address === address)) {
+    return contradiction;
+  }
+  return `${contradiction}. However, its log does not list that server (${listed(members)}), so first check whether info.yaml is damaged, and correct it. ${salvageAdvice(path)}`;
+}
+
+function listed(members: readonly Server[]): string {
+  return members.map(({ id, address }) => `${id} at ${address}`).join(', ') || 'no members';
+}
+
 /**
  * Determines this server's id and address for a directory that contains only a log, as written by C
  * dqlite without go-dqlite. They are taken from the member in the log that matches the
@@ -179,9 +199,8 @@ async function memberInLog(
     await claim(config.address);
     return { id: config.id as ServerId, address: config.address };
   }
-  const known = members.map(({ id, address }) => `${id} at ${address}`).join(', ') || 'no members';
   throw new StartFailure(
-    `${directory.path} does not record which member it belongs to (${known}): pass this server's --id and --address`,
+    `${directory.path} does not record which member it belongs to (${listed(members)}): pass this server's --id and --address. ${salvageAdvice(directory.path)}`,
   );
 }
 

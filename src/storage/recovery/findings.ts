@@ -1,6 +1,7 @@
 import { basename } from 'node:path';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
 /**
@@ -72,6 +73,11 @@ export const onlyCopyAdvice =
  * truncating the log.
  */
 export const rejoinOrCut = `${rejoin}. To read the data that precedes the damage, copy the whole directory and use --auto-recovery on the copy only: it cuts the log here, which may lose acknowledged writes`;
+
+/** Ends every refusal to start that damaged files can cause. */
+export function salvageAdvice(directory: string): string {
+  return `To write what is readable as SQLite files: dqlited doctor ${shellWord(directory)} --salvage OUT`;
+}
 
 /** Logs what recovery found and repaired at startup. */
 export function logFinding(

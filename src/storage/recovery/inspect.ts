@@ -147,12 +147,20 @@ function checkIdentity(
   { servers }: Configuration,
   findings: Finding[],
 ): void {
+  const warning = { severity: 'warning', path: directory, offset: undefined } as const;
+  const own = servers.find((server) => server.id === id);
+  // A member of a larger cluster may be moving to a new address.
+  if (own !== undefined && own.address !== address && servers.length === 1) {
+    findings.push({
+      ...warning,
+      what: `this server has the address ${address}, but its log lists it at ${own.address}`,
+      nextStep: `Correct the address in info.yaml, or a start with --address ${own.address} is refused`,
+    });
+  }
   const listed = servers.find((server) => server.address === address);
-  if (listed === undefined || servers.some((server) => server.id === id)) return;
+  if (listed === undefined || own !== undefined) return;
   findings.push({
-    severity: 'warning',
-    path: directory,
-    offset: undefined,
+    ...warning,
     what: `this server has id ${id}, but its log lists server ${listed.id} at ${address}`,
     nextStep: 'Unless this server is still replacing that one, correct the ID in info.yaml',
   });

@@ -76,10 +76,10 @@ class Run {
     await Promise.all(others);
     if (!isReady) {
       const log = this.#servers[0].log();
-      // info.yaml has no checksum, so damage to it can pass for a wrong --address or --id.
+      assert.match(log, /dqlited doctor \S+ --salvage OUT/);
+      // info.yaml has no checksum, and the doctor does not know the --address and --id of a start.
       const harmsIdentity = this.#damages.some(({ file }) => file === 'info.yaml');
       if (harmsIdentity && /belongs to server/.test(log)) return 'refused as another server';
-      assert.match(log, /dqlited doctor \S+ --salvage OUT/);
       if (this.#unreadable.length === 0) assert.equal(doctor.code, 1, 'the doctor disagrees');
       await this.#checkSalvage();
       return 'refused';

@@ -48,7 +48,7 @@ async function conditionsOf(directory: string) {
 /** Flips a byte wherever a file has this text. */
 function flip(path: string, text: string): void {
   const bytes = readFileSync(path);
-  for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text)) bytes[at] ^= 0x55;
+  for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at)) bytes[at] ^= 0x55;
   writeFileSync(path, bytes);
 }
 
@@ -61,12 +61,12 @@ const inserts = (count: number) =>
   Array.from({ length: count }, (_, i) => `INSERT INTO t VALUES (${i})`);
 
 /** Fills the table `lines`, and writes until only a snapshot and the checkpoint have its rows. */
-async function fillAndCompact(port: number, directory: string): Promise<void> {
+async function fillAndCompact(port: number, directory: string, rows = 1000): Promise<void> {
   await sql(
     port,
     'logs',
     'CREATE TABLE lines (text); CREATE TABLE filler (v); INSERT INTO filler VALUES (1)',
-    "INSERT INTO lines SELECT printf('line %d %.900c', value, 'x') FROM generate_series(1, 1000)",
+    `INSERT INTO lines SELECT printf('line %d %.900c', value, 'x') FROM generate_series(1, ${rows})`,
     "UPDATE lines SET text = 'Qz7#unique-marker' || text WHERE rowid = 500",
     'SELECT 1',
   );
@@ -303,3 +303,34 @@ await t.test(
     t.ok((await conditionsOf(follower.directory)).has('disk_damaged'));
   },
 );
+
+await t.test('a damaged address in info.yaml is told from a wrong --address', async (t) => {
+  const { directory, start } = await single(t, []);
+  await (await start()).stop();
+  const info = join(directory, 'info.yaml');
+  writeFileSync(info, readFileSync(info, 'utf8').replace('127.0.0.1', '127.0.0.3'));
+  t.match((await dqlited(['doctor', directory])).out, /has the address 127.0.0.3:\d+, but its log/);
+  await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
+});
+
+await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
+  const { directory, port, start } = await single(t, small);
+  const server = await start();
+  // More rows than fit in memory, so that a scan has to read the checkpoint.
+  await fillAndCompact(port, directory, 3000);
+  const count = () => sql(port, 'logs', 'SELECT count(text) FROM lines').catch(() => undefined);
+  const info = join(directory, 'info.yaml');
+  const intact = readFileSync(info);
+  writeFileSync(info, '{');
+  flip(join(directory, 'checkpoint'), 'line ');
+  await until(
+    async () => (await count()) === undefined && /--salvage OUT/.test(server.log()),
+    () => `the restart is refused: ${server.log()}`,
+  );
+  writeFileSync(info, intact);
+  await until(
+    async () => !server.running || (await count()) === '3000',
+    () => `the server is back: ${server.log()}`,
+  );
+  t.ok(server.running);
+});
