@@ -67,9 +67,8 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/storage/log/segments.ts',
     patches: [
       {
-        find: '    for (const segment of covered) {\n      await removeIfPresent(this.#disk, this.#pathOf(segment));\n      await this.#disk.syncDirectory(this.#directory);\n    }\n',
-        replace:
-          '    for (const segment of covered) await this.#disk.remove(this.#pathOf(segment));\n    await this.#disk.syncDirectory(this.#directory);\n',
+        find: '      await this.#disk.syncDirectory(this.#directory);\n    }\n    return true;\n',
+        replace: '    }\n    await this.#disk.syncDirectory(this.#directory);\n    return true;\n',
       },
     ],
     why: 'after a power cut an older segment may exist while a newer one is gone: the log has a gap',

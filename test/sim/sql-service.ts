@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import type { Random } from '../../src/base/random.ts';
+import { type Random, seededRandom } from '../../src/base/random.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
 import { defaultSessionLimits } from '../../src/gateway/ports/limits.ts';
@@ -184,10 +184,13 @@ export class SqlService implements Service {
   }
 
   #createEngine(): WasmEngine {
+    // The first engine of a process draws its bytes earlier than the others, while it probes SQLite.
+    // With a generator of its own, that does not affect the rest of the run.
+    const random = seededRandom(this.#random.int(0, 0x7fffffff));
     const host = {
       wallClockMs: () => 1_700_000_000_000 + this.#clock.now(),
       randomBytes: (target: Uint8Array) => {
-        for (let at = 0; at < target.length; at++) target[at] = this.#random.int(0, 255);
+        for (let at = 0; at < target.length; at++) target[at] = random.int(0, 255);
       },
       sha256: (pieces: Iterable<Uint8Array>) =>
         createHash('sha256')
