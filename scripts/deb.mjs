@@ -6,35 +6,33 @@
  *
  * Usage: scripts/deb.mjs [--out DIR] [--node FILE] [--version VERSION]
  */
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
-  cpSync,
-  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
-  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { shippedNodeVersion } from './node-releases.mjs';
 import { setUpOrExit } from './setup.mjs';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
+await setUpOrExit();
+// Imported dynamically, because the compiler is not installed until setup has run.
+const { tsImport } = await import('tsx/esm/api');
+const { addProgram, copy, licenses, neededGlibc, root, run, shippedNode, write } = await tsImport(
+  './packages/program-files.ts',
+  import.meta.url,
+);
+
 const { version: ownVersion } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-const nodeWanted = 'bin/node in an unpacked release of Node.js with --node';
 const home = 'usr/lib/dqlited';
 const docs = 'usr/share/doc/dqlited';
-/** Matches the files that npm packages ship only for browsers or for their own tests. */
-const unused = /\/(test|src|scripts)$|\.d\.m?ts$|-(async|jspi|dynamic-main)\.\w+$/;
 
 /**
  * Builds the package in the directory `out`, and returns its path. `node` is the Node.js executable
@@ -45,7 +43,9 @@ function buildPackage({ node, out, version }) {
   const tree = mkdtempSync(join(tmpdir(), 'dqlited-deb-'));
   try {
     chmodSync(tree, 0o755);
-    addProgram(tree, node, version);
+    addProgram(join(tree, home), { version, node, execNode: `exec /${home}/node` });
+    mkdirSync(join(tree, 'usr/bin'));
+    symlinkSync('../lib/dqlited/bin/dqlited', join(tree, 'usr/bin/dqlited'));
     addShellHelp(tree, version);
     addService(tree);
     addDocuments(tree, node);
@@ -60,42 +60,17 @@ function buildPackage({ node, out, version }) {
   }
 }
 
-/** Adds the contents of the npm package, its dependencies, and Node.js. */
-function addProgram(tree, node, version) {
-  const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
-  const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
-  const program = /^(bin|dist|native-aio|packages)\/|^package\.json$/;
-  const isNeeded = ({ path }) =>
-    program.test(path) && !/\.(map|d\.ts|rs)$|\/Cargo\.|\/build\./.test(path);
-  for (const { path } of files.filter(isNeeded)) copy(join(root, path), join(tree, home, path));
-  const installed = run('npm', 'ls', '--omit=dev', '--all', '--parseable').trim().split('\n');
-  for (const directory of installed.filter(
-    (path) => path.includes('node_modules') && !path.includes('/@dqlited/'),
-  )) {
-    copy(directory, join(tree, home, relative(root, directory)), (path) => !unused.test(path));
-  }
-  write(tree, `${home}/package.json`, JSON.stringify({ name: 'dqlited', version, type: 'module' }));
-  copy(node, join(tree, home, 'node'));
-  chmodSync(join(tree, home, 'node'), 0o755);
-  const executable = `${home}/bin/dqlited`;
-  const code = readFileSync(join(root, 'bin/dqlited'), 'utf8');
-  write(tree, executable, code.replace(/^exec node /m, `exec /${home}/node `));
-  chmodSync(join(tree, executable), 0o755);
-  mkdirSync(join(tree, 'usr/bin'));
-  symlinkSync(`../lib/dqlited/bin/dqlited`, join(tree, 'usr/bin/dqlited'));
-}
-
 /** Adds the man page and the shell completions. */
 function addShellHelp(tree, version) {
   const page = run(process.execPath, '--import=tsx', 'scripts/man-page.ts', version);
-  write(tree, 'usr/share/man/man1/dqlited.1.gz', zipped(page));
+  write(join(tree, 'usr/share/man/man1/dqlited.1.gz'), zipped(page));
   const scripts = {
     bash: 'usr/share/bash-completion/completions/dqlited',
     zsh: 'usr/share/zsh/vendor-completions/_dqlited',
     fish: 'usr/share/fish/vendor_completions.d/dqlited.fish',
   };
   for (const [shell, path] of Object.entries(scripts)) {
-    write(tree, path, run(join(root, 'bin/dqlited'), 'completion', shell));
+    write(join(tree, path), run(join(root, 'bin/dqlited'), 'completion', shell));
   }
 }
 
@@ -115,17 +90,8 @@ function addDocuments(tree, node) {
   )) {
     copy(join(root, 'packaging', name), join(tree, docs, 'examples', name));
   }
-  write(tree, `${docs}/changelog.gz`, zipped(readFileSync(join(root, 'CHANGELOG.md'))));
-  const texts = [
-    ['dqlited', join(root, 'LICENSE')],
-    ['npm packages in dqlited', join(root, 'dist/js/LICENSES')],
-    ['npm packages in the console', join(root, 'packages/console/dist/LICENSES')],
-    ['Node.js', join(dirname(dirname(node)), 'LICENSE')],
-  ];
-  const missing = texts.find(([, path]) => !existsSync(path));
-  if (missing !== undefined) throw new Error(`there is no ${missing[1]}: name ${nodeWanted}`);
-  const licenses = texts.map(([name, path]) => `${name}\n\n${readFileSync(path, 'utf8')}`);
-  write(tree, `${docs}/copyright`, licenses.join(`\n${'='.repeat(80)}\n\n`));
+  write(join(tree, `${docs}/changelog.gz`), zipped(readFileSync(join(root, 'CHANGELOG.md'))));
+  write(join(tree, `${docs}/copyright`), licenses(node));
 }
 
 function addControl(tree, { architecture, version }) {
@@ -134,8 +100,8 @@ function addControl(tree, { architecture, version }) {
     copy(join(source, name), join(tree, 'DEBIAN', name));
     chmodSync(join(tree, 'DEBIAN', name), 0o755);
   }
-  write(tree, 'DEBIAN/conffiles', '/etc/dqlited/dqlited.yaml\n');
-  const libraries = `libatomic1, libc6 (>= ${neededLibc(tree)}), libgcc-s1, libstdc++6`;
+  write(join(tree, 'DEBIAN/conffiles'), '/etc/dqlited/dqlited.yaml\n');
+  const libraries = `libatomic1, libc6 (>= ${neededGlibc(join(tree, home))}), libgcc-s1, libstdc++6`;
   const fields = [
     `Version: ${version}`,
     `Architecture: ${architecture}`,
@@ -143,62 +109,12 @@ function addControl(tree, { architecture, version }) {
     `Depends: ${libraries}, passwd`,
   ];
   const [name, ...others] = readFileSync(join(source, 'control'), 'utf8').split('\n');
-  write(tree, 'DEBIAN/control', [name, ...fields, ...others].join('\n'));
-}
-
-/** Returns the highest glibc version that any binary in the package requires. */
-function neededLibc(tree) {
-  const directory = join(tree, home);
-  const names = readdirSync(directory, { recursive: true }).filter((name) =>
-    /(^node|\.node|\.so)$/.test(name),
-  );
-  const versions = names.flatMap((name) => [
-    ...readFileSync(join(directory, name), 'latin1').matchAll(/GLIBC_2\.(\d+)/g),
-  ]);
-  return `2.${Math.max(...versions.map(([, minor]) => Number(minor)))}`;
-}
-
-/**
- * Installs Node.js for this architecture from its npm package into a cache directory, and returns
- * the executable's path.
- */
-function nodeRelease() {
-  const name = `node-linux-${process.arch}`;
-  const directory = join(root, 'node_modules/.cache/dqlited-deb', shippedNodeVersion);
-  run(
-    'npm',
-    'install',
-    '--prefix',
-    directory,
-    '--no-save',
-    '--prefer-offline',
-    `${name}@${shippedNodeVersion}`,
-  );
-  return join(directory, 'node_modules', name, 'bin/node');
-}
-
-function copy(from, to, filter = () => true) {
-  mkdirSync(dirname(to), { recursive: true });
-  cpSync(from, to, { recursive: true, filter });
-}
-
-function write(tree, path, content) {
-  mkdirSync(dirname(join(tree, path)), { recursive: true });
-  writeFileSync(join(tree, path), content);
+  write(join(tree, 'DEBIAN/control'), [name, ...fields, ...others].join('\n'));
 }
 
 /** Compresses without a timestamp, so that the output is reproducible. */
 function zipped(content) {
   return gzipSync(content, { level: 9 });
-}
-
-function run(program, ...args) {
-  return execFileSync(program, args, {
-    cwd: root,
-    encoding: 'utf8',
-    maxBuffer: 2 ** 26,
-    stdio: ['ignore', 'pipe', 2],
-  });
 }
 
 const { values } = parseArgs({
@@ -208,9 +124,8 @@ const { values } = parseArgs({
     version: { type: 'string', default: ownVersion },
   },
 });
-await setUpOrExit();
 try {
-  const { out, node = nodeRelease(), version } = values;
+  const { out, node = await shippedNode(), version } = values;
   process.stdout.write(`${buildPackage({ out, node: resolve(node), version })}\n`);
 } catch (error) {
   // A failed command has already written its error to stderr.

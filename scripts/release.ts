@@ -1,15 +1,15 @@
 /**
  * `npm run package [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
- * their checksums to SHA256SUMS. `--node` is passed to scripts/deb.mjs. `npm run release` does the
- * same, but only for a commit that has passed every test.
+ * their checksums to SHA256SUMS. `--node` names the Node.js executable to bundle. `npm run release`
+ * does the same, but only for a commit that has passed every test.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-
-const root = join(import.meta.dirname, '..');
+import { buildLinuxArchive } from './packages/linux-archive.ts';
+import { root, shippedNode } from './packages/program-files.ts';
 
 /** Runs a build command, and returns the file name that it prints on its last line. */
 function make(program: string, ...args: string[]): string {
@@ -28,20 +28,35 @@ function npmPackages(out: string): string[] {
   );
 }
 
-function debianPackages(out: string, node: string | undefined): string[] {
-  if (spawnSync('dpkg-deb', ['--version']).status !== 0) {
-    process.stderr.write('dqlited: the release has no Debian package, which needs dpkg-deb\n');
-    return [];
+/** Returns whether `tools` are installed. If not, it says that `artifact` is left out. */
+function canBuild(artifact: string, ...tools: string[]): boolean {
+  const missing = tools.filter((tool) => spawnSync(tool, ['--version']).status !== 0);
+  if (missing.length === 0) return true;
+  const needs = missing.join(' and ');
+  process.stderr.write(`dqlited: the release has no ${artifact}, which needs ${needs}\n`);
+  return false;
+}
+
+/** Builds the artifacts that bundle Node.js. */
+async function linuxPackages(out: string, given: string | undefined): Promise<string[]> {
+  if (process.platform !== 'linux') return [];
+  const node = async (): Promise<string> => (given === undefined ? shippedNode() : resolve(given));
+  const names: string[] = [];
+  if (canBuild('Debian package', 'dpkg-deb')) {
+    names.push(make(process.execPath, 'scripts/deb.mjs', '--out', out, '--node', await node()));
   }
-  const flags = node === undefined ? [] : ['--node', node];
-  return [make(process.execPath, 'scripts/deb.mjs', '--out', out, ...flags)];
+  if (canBuild('Linux archive', 'cargo', 'micromamba')) {
+    names.push(buildLinuxArchive(out, await node()));
+  }
+  return names;
 }
 
 try {
   const { values } = parseArgs({ options: { out: { type: 'string' }, node: { type: 'string' } } });
   const out = resolve(values.out ?? join(root, 'release'));
   mkdirSync(out, { recursive: true });
-  const sums = [...npmPackages(out), ...debianPackages(out, values.node)].map((name) => {
+  const names = [...npmPackages(out), ...(await linuxPackages(out, values.node))];
+  const sums = names.map((name) => {
     const content = readFileSync(join(out, name));
     return `${createHash('sha256').update(content).digest('hex')}  ${name}\n`;
   });

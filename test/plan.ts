@@ -178,6 +178,7 @@ const nightlyFiles = [
   'mixed/tls',
   // These build the whole project again.
   'packaging/npm-install',
+  'packaging/linux-archive',
   'runtime/native/native-build',
   // These take a minute or more of CPU time, for features that shorter tests also cover.
   'changes/feed/rebuild',
@@ -283,6 +284,7 @@ const longestNightlyFiles: Readonly<Record<string, number>> = {
   'packaging/systemd-service': 1,
   'docs/failover': 1,
   'packaging/npm-install': 1,
+  'packaging/linux-archive': 1,
   'sim/planted-bugs': 2,
   'multi-server/rolling-upgrade': 1,
   'interop/migrations': 1,

@@ -59,7 +59,9 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
   }
   const node = shippedNode().command;
 
-  await run(source, ['npm', 'run', 'package', '--', '--out', release, '--node', node]);
+  // Without cargo there is no Linux archive, which has its own test.
+  const build = ['npm', 'run', 'package', '--', '--out', release, '--node', node];
+  await run(source, build, withoutCargo);
 
   const { stdout } = await run(release, ['sha256sum', '--check', 'SHA256SUMS']);
   t.match(stdout.trim().split('\n'), [

@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
+import { makePortable, runtimeLicenses } from './portable-binaries.ts';
+import { addProgram, copy, licenses, root, run, write } from './program-files.ts';
+
+/** Starts the Node.js of the archive, wherever it is unpacked and whatever links to it. */
+const execNode = `dqlited_self=$0
+if [ -L "$0" ] || [ "\${0%/*}" = "$0" ]; then
+  dqlited_self=$(PATH=/usr/bin:/bin:$PATH; exec readlink -f -- "$0")
+fi
+exec "\${dqlited_self%/*}/../node"`;
+
+/**
+ * Builds `dqlited-VERSION-linux-ARCH.tar.gz` in the directory `out`, and returns its name. The
+ * archive needs only glibc and a POSIX shell. `node` is the Node.js executable to bundle.
+ */
+export function buildLinuxArchive(out: string, node: string): string {
+  const version = packageVersion();
+  const name = `dqlited-${version}-linux-${process.arch}`;
+  const parent = mkdtempSync(join(tmpdir(), 'dqlited-archive-'));
+  const home = join(parent, name);
+  try {
+    addProgram(home, { version, node, execNode });
+    makePortable(home);
+    for (const file of ['packaging/dqlited.service', 'packaging/dqlited.yaml', 'CHANGELOG.md']) {
+      copy(join(root, file), join(home, file));
+    }
+    copy(join(root, 'docs'), join(home, 'docs'));
+    write(join(home, 'LICENSE'), licenses(node, runtimeLicenses));
+    const owner = ['--owner=0', '--group=0', '--mode=u+w,go-w,a+rX'];
+    run('tar', '-czf', join(out, `${name}.tar.gz`), ...owner, '-C', parent, name);
+    return `${name}.tar.gz`;
+  } finally {
+    rmSync(parent, { recursive: true, force: true });
+  }
+}

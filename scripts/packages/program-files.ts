@@ -1,0 +1,120 @@
+/** The files that the Debian package and the Linux archive have in common. */
+import { execFileSync } from 'node:child_process';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+
+/** The checkout. */
+export const root = join(import.meta.dirname, '../..');
+
+/** Matches the files that npm packages ship only for browsers or for their own tests. */
+const unused = /\/(test|src|scripts)$|\.d\.m?ts$|-(async|jspi|dynamic-main)\.\w+$/;
+
+export interface Program {
+  readonly version: string;
+  /** The Node.js executable to bundle. */
+  readonly node: string;
+  /** Shell commands that replace the `exec node` with which `bin/dqlited` starts Node.js. */
+  readonly execNode: string;
+}
+
+/** Fills the directory `home` with the npm package's program, its dependencies, and Node.js. */
+export function addProgram(home: string, { version, node, execNode }: Program): void {
+  const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
+  const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
+  const program = /^(bin|dist|native-aio|packages)\//;
+  const isNeeded = ({ path }: { path: string }): boolean =>
+    program.test(path) && !/\.(map|d\.ts|rs)$|\/Cargo\.|\/build\./.test(path);
+  for (const { path } of files.filter(isNeeded)) copy(join(root, path), join(home, path));
+  const installed = run('npm', 'ls', '--omit=dev', '--all', '--parseable').trim().split('\n');
+  for (const directory of installed) {
+    if (!directory.includes('node_modules') || directory.includes('/@dqlited/')) continue;
+    copy(directory, join(home, relative(root, directory)), (path) => !unused.test(path));
+  }
+  write(join(home, 'package.json'), JSON.stringify({ name: 'dqlited', version, type: 'module' }));
+  copy(node, join(home, 'node'));
+  const code = readFileSync(join(root, 'bin/dqlited'), 'utf8');
+  write(
+    join(home, 'bin/dqlited'),
+    code.replace(/^exec node(?= )/m, () => execNode),
+  );
+  for (const name of ['node', 'bin/dqlited']) chmodSync(join(home, name), 0o755);
+}
+
+/**
+ * Returns the licenses of everything that `addProgram` adds, as one text. `others` maps the names
+ * of further components to the files with their licenses.
+ */
+export function licenses(node: string, others: Readonly<Record<string, string>> = {}): string {
+  const nodeLicense = join(dirname(dirname(node)), 'LICENSE');
+  if (!existsSync(nodeLicense)) {
+    const wanted = 'bin/node in an unpacked release of Node.js with --node';
+    throw new Error(`there is no ${nodeLicense}: name ${wanted}`);
+  }
+  const files = {
+    dqlited: join(root, 'LICENSE'),
+    'npm packages in dqlited': join(root, 'dist/js/LICENSES'),
+    'npm packages in the console': join(root, 'packages/console/dist/LICENSES'),
+    'Node.js': nodeLicense,
+    ...others,
+  };
+  return Object.entries(files)
+    .map(([name, path]) => `${name}\n\n${readFileSync(path, 'utf8')}`)
+    .join(`\n${'='.repeat(80)}\n\n`);
+}
+
+/** Returns the paths of the executables and shared libraries under `home`. */
+export function binaries(home: string): string[] {
+  return readdirSync(home, { recursive: true, encoding: 'utf8' })
+    .filter((name) => /^node$|\.(node|bin|so(\.\d+)?)$/.test(name))
+    .map((name) => join(home, name));
+}
+
+/** Returns the highest glibc version that a binary under `home` requires, such as `2.28`. */
+export function neededGlibc(home: string): string {
+  const minors = binaries(home).flatMap((path) =>
+    Array.from(readFileSync(path, 'latin1').matchAll(/GLIBC_2\.(\d+)/g), ([, minor]) =>
+      Number(minor),
+    ),
+  );
+  return `2.${Math.max(...minors)}`;
+}
+
+/** Installs the release of Node.js that we ship into a cache, and returns the executable's path. */
+export async function shippedNode(): Promise<string> {
+  const { shippedNodeVersion } = await import(join(root, 'scripts/node-releases.mjs'));
+  const name = `node-linux-${process.arch}`;
+  const directory = join(root, 'node_modules/.cache/dqlited-deb', shippedNodeVersion);
+  const flags = ['--prefix', directory, '--no-save', '--prefer-offline'];
+  run('npm', 'install', ...flags, `${name}@${shippedNodeVersion}`);
+  return join(directory, 'node_modules', name, 'bin/node');
+}
+
+/** Copies a file or a directory, and creates the parents of `to`. */
+export function copy(from: string, to: string, filter?: (path: string) => boolean): void {
+  mkdirSync(dirname(to), { recursive: true });
+  cpSync(from, to, { recursive: true, filter: filter ?? (() => true) });
+}
+
+/** Writes a file, and creates its parents. */
+export function write(path: string, content: string | Uint8Array): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, content);
+}
+
+/** Runs a program in the checkout, and returns its output. Its errors go to stderr. */
+export function run(program: string, ...args: string[]): string {
+  return execFileSync(program, args, {
+    cwd: root,
+    encoding: 'utf8',
+    maxBuffer: 2 ** 26,
+    stdio: ['ignore', 'pipe', 2],
+  });
+}
