@@ -68,7 +68,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'moments that should be kept are lost',
     test: 'simulation',
     seed: 1,
-    fails: /the archive is missing the writes between/,
+    fails: /the archive begins later/,
   },
   'a server continues a timeline whose end it has not compared': {
     file: 'src/archive/continuity.ts',
