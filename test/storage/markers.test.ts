@@ -2,6 +2,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { readAppendNote } from '../../src/storage/directory/append-note.ts';
 import { readKnownArchive } from '../../src/storage/directory/known-archive.ts';
+import { readLosses } from '../../src/storage/directory/losses.ts';
+import { readPositions } from '../../src/storage/directory/positions.ts';
 import { asideDirectories } from '../../src/storage/directory/set-aside.ts';
 import { isUnadmitted } from '../../src/storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
@@ -18,3 +20,14 @@ t.test(
     t.match(await asideDirectories(directory), [{ server: '2', isDamaged: true }]);
   },
 );
+
+t.test('the records of open segments and of lost data stay readable', async (t) => {
+  // Never change this fixture either. It has the formats of 0.5.0.
+  const losses = join(import.meta.dirname, '../fixtures/losses');
+  t.match(await readPositions(new NodeDisk(), losses), {
+    term: 2,
+    inode: '1234',
+    segments: [{ name: 'open-1', first: 41 }],
+  });
+  t.strictSame(readLosses(losses), ['entries 43 to 45 are missing']);
+});
