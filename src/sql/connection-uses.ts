@@ -5,7 +5,13 @@ import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 import { nameHash } from './normalize/normalized-text.ts';
-import type { TableRead } from './tables-read.ts';
+
+/** A read that the authorizer has reported. Names are decoded as Latin-1. */
+export interface TableRead {
+  readonly table: string;
+  /** The view, trigger or CTE that reads the table, or '' if the statement itself does. */
+  readonly through: string;
+}
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
 const action = {

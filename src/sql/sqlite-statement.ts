@@ -7,6 +7,7 @@ import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { outOfMemory } from './connection-errors.ts';
+import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
@@ -19,7 +20,7 @@ import {
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
 import { dropTable, finishDrops, runInTransaction } from './table-rebuild.ts';
-import { type TableRead, tablesRead } from './tables-read.ts';
+import { tablesRead } from './tables-read.ts';
 
 const nothing = new Uint8Array(0);
 

@@ -1,15 +1,9 @@
 import { foldCase } from '../base/sql-kinds.ts';
 import { atFirstToken } from '../base/sql-statements.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import type { TableRead } from './connection-uses.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { isInSchema } from './own-sql.ts';
-
-/** A read that the authorizer has reported. Names are decoded as Latin-1. */
-export interface TableRead {
-  readonly table: string;
-  /** The view, trigger or CTE that reads the table, or '' if the statement itself does. */
-  readonly through: string;
-}
 
 /**
  * Returns the tables whose rows a statement returns or inserts, directly or through views, in upper
