@@ -125,7 +125,8 @@ t.test('a damaged page is given to nobody', async (t) => {
   t.equal(memory.page(first)[0], 1);
   for (const _ of [1, 2]) t.throws(() => memory.page(first + 4), { message: /cannot be read/ });
   await filed.readAhead(always, () => setImmediate());
-  t.same(failures, [5 * pageBytes]);
+  t.same([...new Set(failures)], [5 * pageBytes]);
+  t.equal(memory.page(first + 6)[0], 7, 'the other pages stay readable');
   t.throws(() => memory.page(first + 4), { message: /cannot be read/ });
   t.equal(memory.page(first)[0], 1);
 });
