@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import { binaries, neededGlibc, root, run, write } from './program-files.ts';
 
 /** The glibc of RHEL 8, which is also the oldest that Node.js supports. */
-export const oldestGlibc = '2.28';
+const oldestGlibc = '2.28';
 
 const gccVersion = '16.2.0';
 const cache = join(root, 'node_modules/.cache/dqlited-archive', `${oldestGlibc}-${gccVersion}`);
