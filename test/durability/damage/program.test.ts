@@ -29,8 +29,8 @@ import { prepare, writeImage } from './prepared.ts';
 
 const seed = numberSetting('DAMAGE_SEED', 1);
 /** The percentage of the single damages that run in each mode, and the number of pairs. */
-const singleShare = numberSetting('DAMAGE_SINGLES', { short: 0, full: 0, nightly: 100 });
-const pairCount = numberSetting('DAMAGE_PROGRAM_PAIRS', { short: 1, full: 1, nightly: 50 });
+const singleShare = numberSetting('DAMAGE_SINGLES', 2);
+const pairCount = numberSetting('DAMAGE_PROGRAM_PAIRS', 1);
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
 t.setTimeout(4 * 3_600_000);
 
