@@ -1,14 +1,15 @@
 /**
  * `npm test` sets up the checkout, checks types, lint and formatting, and runs the tests according
- * to test/plan.ts. No file is retried. The output has one line per task and a report for each
- * failure, and ends with `N passed, N failed[, N skipped]`. Each task's report is appended to
- * test.log as soon as the task finishes. The log ends with what was skipped and how long each task
- * took.
+ * to their tags (test/plan.ts). No file is retried. The output has one line per task and a report
+ * for each failure, and ends with `N passed, N failed[, N skipped]`. Each task's report is appended
+ * to test.log as soon as the task finishes. The log ends with what was skipped and how long each
+ * task took.
  *
  * Arguments are test files or directories: `npm test -- test/raft/paper.test.ts test/storage`.
+ * `--list` prints the files that would run and their estimated times, and runs nothing.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, statSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -30,6 +31,9 @@ const logFile = 'test.log';
 const inherited = process.env;
 const isCi = Boolean(inherited.CI);
 const isNightly = isCi && Boolean(inherited.NIGHTLY);
+const isListing = process.argv.includes('--list');
+/** A CI run's deadline is its budget plus this allowance for the setup and for wrong estimates. */
+const graceMinutes = 6;
 /**
  * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
  * fire.
@@ -72,44 +76,53 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   });
 }
 
-await setUpOrExit();
+await setUpOrExit({ extras: isListing ? 'never' : 'now' });
 // Imported dynamically, because the compiler is not installed until setup has run.
 const { compiledPath, compileTests, withSourcePositions } = await import('./compile-tests.mjs');
 await compileTests();
+const load = (path) => import(pathToFileURL(compiledPath(path)).href);
+const { leftToNightly, planOf, plansUnder, sharedDirectory } = await load('test/plan.ts');
+const { nodeRelease } = await load('test/interop/tools.ts');
+const { changeIn } = await load('scripts/changes.ts');
+const { budgetMinutes, describeSelection, jobOf, nightlyJobs, runSeconds, runsNightly, select } =
+  await load('scripts/selection.ts');
+
+const named = process.argv.slice(2).filter((argument) => argument !== '--list');
+const isWholeRun = named.length === 0;
+const testedCommit = isCi && isWholeRun ? cleanCommit(root) : undefined;
+const minutes = Number(inherited.CI_MINUTES || budgetMinutes);
+const { required, optional, explanation } = chooseJobsOrExit();
+if (isListing) {
+  await printList();
+  process.exit(0);
+}
+
 const program = installedProgram(root);
 if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
   clock = await startTestClock().catch(({ message }) => {
     process.stdout.write(`The test clock is unavailable, so tests run in real time: ${message}\n`);
   });
 }
+// The longest tasks start first, so that none is left running alone at the end.
+const tasks = [
+  ...(isWholeRun && !isNightly ? checks : []),
+  ...tasksFor(required).sort((a, b) => b.seconds - a.seconds),
+  ...tasksFor(optional).map((task) => ({ ...task, isOptional: true })),
+];
+/** The tasks that run one at a time at the end, and have not yet started. */
+const lastTasks = tasks.filter(({ runsAlone }) => runsAlone);
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
 // and compilation are not charged to the first task.
 childCpuSeconds();
-const plan = await import(pathToFileURL(compiledPath('test/plan.ts')).href);
-const { nodeRelease } = await import(pathToFileURL(compiledPath('test/interop/tools.ts')).href);
-
-const named = process.argv.slice(2).map((path) => relative(root, resolve(path)));
-const isWholeRun = named.length === 0;
-const testedCommit = isCi && isWholeRun ? cleanCommit(root) : undefined;
-/** The files that this CI run takes over from `.ci/nightly`. */
-const share =
-  isCi && isWholeRun && !isNightly
-    ? plan.nightlyShare(testFiles('test').filter(runsNightly), headCommit(root) ?? '0')
-    : [];
-const tests = isWholeRun
-  ? tasksFor(plannedFiles('test'))
-  : named.flatMap((path) => (isDirectory(path) ? tasksFor(plannedFiles(path)) : fileTasks(path)));
-tests.sort((a, b) => plan.rank(a.file) - plan.rank(b.file));
-const tasks = isWholeRun && !isNightly ? [...checks, ...share.flatMap(partTasks), ...tests] : tests;
 
 writeFileSync(logFile, '');
 const progress = new Progress(tasks.length);
-printShare();
+progress.print(...explanation);
 await runInParallel(
   tasks.filter(({ runsAlone }) => !runsAlone),
   runTask,
 );
-for (const task of tasks.filter(({ runsAlone }) => runsAlone)) await runTask(task);
+while (lastTasks.length > 0) await runTask(lastTasks.shift());
 progress.end();
 if (clock !== undefined) {
   const seconds = (await clock.stop()) / 1000;
@@ -121,70 +134,107 @@ if (testedCommit !== undefined && testedCommit === cleanCommit(root)) {
 }
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
-function isDirectory(path) {
-  return statSync(resolve(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
-}
-
-function testFiles(directory) {
-  return (
-    readdirSync(join(root, directory), { recursive: true })
-      .map((path) => join(directory, path))
-      // The packages and releases that tests install may contain tests of their own.
-      .filter((path) => path.endsWith('.test.ts') && !/\/(node_modules|bin)\//.test(path))
-      .sort()
-  );
-}
-
 /**
- * Returns the files under `directory` that belong to this run, apart from its share of the nightly
- * files. Each omitted file counts as one skip.
+ * Returns the jobs that must run, those that run if there is time, and the lines that explain the
+ * choice.
  */
-function plannedFiles(directory) {
-  const all = testFiles(directory).filter((file) => !share.includes(file));
-  if (isNightly) return all.filter(runsNightly);
-  const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
-  counts.skipped += omitted.length;
-  leftOut.push(...omitted.map((file) => `  ${file}`));
-  return all.filter((file) => !omitted.includes(file));
+function chooseJobsOrExit() {
+  try {
+    if (isCi && isWholeRun && !isNightly) return selectedJobs();
+    return {
+      required: (isWholeRun ? [join(root, 'test')] : named).flatMap(jobsAt),
+      optional: [],
+      explanation: [],
+    };
+  } catch ({ message }) {
+    process.stderr.write(`dqlited: ${message}\n`);
+    process.exit(1);
+  }
 }
 
-/**
- * Reports whether the plan assigns a file to `.ci/nightly`, or the file has a nightly-only test or
- * a nightly setting (see test/support/settings.ts).
- */
-function runsNightly(file) {
-  if (plan.runsNightly(file)) return true;
-  return /\bnightly(Only\b|: \w)/.test(readFileSync(join(root, file), 'utf8'));
+function selectedJobs() {
+  if (!(minutes > 0)) throw new Error('CI_MINUTES must be a positive number');
+  const plans = plansUnder('test');
+  const change = changeIn(root, inherited.CI_BASE);
+  const selection = select(plans, headCommit(root) ?? '0', change, minutes);
+  const { always, share, touched, others } = selection;
+  const selected = new Set([...always, ...share, ...touched, ...others].map(({ plan }) => plan));
+  for (const plan of plans) if (!selected.has(plan)) leaveOut(plan.file);
+  return {
+    required: [...always, ...share],
+    optional: [...touched, ...others],
+    explanation: [
+      describeSelection(selection, change),
+      `To repeat its share of the nightly run: .ci/nightly ${share.map(({ name }) => name).join(' ')}`,
+    ],
+  };
 }
 
-/**
- * Groups test files into tasks. In some directories, all test files run in one shared process, so
- * each such directory is one task. Every other file is a task of its own.
- */
-function tasksFor(files) {
-  const directories = new Set(
-    files.map(plan.sharedDirectory).filter((directory) => directory !== undefined),
-  );
-  const shared = [...directories].map((directory) => {
-    const members = files.filter((file) => plan.sharedDirectory(file) === directory);
-    return testTask(directory, ['scripts/shared-process.mjs', ...members]);
+/** Returns the jobs for an argument: a directory, a file, or one part of it as `FILE:NUMBER`. */
+function jobsAt(argument) {
+  const [path, part] = relative(root, resolve(argument)).split(/:(?=\d+$)/);
+  const stats = statSync(resolve(root, path), { throwIfNoEntry: false });
+  if (stats === undefined) throw new Error(`there is no test file or directory ${argument}`);
+  if (!stats.isDirectory()) {
+    const plan = planOf(path);
+    if (part === undefined) return isNightly ? nightlyJobs(plan) : [jobOf(plan)];
+    const job = nightlyJobs(plan).find((job) => (job.part ?? 1) === Number(part));
+    if (job === undefined) throw new Error(`${path} has no part ${part}`);
+    return [{ ...job, isNightly }];
+  }
+  const plans = plansUnder(path);
+  if (isNightly) return plans.filter(runsNightly).flatMap(nightlyJobs);
+  const belongs = ({ kind }) => (isCi ? kind !== 'nightly' : kind === 'short');
+  for (const plan of plans) if (!belongs(plan)) leaveOut(plan.file);
+  return plans.filter(belongs).map(jobOf);
+}
+
+/** Counts a file that does not run as one skip. */
+function leaveOut(name) {
+  counts.skipped += 1;
+  leftOut.push(`  ${name}`);
+}
+
+function printList() {
+  const jobs = [...required, ...optional];
+  const lines = jobs.map(({ name, plan, seconds, isNightly }) => {
+    const times = isCi && plan.traits.has('both-nodes') ? '2 x ' : '';
+    return `${`${times}${seconds}`.padStart(8)} s  ${(isNightly ? 'nightly' : plan.kind).padEnd(7)}  ${name}`;
   });
-  return [...shared, ...files.filter((file) => !plan.sharedDirectory(file)).flatMap(fileTasks)];
-}
-
-function fileTasks(file) {
-  return (isNightly && file.endsWith('.ts') ? plan.nightlyParts(file) : [file]).flatMap(partTasks);
+  const total = `${jobs.length} files and parts, about ${(runSeconds(jobs) / 60).toFixed(1)} minutes in CI`;
+  const text = `${[...lines, ...explanation, total].join('\n')}\n`;
+  return new Promise((resolve) => process.stdout.write(text, resolve));
 }
 
 /**
- * Returns one task for each release of Node.js on which a file must run.
- * @param {string} part a file, or one part of it as `FILE:NUMBER`
+ * Groups jobs into tasks. In some directories, the short test files run in one shared process, so
+ * each such directory is one task. Every other job has tasks of its own.
  */
-function partTasks(part) {
-  const [file, number] = part.split(/:(?=\d+$)/);
-  const task = testTask(file, [compiledPath(file)], part);
-  task.environment.TEST_PART = number && `${number}/${plan.partCount(file)}`;
-  if (!isCi || !plan.dependsOnNode(file)) return [task];
+function tasksFor(jobs) {
+  // A file that is named explicitly, or that is in the nightly share, gets its own process.
+  const namedFiles = named.map((path) => relative(root, resolve(path)));
+  const directoryOf = (job) =>
+    namedFiles.includes(job.name) || job.isNightly !== isNightly || job.part
+      ? undefined
+      : sharedDirectory(job.plan);
+  const directories = new Set(jobs.map(directoryOf).filter(Boolean));
+  const shared = [...directories].map((name) => {
+    const members = jobs.filter((job) => directoryOf(job) === name);
+    const seconds = members.reduce((sum, job) => sum + job.seconds, 0);
+    const allowedSkips = members.flatMap(({ plan }) => plan.allowedSkips);
+    const plan = { traits: new Set(), allowedSkips };
+    const files = members.map((job) => job.name);
+    return testTask({ name, plan, seconds, isNightly }, ['scripts/shared-process.mjs', ...files]);
+  });
+  return [...shared, ...jobs.filter((job) => !directoryOf(job)).flatMap(ownTasks)];
+}
+
+/** Returns one task for each release of Node.js on which a job must run. */
+function ownTasks(job) {
+  const { plan, part } = job;
+  const task = testTask(job, [compiledPath(plan.file)]);
+  task.environment.TEST_PART = part && `${part}/${plan.nightly.parts}`;
+  if (!isCi || !plan.traits.has('both-nodes')) return [task];
   return [oldestNodeVersion, shippedNodeVersion].map((version) => {
     const { command, missing } = nodeRelease(version);
     if (missing !== undefined) {
@@ -193,32 +243,45 @@ function partTasks(part) {
     }
     // The servers and commands that the test starts find Node.js in PATH.
     const path = `${dirname(command)}${delimiter}${inherited.PATH}`;
-    const name = `${part} on Node.js ${version}`;
+    const name = `${job.name} on Node.js ${version}`;
     return { ...task, name, node: command, environment: { ...task.environment, PATH: path } };
   });
 }
 
-function testTask(file, args, name = file) {
+function testTask(job, args) {
+  const { traits } = job.plan;
   // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
   // on every start, which doubles a process's startup time.
-  const certificates = plan.downloads(file) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
+  const certificates = traits.has('downloads') ? {} : { NODE_EXTRA_CA_CERTS: undefined };
   const preloads = [inherited.LD_PRELOAD, clock?.library].filter(Boolean);
   // A test may start this runner again, which must not put a second clock on top of the first.
   const testClock = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
-  const time = plan.needsRealClock(file) ? { TEST_CLOCK: 'real' } : testClock;
-  const isNightlyTask = isNightly || share.includes(name);
+  const time = traits.has('real-clock') ? { TEST_CLOCK: 'real' } : testClock;
   return {
-    name,
-    file,
-    isNightlyTask,
-    runsAlone: plan.runsAlone(file),
+    ...job,
+    runsAlone: traits.has('alone'),
     args: ['--enable-source-maps', ...args],
-    environment: { ...certificates, ...time, NIGHTLY: isNightlyTask ? '1' : '' },
+    environment: { ...certificates, ...time, NIGHTLY: job.isNightly ? '1' : '' },
   };
+}
+
+/**
+ * Whether a task would end after the run's deadline. The selection relies on estimates, and this
+ * check keeps the budget where they are wrong, or where the machine is slow.
+ */
+function isTooLate(task) {
+  const toCome = [task, ...lastTasks.filter(({ isOptional }) => !isOptional)];
+  const seconds = toCome.reduce((sum, { seconds }) => sum + seconds, process.uptime());
+  return seconds > (minutes + graceMinutes) * 60;
 }
 
 async function runTask(task) {
   const { name } = task;
+  if (task.isOptional && isTooLate(task)) {
+    leaveOut(name);
+    progress.skip(name, 'no time is left');
+    return;
+  }
   progress.begin(name);
   const startedAt = performance.now();
   const { code, lines, cpuSeconds } = await run(task);
@@ -227,21 +290,13 @@ async function runTask(task) {
   const took = `${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`;
   appendFileSync(logFile, `# Subtest: ${name} (${took})\n${lines.join('\n')}\n\n`);
   const failedBefore = counts.failed;
-  const problems = task.file ? countTests(task, code, lines) : countCheck(code, lines);
+  const problems = task.plan ? countTests(task, code, lines) : countCheck(code, lines);
   const isOk = counts.failed === failedBefore;
   if (!isOk) {
     failedTasks.push(name);
     appendFileSync(logFile, `# Failed: ${name}\n\n`);
   }
   progress.finish(name, isOk, problems);
-}
-
-function printShare() {
-  if (share.length === 0) return;
-  progress.print(
-    "This run includes the commit's share of the nightly tests. To repeat only those, run:",
-    `  .ci/nightly ${share.join(' ')}`,
-  );
 }
 
 function printSummary() {
@@ -255,10 +310,10 @@ function printSummary() {
   if (isCi && isWholeRun) {
     progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, slowestShown));
   }
-  printShare();
+  progress.print(...explanation);
   if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
   if (leftOut.length > 0 && !isNightly) {
-    const more = isCi ? '.ci/nightly adds the longest tests' : 'CI=1 adds the long tests';
+    const more = isCi ? '.ci/nightly adds the other tests' : 'CI=1 adds long tests';
     progress.print(`${more}, which ${logFile} lists.`);
   }
   const { passed, failed, skipped } = counts;
@@ -272,7 +327,7 @@ function countCheck(code, lines) {
 }
 
 /** Records the results in a file's report (TAP version 14), and returns the lines to print. */
-function countTests({ name, file, isNightlyTask }, code, lines) {
+function countTests({ name, plan, isNightly }, code, lines) {
   // The line looks like "# { total: 9, pass: 7, fail: 1, skip: 1 }".
   const totals = lines.findLast((line) => line.startsWith('# {')) ?? '';
   const of = (outcome) => Number(new RegExp(`\\b${outcome}: (\\d+)`).exec(totals)?.[1] ?? 0);
@@ -281,9 +336,8 @@ function countTests({ name, file, isNightlyTask }, code, lines) {
   const hasCrashed = code !== 0 && failed === 0;
   const skips = lines.flatMap(skipIn);
   const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
-  const forbidden = isCi
-    ? skips.filter(({ reason }) => !plan.maySkip(file, reason, isNightlyTask))
-    : [];
+  const allowed = [...plan.allowedSkips, ...(isNightly ? [] : [leftToNightly])];
+  const forbidden = isCi ? skips.filter(({ reason }) => !allowed.includes(reason)) : [];
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
   counts.skipped += skips.length - forbidden.length;
@@ -297,7 +351,9 @@ function countTests({ name, file, isNightlyTask }, code, lines) {
   if (isSilent) return [...lines, '  The file has reported no test.'];
   return [
     ...(failed > 0 ? failures(lines) : []),
-    ...forbidden.map(({ test, reason }) => `  test/plan.ts allows no skip of "${test}": ${reason}`),
+    ...forbidden.map(
+      ({ test, reason }) => `  The file's tag allows no skip of "${test}": ${reason}`,
+    ),
     ...remarks.map((remark) => `  ${remark}`),
   ];
 }

@@ -1,18 +1,12 @@
+// Plan: short 20s
+
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { oldestNodeVersion, shippedNodeVersion } from '../scripts/node-releases.mjs';
 import { headCommit, recordRun, releaseObstacle } from '../scripts/passed-runs.mjs';
-import {
-  frequentPeriod,
-  names,
-  nightlyParts,
-  nightlyShare,
-  nightlyShares,
-  plannedPaths,
-} from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -104,22 +98,6 @@ t.test('a test that is left to the nightly run is skipped in CI, and only there'
   t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
 });
 
-t.test('each part of a nightly file is in exactly one share', async (t) => {
-  const files = ['test/sim/sim.test.ts', ...Array.from({ length: 50 }, (_, i) => `test/${i}`)];
-  const shares = Array.from({ length: nightlyShares }, (_, i) =>
-    nightlyShare(files, (0xabcdef00 + i).toString(16).padEnd(40, '0')),
-  );
-  t.strictSame(shares.flat().sort(), files.flatMap(nightlyParts).sort());
-  t.ok(shares.every((share) => share.length > 0));
-});
-
-t.test('the frequent files take turns', async (t) => {
-  const files = ['test/docs/commands.test.ts', 'test/docs/runbooks.test.ts'];
-  const shares = Array.from({ length: frequentPeriod }, (_, i) => nightlyShare(files, `a${i}`));
-  t.strictSame(shares.flat().sort(), files);
-  t.ok(shares.every((share) => share.length <= 1));
-});
-
 t.test('a release needs a commit that has passed both complete runs', async (t) => {
   const cwd = await temporaryDirectory(t);
   const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
@@ -148,10 +126,4 @@ t.test('the tested releases of Node.js are those of package.json and the image',
   const read = (name) => readFileSync(join(import.meta.dirname, '..', name), 'utf8');
   t.equal(`${JSON.parse(read('package.json')).engines.node}.0`, `>=${oldestNodeVersion}`);
   t.match(read('Dockerfile'), `/node:${Number.parseInt(shippedNodeVersion, 10)}-`);
-});
-
-t.test('each entry of the plan names a file', async (t) => {
-  const files = readdirSync(import.meta.dirname, { recursive: true }).map((path) => `test/${path}`);
-  const unused = plannedPaths.filter((entry) => !files.some((file) => names(entry, file)));
-  t.strictSame(unused, []);
 });

@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import t from 'tap';
 import { continuityOf } from '../../src/archive/continuity.ts';
 

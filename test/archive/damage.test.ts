@@ -1,3 +1,5 @@
+// Plan: nightly 400s
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';

@@ -1,3 +1,5 @@
+// Plan: long 5s
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

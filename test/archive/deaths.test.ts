@@ -1,3 +1,5 @@
+// Plan: long 90s
+
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { seededRandom } from '../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 250s, alone
+
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/observe/status.ts';
 import { Load } from '../multi-server/load.ts';

@@ -1,3 +1,5 @@
+// Plan: always 3s
+
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 7s
+
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

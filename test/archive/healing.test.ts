@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 400s
+
 import t from 'tap';
 import { removeExpired } from '../../src/archive/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';

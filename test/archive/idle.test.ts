@@ -1,3 +1,5 @@
+// Plan: long 10s, nightly 250s
+
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/holder.ts';
 import { maxRestMs } from '../../src/archive/lease-rest.ts';

@@ -1,3 +1,5 @@
+// Plan: always 3s
+
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, nightly 30s
+
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

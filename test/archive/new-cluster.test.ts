@@ -1,3 +1,5 @@
+// Plan: long 10s
+
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';

@@ -1,3 +1,5 @@
+// Plan: long 45s
+
 import {
   closeSync,
   cpSync,

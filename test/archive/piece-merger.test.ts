@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
 import { DirectoryStore } from '../../src/archive/directory-store.ts';

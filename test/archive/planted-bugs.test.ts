@@ -1,3 +1,5 @@
+// Plan: long 55s
+
 import t from 'tap';
 import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';

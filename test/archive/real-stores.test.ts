@@ -1,3 +1,5 @@
+// Plan: long 20s
+
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 50s, nightly 90s
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 500s
+
 /** A restore needs disk space only for what it restores, and no file descriptor per database. */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 35s, nightly 110s
+
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { numberSetting } from '../support/settings.ts';

@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: always 1s, nightly 120s
+
 import t, { type Test } from 'tap';
 import { openLocation } from '../../src/archive/archive-location.ts';
 import type { ObjectStore } from '../../src/archive/object-store.ts';

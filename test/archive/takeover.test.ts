@@ -1,3 +1,5 @@
+// Plan: long 45s, nightly 180s
+
 import t from 'tap';
 import type { Status } from '../../src/observe/status.ts';
 import { dumpHash } from '../multi-server/dump-hash.ts';

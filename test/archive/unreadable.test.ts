@@ -1,3 +1,5 @@
+// Plan: long 20s
+
 import { join } from 'node:path';
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';

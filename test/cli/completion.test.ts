@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/admin src/settings
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/admin
+
 /** Every command that destroys data asks at a terminal, and takes --yes. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

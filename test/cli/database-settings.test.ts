@@ -1,3 +1,5 @@
+// Plan: long 30s, covers src/admin
+
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

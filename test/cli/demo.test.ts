@@ -1,3 +1,5 @@
+// Plan: long 25s, covers src/admin
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';

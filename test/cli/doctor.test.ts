@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/admin
+
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/formats src/sqlite-file
+
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/admin src/settings
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';

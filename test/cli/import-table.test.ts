@@ -1,3 +1,5 @@
+// Plan: long 45s, nightly 120s, covers src/formats src/sqlite-file
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';

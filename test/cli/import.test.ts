@@ -1,3 +1,5 @@
+// Plan: long 75s, covers src/formats src/sqlite-file
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: nightly 100s
+
 import { readdirSync } from 'node:fs';
 import t from 'tap';
 import { Connection } from '../../packages/client/src/connection.ts';

@@ -1,3 +1,5 @@
+// Plan: long 35s, nightly 70s, covers src/formats src/sqlite-file
+
 import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 40s, covers packages
+
 import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: short 50s
+
 import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import dns from 'node:dns';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/admin
+
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';

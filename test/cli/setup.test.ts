@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/admin
+
 import { spawn } from 'node:child_process';
 import {
   chmodSync,

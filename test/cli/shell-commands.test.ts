@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/admin
+
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

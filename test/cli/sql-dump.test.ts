@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 400s, covers src/formats src/sqlite-file
+
 /** Whatever `.dump` writes loads into a server with default settings, and into `sqlite3`. */
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';

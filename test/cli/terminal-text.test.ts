@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/admin
+
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

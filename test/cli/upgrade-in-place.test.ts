@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/admin
+
 import { cpSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

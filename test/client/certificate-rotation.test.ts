@@ -1,3 +1,5 @@
+// Plan: always 2s, covers packages/client, both-nodes
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: short 15s
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import dns from 'node:dns';
 import { type AddressInfo, createServer, type Socket } from 'node:net';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers packages/client
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 40s, covers packages/client
+
 import { subscribe } from 'node:diagnostics_channel';
 import t from 'tap';
 import type { RequestMessage } from '../../packages/client/src/index.ts';

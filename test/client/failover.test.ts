@@ -1,3 +1,5 @@
+// Plan: long 20s, covers packages/client
+
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';
 import { ClientError, connect, type Database } from '../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: long 35s, nightly 60s, covers packages/client
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: short 5s
+
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { ClientError, connect, libsqlClient } from '../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers packages/client, alone
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';

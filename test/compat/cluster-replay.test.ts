@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/gateway src/protocol
+
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 50s, covers docs README.md src/cli
+
 // Runs the manual's commands as a new user would. test/packaging/new-user.test.ts does the same
 // with the Debian package, and test/mixed/migration.test.ts follows docs/operations/migration.md under load.
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 500s, downloads
+
 // Follows docs/guides/failover.md on three Debian machines with systemd.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 70s, covers docs README.md src/cli
+
 // Runs the commands of docs/operations/runbooks.md against a cluster that was set up by following
 // docs/operations/deploy.md. Rolling upgrades and downgrades are tested in
 // test/multi-server/rolling-upgrade.test.ts, and full disks in

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers docs README.md src/cli
+
 // Runs the commands of docs/tutorial.md in two shells, and compares their output with the output
 // shown on the page.
 import { spawn } from 'node:child_process';

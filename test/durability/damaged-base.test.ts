@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/storage src/replica src/vfs
+
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

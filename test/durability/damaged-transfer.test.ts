@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/storage src/cluster
+
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

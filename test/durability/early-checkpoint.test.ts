@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/storage src/replica src/vfs
+
 import { join } from 'node:path';
 import t from 'tap';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';

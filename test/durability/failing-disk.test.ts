@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/storage src/cluster
+
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

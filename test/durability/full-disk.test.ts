@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/storage src/cluster
+
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/cluster src/storage/disk
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

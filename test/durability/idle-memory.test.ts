@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/runtime src/vfs src/server
+
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -1,3 +1,5 @@
+// Plan: long 60s, nightly 120s, covers src/storage src/cluster
+
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { askControl } from '../../src/observe/control.ts';

@@ -1,3 +1,5 @@
+// Plan: long 60s, covers src/vfs src/gateway, alone
+
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

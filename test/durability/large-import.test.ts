@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/vfs src/gateway, alone
+
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -1,3 +1,5 @@
+// Plan: long 80s, covers src/vfs src/gateway, alone
+
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';

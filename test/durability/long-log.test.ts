@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/storage src/replica src/vfs
+
 import t from 'tap';
 import { readEntries } from '../../src/raft/describe.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: long 45s, nightly 200s, covers src/runtime src/vfs src/server
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 70s, covers src/runtime src/vfs src/server
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor, errorLines } from '../support/daemon.ts';

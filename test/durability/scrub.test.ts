@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/storage src/cluster, alone
+
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

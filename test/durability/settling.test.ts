@@ -1,3 +1,5 @@
+// Plan: long 80s, nightly 200s, covers src/storage src/cluster
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { numberSetting } from '../support/settings.ts';

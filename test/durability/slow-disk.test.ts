@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/cluster src/storage/disk
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 70s, covers src/vfs src/gateway
+
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t, { type Test } from 'tap';
 import type { ServerSettings } from '../../src/embedded/index.ts';

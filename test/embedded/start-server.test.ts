@@ -1,3 +1,5 @@
+// Plan: long 6s
+
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import t from 'tap';

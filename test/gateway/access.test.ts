@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/sql
+
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
 import { TokenIdentity } from '../../src/gateway/ports/grant.ts';

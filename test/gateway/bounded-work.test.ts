@@ -1,3 +1,5 @@
+// Plan: long 35s, nightly 3x300s, covers src/sql
+
 /**
  * Whatever a statement does, the main thread's share of it is bounded. The functions and modules
  * are those that SQLite lists, so new ones are covered without being named here.

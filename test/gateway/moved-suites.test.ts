@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/sql
+
 /**
  * Reruns some of the other suites with a main-thread budget so small that every statement moves to
  * an SQL thread if it can. They must still pass.

@@ -1,3 +1,5 @@
+// Plan: long 45s, covers src/sql
+
 import t from 'tap';
 import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';

@@ -1,3 +1,5 @@
+// Plan: short 5s, nightly 20s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { randomSql } from '../hostile/random-sql.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, nightly 30s, covers src/sql
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { connectionCount, type Step, sessionOf } from '../interop/random-sessions.ts';

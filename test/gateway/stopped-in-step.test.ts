@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/sql
+
 /**
  * The main thread can stop a statement at a function call or by failing an allocation. The latter
  * makes SQLite roll back the transaction, which the client must not notice.

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/sql
+
 import t from 'tap';
 import { hurry } from './disturbances.ts';
 import { Harness } from './harness.ts';

@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/frontends src/protocol src/sql
+
 import { availableParallelism } from 'node:os';
 import t from 'tap';
 import { askControl } from '../../src/observe/control.ts';

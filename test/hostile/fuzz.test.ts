@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/frontends src/protocol src/sql
+
 import { connect } from 'node:net';
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/frontends src/protocol src/sql
+
 import t from 'tap';
 import { daemonFor } from '../support/daemon.ts';
 import { SqlConnection } from '../support/sql-connection.ts';

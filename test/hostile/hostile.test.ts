@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/frontends src/protocol src/sql
+
 import t from 'tap';
 import { daemonFor, errorLines } from '../support/daemon.ts';
 import { SqlConnection } from '../support/sql-connection.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/cluster/peers src/protocol
+
 import { readdirSync, statSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/security, downloads
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/frontends/dqlite src/gateway src/protocol, downloads
+
 import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';

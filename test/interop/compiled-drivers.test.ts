@@ -1,3 +1,5 @@
+// Plan: nightly 300s, downloads
+
 // The build flags and the lines that docs/guides/run.md gives for Go, Rust and Java, run as printed.
 import { execFile } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/gateway src/sql src/protocol, downloads
+
 import { createHash } from 'node:crypto';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/storage, downloads
+
 import t from 'tap';
 import { convertToC } from '../../src/admin/offline/conversion.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';

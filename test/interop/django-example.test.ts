@@ -1,3 +1,5 @@
+// Plan: nightly 90s, downloads
+
 import { spawn } from 'node:child_process';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers examples packages/client, downloads
+
 import { spawn } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';

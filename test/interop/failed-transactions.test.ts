@@ -1,3 +1,5 @@
+// Plan: nightly 120s, downloads
+
 /**
  * Tests how real drivers handle a transaction that the server has aborted. Each driver runs in a
  * small program that reads one command per line, and replies with `ok` or `error …`. The commands

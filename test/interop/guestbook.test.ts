@@ -1,3 +1,5 @@
+// Plan: long 25s, covers examples packages/client, downloads
+
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

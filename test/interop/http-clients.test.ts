@@ -1,3 +1,5 @@
+// Plan: long 25s, nightly 120s, covers src/frontends/http, downloads
+
 import { join } from 'node:path';
 import t from 'tap';
 import { allWell } from '../multi-server/acknowledgements.ts';

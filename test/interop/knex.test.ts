@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/frontends, downloads
+
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';

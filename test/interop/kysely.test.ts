@@ -1,3 +1,5 @@
+// Plan: long 20s, covers packages/client packages/kysely, downloads
+
 import { type Generated, Kysely, sql } from 'kysely';
 import { Migrator } from 'kysely/migration';
 import t from 'tap';

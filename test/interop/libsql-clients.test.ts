@@ -1,3 +1,5 @@
+// Plan: nightly 150s, downloads
+
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: nightly 100s, downloads
+
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

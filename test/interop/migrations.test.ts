@@ -1,3 +1,5 @@
+// Plan: nightly 400s, downloads
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: nightly 500s, downloads
+
 // Runs other projects' drivers and test suites under `dqlited run`, on three servers.
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, symlinkSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: nightly 300s, downloads
+
 /**
  * Real migration tools alter a table that has children, and the result must equal what the same tool
  * leaves in an SQLite file. Each tool knows two versions of a schema. The first has `users` and a

@@ -1,3 +1,5 @@
+// Plan: nightly 150s, downloads
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,3 +1,5 @@
+// Plan: long 30s, covers examples packages/client, downloads
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';

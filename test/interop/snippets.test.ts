@@ -1,3 +1,5 @@
+// Plan: long 15s, covers docs README.md packages, downloads
+
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

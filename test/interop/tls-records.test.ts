@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/security, downloads
+
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { dirname, join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: always 1s, covers packages/client packages/kysely, downloads
+
 import t from 'tap';
 import { connect, sql } from '../../packages/client/src/index.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: long 45s, nightly 2x400s, covers src/gateway src/sql src/vfs src/frontends
+
 import t from 'tap';
 import { program as ownProgram, temporaryDirectory } from '../support/daemon.ts';
 import { isInThisPart, numberSetting, textSetting } from '../support/settings.ts';

@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/gateway src/sql src/vfs src/frontends
+
 import t from 'tap';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';

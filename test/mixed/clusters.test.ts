@@ -1,3 +1,5 @@
+// Plan: long 110s, nightly 400s, covers src/raft src/cluster src/protocol
+
 import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';
 import { inspectDataDirectory } from '../../src/admin/offline/inspection.ts';

@@ -1,3 +1,5 @@
+// Plan: always 3s, covers src/cli src/admin
+
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

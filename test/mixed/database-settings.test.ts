@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/cli src/admin
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';

@@ -1,3 +1,5 @@
+// Plan: long 70s, covers src/storage
+
 import { execFileSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/raft src/cluster src/protocol
+
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/observe/control.ts';

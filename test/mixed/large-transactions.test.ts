@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/raft src/cluster src/protocol
+
 import t from 'tap';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { disagreements } from './images.ts';

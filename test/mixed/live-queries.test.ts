@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/changes
+
 import t from 'tap';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/raft src/cluster src/protocol
+
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 150s
+
 import t, { type Test } from 'tap';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { ciOnly } from '../support/settings.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/cluster src/protocol
+
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';

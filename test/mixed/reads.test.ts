@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/raft src/cluster src/protocol
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';

@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/gateway, downloads
+
 import t from 'tap';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 90s
+
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';

@@ -1,3 +1,5 @@
+// Plan: nightly 120s
+
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 100s
+
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/observe
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/raft src/cluster
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { ciOnly } from '../support/settings.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/cluster src/storage src/admin
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

@@ -1,3 +1,5 @@
+// Plan: long 60s, covers src/raft src/cluster
+
 import t from 'tap';
 import { roleChanged } from '../../src/cluster/members/role-manager.ts';
 import { dqlited } from '../support/command-line.ts';

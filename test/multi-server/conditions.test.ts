@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/observe
+
 import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers packages/console src/observe
+
 import { readFileSync } from 'node:fs';
 import { chromium } from 'playwright-core';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers packages/console src/observe
+
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 90s
+
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';
 import t from 'tap';

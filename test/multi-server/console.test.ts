@@ -1,3 +1,5 @@
+// Plan: long 30s, covers packages/console src/observe
+
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';

@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 60s, covers src/cli src/admin src/sql
+
 /** One corrupt database affects only itself, and can be downloaded, restored, replaced and dropped. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 6s, nightly 40s, covers src/replica src/gateway
+
 import t from 'tap';
 import { databaseSettingTable } from '../../src/protocol/database-settings.ts';
 import { builtRelease } from '../support/built-release.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 90s
+
 import { join } from 'node:path';
 import { isDeepStrictEqual as isEqual } from 'node:util';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 150s
+
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

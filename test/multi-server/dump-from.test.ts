@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/cli src/admin src/sql
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

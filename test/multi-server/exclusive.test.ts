@@ -1,3 +1,5 @@
+// Plan: long 25s, nightly 60s, covers src/sqlite-bridge src/gateway/leases
+
 // Two instances under `dqlited run --exclusive`, and a job that shares the lease, increment a counter
 // while holders and leaders are killed, frozen and partitioned.
 import { type ChildProcess, spawn } from 'node:child_process';

@@ -1,3 +1,5 @@
+// Plan: long 7s, covers src/raft src/gateway
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/cluster src/server
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/cluster src/server
+
 import t from 'tap';
 import { ciOnly, numberSetting } from '../support/settings.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

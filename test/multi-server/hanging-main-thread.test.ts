@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/cluster src/server
+
 import { join } from 'node:path';
 import t from 'tap';
 import { startDaemon } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/frontends packages/client
+
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../support/libsql.ts';
 import { TestCluster } from '../support/test-cluster.ts';

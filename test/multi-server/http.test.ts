@@ -1,3 +1,5 @@
+// Plan: short 15s, both-nodes
+
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../support/libsql.ts';
 import { TestCluster } from '../support/test-cluster.ts';

@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/raft src/cluster
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';

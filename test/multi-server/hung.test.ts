@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/raft src/cluster
+
 import t from 'tap';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/cluster src/storage src/admin
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { askControl } from '../../src/observe/control.ts';

@@ -1,3 +1,5 @@
+// Plan: long 40s, nightly 120s, covers src/replica src/gateway
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { seededRandom } from '../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/frontends packages/client
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { sqlCommand } from '../cli/sql-command.ts';

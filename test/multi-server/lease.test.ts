@@ -1,3 +1,5 @@
+// Plan: long 7s, covers src/raft src/gateway
+
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { TestCluster } from '../support/test-cluster.ts';

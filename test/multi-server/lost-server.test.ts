@@ -1,3 +1,5 @@
+// Plan: long 25s, covers src/cluster src/server
+
 import t from 'tap';
 import { Database } from '../../packages/client/src/database.ts';
 import { reportOf } from '../../src/admin/cluster.ts';

@@ -1,3 +1,5 @@
+// Plan: long 30s, covers src/cluster src/storage src/admin
+
 import {
   existsSync,
   readdirSync,

@@ -1,3 +1,5 @@
+// Plan: long 45s, covers src/raft src/cluster
+
 import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { Database } from '../../packages/client/src/database.ts';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/runtime src/server, both-nodes, downloads
+
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -11,7 +13,7 @@ import { until } from '../support/until.ts';
 
 const execute = promisify(execFile);
 
-// test/plan.ts runs this file on the oldest supported Node.js and on the one that we ship.
+// CI runs this file on the oldest supported Node.js and on the one that we ship.
 // biome-ignore lint/style/noProcessEnv: the servers inherit this, and warn of future deprecations
 process.env.NODE_PENDING_DEPRECATION = '1';
 

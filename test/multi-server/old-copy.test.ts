@@ -1,3 +1,5 @@
+// Plan: nightly 90s
+
 import { execFile } from 'node:child_process';
 import { cp, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: always 45s, nightly 70s, covers src/replica src/gateway
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers src/raft src/cluster
+
 import t, { type Test } from 'tap';
 import { Connection } from '../../packages/client/src/connection.ts';
 import { connect, type Database } from '../../packages/client/src/database.ts';

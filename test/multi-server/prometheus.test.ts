@@ -1,3 +1,5 @@
+// Plan: long 20s, covers src/observe
+
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

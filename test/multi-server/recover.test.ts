@@ -1,3 +1,5 @@
+// Plan: always 40s, covers src/cluster src/storage src/admin
+
 import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/raft src/cluster
+
 import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { allWell } from './acknowledgements.ts';

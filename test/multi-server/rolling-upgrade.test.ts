@@ -1,3 +1,5 @@
+// Plan: long 30s, nightly 300s, covers src/cluster src/protocol src/server, downloads
+
 import t from 'tap';
 import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { builtRelease } from '../support/built-release.ts';

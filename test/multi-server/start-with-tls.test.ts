@@ -1,3 +1,5 @@
+// Plan: long 30s, covers src/security src/cluster
+
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

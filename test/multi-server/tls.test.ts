@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/security src/cluster, both-nodes
+
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

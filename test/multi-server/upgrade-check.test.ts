@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/observe
+
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';

@@ -1,3 +1,5 @@
+// Plan: long 45s, covers src/raft src/cluster
+
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';

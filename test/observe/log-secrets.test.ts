@@ -1,3 +1,5 @@
+// Plan: long 7s
+
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { IncomingMessage } from 'node:http';

@@ -1,3 +1,5 @@
+// Plan: always 1s, downloads
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 600s, downloads
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFile, cp, mkdir, realpath, writeFile } from 'node:fs/promises';

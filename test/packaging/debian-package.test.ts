@@ -1,3 +1,5 @@
+// Plan: nightly 500s, downloads
+
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 150s, downloads
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';

@@ -1,3 +1,5 @@
+// Plan: nightly 300s, downloads
+
 /**
  * Runs the Linux archive in a root file system that has only the oldest supported glibc, BusyBox
  * and an application, and no network beyond its own loopback interface.

@@ -1,3 +1,5 @@
+// Plan: nightly 500s, downloads
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

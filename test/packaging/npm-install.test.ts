@@ -1,3 +1,5 @@
+// Plan: nightly 400s, downloads
+
 /**
  * Tests every installation method in docs/operations/install.md, with the real npm and outside the checkout.
  */

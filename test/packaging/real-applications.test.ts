@@ -1,3 +1,5 @@
+// Plan: nightly 3x600s, downloads
+
 // Runs three applications of other projects under `dqlited run`, unchanged, and kills the leader while
 // they write. The machine has no route to anywhere, so they cannot report usage or check for updates.
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: downloads
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 900s, downloads
+
 // Two units of a real systemd run one application under `dqlited run --exclusive`.
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: nightly 100s
+
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/runtime native-aio
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';

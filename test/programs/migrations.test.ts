@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/gateway src/sql src/frontends
+
 /** Migrations that an earlier release got wrong, and the setting `foreign-keys`, on a real server. */
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

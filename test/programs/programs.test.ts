@@ -1,3 +1,5 @@
+// Plan: long 25s, nightly 220s, covers src/gateway src/sql src/frontends
+
 /** Generated programs must do on a server what they do in native SQLite. */
 import t from 'tap';
 import { noNativeSqlite } from '../judge/native.ts';

@@ -1,3 +1,5 @@
+// Plan: nightly 500s
+
 /**
  * Runs the generated programs on the last two releases, and sorts those whose result has changed into
  * classes. programs.test.ts shows that today's results are those of the reference.

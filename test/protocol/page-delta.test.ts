@@ -1,3 +1,5 @@
+// Plan: short 5s, nightly 200s
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { compressSync } from 'lz4-napi';

@@ -1,3 +1,5 @@
+// Plan: long 80s, covers src/storage src/archive src/changes test/fixtures
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers native-aio, both-nodes
+
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';

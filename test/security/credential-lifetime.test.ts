@@ -1,3 +1,5 @@
+// Plan: always 45s, both-nodes
+
 import { once } from 'node:events';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';

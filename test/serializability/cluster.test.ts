@@ -1,3 +1,5 @@
+// Plan: long 30s, nightly 60s, covers src/raft src/replica src/gateway
+
 import t from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';

@@ -1,3 +1,5 @@
+// Plan: long 40s, nightly 120s, covers src/raft src/replica src/gateway, real-clock
+
 /**
  * Runs three servers with nothing but default settings, in real time. The test clock would hide the
  * pauses that cause spurious elections, so this file asserts only what must hold despite them.

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/gateway src/runtime
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/gateway src/runtime, may-skip "Node.js 22 and newer need no addon for these sockets"
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

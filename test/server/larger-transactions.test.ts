@@ -1,3 +1,5 @@
+// Plan: long 50s, covers src/gateway src/runtime
+
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

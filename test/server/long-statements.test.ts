@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/gateway src/runtime
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

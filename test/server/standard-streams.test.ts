@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/gateway src/runtime
+
 import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/gateway src/runtime
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: short 5s
+
 import t from 'tap';
 import { nullLogger } from '../../src/base/logger.ts';
 import { warmUp } from '../../src/runtime/process/warm-up.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 80s, covers src/gateway src/runtime
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: long 20s
+
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 10s, covers src/replica src/gateway src/vfs
+
 import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { runSeed } from './run-seed.ts';

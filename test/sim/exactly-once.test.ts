@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 55s, covers src/replica src/gateway packages/client
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
 import type { RequestMessage } from '../../packages/client/src/index.ts';

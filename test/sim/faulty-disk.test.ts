@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { type Disk, readWhole, writeWhole } from '../../src/storage/disk/disk.ts';

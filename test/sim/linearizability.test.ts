@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { checkRegister, type Operation } from './linearizability.ts';

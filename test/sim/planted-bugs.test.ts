@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 2x400s, covers src/raft src/replica src/storage src/vfs src/cluster
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 25s, nightly 240s, covers src/raft src/replica src/storage src/vfs src/cluster
+
 import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { runSeed } from './run-seed.ts';

@@ -1,3 +1,5 @@
+// Plan: short 35s, nightly 10x200s, covers src/raft src/replica src/storage src/vfs src/cluster
+
 import t from 'tap';
 import { isInThisPart, numberSetting } from '../support/settings.ts';
 import { type Outcome, runSeed } from './run-seed.ts';

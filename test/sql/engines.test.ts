@@ -1,3 +1,5 @@
+// Plan: long 40s, covers src/vfs
+
 import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { engineConformance } from '../conformance/engine.ts';

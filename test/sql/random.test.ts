@@ -1,3 +1,5 @@
+// Plan: always 3s, covers src/vfs
+
 import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { RandomRound } from './random-round.ts';

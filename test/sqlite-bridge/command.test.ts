@@ -1,3 +1,5 @@
+// Plan: long 10s, covers native-aio bin, both-nodes, downloads
+
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';

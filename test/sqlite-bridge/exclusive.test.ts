@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 70s, covers native-aio bin, both-nodes, downloads
+
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 200s, covers native-aio bin, both-nodes, downloads
+
 // Programs with three versions of SQLite and an SQL client increment one counter, and record each
 // increment, while leaders die and clients freeze. The seed determines the transactions and the faults,
 // but not how they interleave.

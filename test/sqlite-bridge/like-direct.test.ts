@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 450s, covers native-aio bin, both-nodes, downloads
+
 // Runs the same programs directly and under `dqlited run`. They may differ only as the reference says.
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers native-aio bin, both-nodes, downloads
+
 // Runs the same statements on a mapped file and on a local file in WAL mode, with the same SQLite.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers native-aio bin, both-nodes, downloads
+
 // A program that works from SQLite's cache, or sleeps, sends nothing that the server could see.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 30s, covers native-aio bin, both-nodes, downloads
+
 import { join } from 'node:path';
 import t from 'tap';
 import { builtRelease } from '../support/built-release.ts';

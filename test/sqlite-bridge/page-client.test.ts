@@ -1,3 +1,5 @@
+// Plan: always 2s, covers native-aio bin, both-nodes, downloads
+
 import t from 'tap';
 import { ServerList } from '../../packages/client/src/leader.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';

@@ -1,3 +1,5 @@
+// Plan: always 1s, nightly 400s, covers native-aio bin, downloads
+
 // Plants bugs at the commit point, in the server, in `dqlited run` and in the extension. Each names
 // the test that must catch it.
 import { execFile } from 'node:child_process';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers native-aio bin, downloads
+
 // LD_PRELOAD must reach every program that uses a shared libsqlite3, and change nothing else.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 6s, covers native-aio bin, downloads
+
 // Programs that start as root, and then become another user.
 import { once } from 'node:events';
 import { chmodSync, chownSync, mkdirSync, statSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers native-aio bin, downloads
+
 // An instance of `dqlited run --exclusive` is one healthy service, whether or not its program runs.
 // packaging/systemd-service.test.ts shows the same with a real systemd.
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// Plan: long 15s, covers native-aio bin, downloads
+
 // `dqlited run` as a service manager sees it.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// Plan: long 7s
+
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageHash } from '../../src/cluster/catch-up/page-hash.ts';

@@ -1,3 +1,5 @@
+// Plan: always 20s
+
 import t from 'tap';
 import type { Index } from '../../src/base/ids.ts';
 import { nullLogger } from '../../src/base/logger.ts';

@@ -1,3 +1,5 @@
+// Plan: long 30s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';

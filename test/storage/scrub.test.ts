@@ -1,3 +1,5 @@
+// Plan: long 15s
+
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';

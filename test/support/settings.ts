@@ -1,8 +1,8 @@
 /**
  * Reads the settings that control how many rounds or seeds the long tests run. `npm test` should
  * take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at most
- * forty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. test/plan.ts decides
- * which whole files each of these runs includes.
+ * forty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag
+ * decides which of these runs include it (see test/plan.ts).
  */
 import { leftToNightly } from '../plan.ts';
 
@@ -24,8 +24,8 @@ export const nightlyOnly = { skip: isNightly ? false : leftToNightly };
 const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?? [];
 
 /**
- * Whether this process should run the seed or case with this index. test/plan.ts splits the longest
- * nightly files into parts, so that each fits into a CI run.
+ * Whether this process should run the seed or case with this index. The tags of the longest
+ * nightly files split them into parts, so that each fits into a CI run.
  */
 export function isInThisPart(index: number): boolean {
   return index % partCount === part - 1;

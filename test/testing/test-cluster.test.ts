@@ -1,3 +1,5 @@
+// Plan: long 15s
+
 import { readdirSync, readlinkSync } from 'node:fs';
 import t from 'tap';
 import type { TestServer } from '../../src/testing/index.ts';

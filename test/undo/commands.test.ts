@@ -1,3 +1,5 @@
+// Plan: long 35s, covers src/changes/diff
+
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

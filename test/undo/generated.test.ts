@@ -1,3 +1,5 @@
+// Plan: nightly 400s
+
 import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { historyOf } from './histories.ts';

@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 220s, covers src/changes/diff
+
 /**
  * Plans undos from native SQLite's pages, and has native SQLite run their scripts. It needs no
  * server, so it covers many more histories than generated.test.ts does in the same time.

@@ -1,3 +1,5 @@
+// Plan: nightly 200s
+
 /**
  * Finds and reverses a wrong DELETE in the shop database, while 16 clients write and the leader is
  * killed. It prints the time and peak memory of both commands, first for a tenth of the rows. For

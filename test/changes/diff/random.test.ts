@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 30s
+
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { ChangeFinder, contentOf } from '../../../src/changes/diff/change-finder.ts';

@@ -1,3 +1,5 @@
+// Plan: long 8s
+
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';

@@ -1,3 +1,5 @@
+// Plan: long 20s, nightly 400s
+
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: long 25s
+
 import { cp, open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: nightly 120s
+
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

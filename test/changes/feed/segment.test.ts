@@ -1,3 +1,5 @@
+// Plan: always 1s
+
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

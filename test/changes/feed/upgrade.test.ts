@@ -1,3 +1,5 @@
+// Plan: long 10s, downloads
+
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: short 15s
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

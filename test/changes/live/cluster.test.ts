@@ -1,3 +1,5 @@
+// Plan: long 45s
+
 import { spawn } from 'node:child_process';
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,3 +1,5 @@
+// Plan: long 10s
+
 import { once } from 'node:events';
 import { request } from 'node:http';
 import t, { type Test } from 'tap';

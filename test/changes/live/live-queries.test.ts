@@ -1,3 +1,5 @@
+// Plan: long 35s, nightly 60s
+
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { join } from 'node:path';

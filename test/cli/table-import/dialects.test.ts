@@ -1,3 +1,5 @@
+// Plan: long 10s, nightly 45s, covers src/formats src/sqlite-file
+
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';

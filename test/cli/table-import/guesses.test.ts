@@ -1,3 +1,5 @@
+// Plan: long 30s, covers src/formats src/sqlite-file
+
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { importerFor } from './importer.ts';

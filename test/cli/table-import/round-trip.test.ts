@@ -1,3 +1,5 @@
+// Plan: long 10s, nightly 45s, covers src/formats src/sqlite-file
+
 import { writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';

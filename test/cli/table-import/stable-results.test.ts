@@ -1,3 +1,5 @@
+// Plan: long 5s, nightly 120s, covers src/formats src/sqlite-file
+
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import t from 'tap';

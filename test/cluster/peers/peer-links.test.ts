@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';

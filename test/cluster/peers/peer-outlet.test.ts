@@ -1,3 +1,5 @@
+// Plan: long 7s
+
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 10s
+
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

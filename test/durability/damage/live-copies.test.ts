@@ -1,3 +1,5 @@
+// Plan: long 15s, nightly 800s, covers src/storage src/cluster/scrub src/admin src/server
+
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

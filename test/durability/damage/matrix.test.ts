@@ -1,3 +1,5 @@
+// Plan: long 45s, nightly 900s, covers src/storage src/cluster/scrub src/admin src/server
+
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';

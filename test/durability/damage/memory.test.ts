@@ -1,3 +1,5 @@
+// Plan: always 2s, covers src/storage src/cluster/scrub src/admin src/server
+
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

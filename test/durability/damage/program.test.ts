@@ -1,3 +1,5 @@
+// Plan: long 150s, covers src/storage src/cluster/scrub src/admin src/server
+
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 95s, covers src/storage src/cluster/scrub src/admin src/server
+
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 6s, both-nodes
+
 import { connect as dial } from 'node:net';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';

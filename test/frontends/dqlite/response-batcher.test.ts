@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import pino from 'pino';

@@ -1,3 +1,5 @@
+// Plan: long 20s
+
 /**
  * A transaction that its client has given up must release the write lock at once. The servers have
  * no timeout that could release it instead, so a transaction that lingers makes the test fail.

@@ -1,3 +1,5 @@
+// Plan: always 3s
+
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';

@@ -1,3 +1,5 @@
+// Plan: always 4s
+
 /**
  * Tests the rules of docs/guides/transactions.md in the front ends that keep a session for their client.
  */

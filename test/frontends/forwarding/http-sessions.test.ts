@@ -1,3 +1,5 @@
+// Plan: long 7s
+
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';

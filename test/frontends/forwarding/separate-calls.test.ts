@@ -1,3 +1,5 @@
+// Plan: always 2s
+
 /** Sends the requests of `@libsql/client`, which opens a stream for each call or transaction. */
 import t from 'tap';
 import {

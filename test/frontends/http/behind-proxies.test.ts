@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/runtime/sockets, both-nodes
+
 import { writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/runtime/sockets, both-nodes
+
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';

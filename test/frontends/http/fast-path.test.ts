@@ -1,3 +1,5 @@
+// Plan: long 15s, covers src/runtime/sockets, both-nodes
+
 import t, { type Test } from 'tap';
 import { loadLlhttp } from '../../../src/frontends/http/fast-path/request-parser.ts';
 import { headMs, keepAliveMs } from '../../../src/frontends/http/timeouts.ts';

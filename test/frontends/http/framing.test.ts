@@ -1,3 +1,5 @@
+// Plan: long 30s, nightly 300s, covers src/runtime/sockets, both-nodes
+
 /**
  * Sends the same bytes, in the same pieces, to the fast path and to plain `node:http`. The routes
  * must see the same requests, and the client must receive the same bytes.

@@ -1,3 +1,5 @@
+// Plan: short 10s, nightly 25s, both-nodes
+
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';

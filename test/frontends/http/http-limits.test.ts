@@ -1,3 +1,5 @@
+// Plan: long 30s, nightly 60s, covers src/runtime/sockets, both-nodes
+
 import { connect } from 'node:net';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';

@@ -1,3 +1,5 @@
+// Plan: long 25s, covers src/runtime/sockets, both-nodes
+
 import { type RequestOptions, request } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { endTogether, startTogether } from '../../../src/frontends/http/together.ts';
 

@@ -1,3 +1,5 @@
+// Plan: short 7s, both-nodes
+
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 7s, covers src/runtime/sockets, both-nodes
+
 import { once } from 'node:events';
 import { Agent } from 'node:https';
 import { connect } from 'node:net';

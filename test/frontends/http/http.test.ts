@@ -1,3 +1,5 @@
+// Plan: short 10s, both-nodes
+
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { networkInterfaces } from 'node:os';

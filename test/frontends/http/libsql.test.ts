@@ -1,3 +1,5 @@
+// Plan: short 10s, both-nodes
+
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import t from 'tap';

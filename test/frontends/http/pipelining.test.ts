@@ -1,3 +1,5 @@
+// Plan: long 7s, covers src/runtime/sockets, both-nodes
+
 import { createRequire } from 'node:module';
 import t from 'tap';
 import { maxWaitingRequests } from '../../../src/frontends/http/request-queue.ts';

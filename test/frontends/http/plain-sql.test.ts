@@ -1,3 +1,5 @@
+// Plan: short 15s, both-nodes
+
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers src/runtime/sockets, both-nodes
+
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';

@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/runtime/sockets, both-nodes
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 5s, covers src/runtime/sockets, both-nodes
+
 import type { Socket } from 'node:net';
 import t from 'tap';
 import { daemonFor, errorLines } from '../../support/daemon.ts';

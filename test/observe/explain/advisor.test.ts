@@ -1,3 +1,5 @@
+// Plan: long 25s
+
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: long 20s
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

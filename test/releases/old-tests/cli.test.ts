@@ -1,3 +1,5 @@
+// Plan: nightly 2x300s
+
 import t from 'tap';
 import { runOldTests } from './run.ts';
 

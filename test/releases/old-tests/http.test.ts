@@ -1,3 +1,5 @@
+// Plan: nightly 2x120s
+
 import t from 'tap';
 import { runOldTests } from './run.ts';
 

@@ -1,3 +1,5 @@
+// Plan: nightly 2x200s
+
 import t from 'tap';
 import { runOldTests } from './run.ts';
 

@@ -1,3 +1,5 @@
+// Plan: nightly 200s
+
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { system } from '../../../src/runtime/native/system.ts';
 import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';

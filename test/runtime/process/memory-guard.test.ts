@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { MemoryQueue, memoryWaitMs } from '../../../src/gateway/waiting/memory-queue.ts';
 import { guardIntervalMs, MemoryGuard } from '../../../src/runtime/process/memory-guard.ts';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { clockOffsetMs } from '../../../src/runtime/process/node-clock.ts';
 

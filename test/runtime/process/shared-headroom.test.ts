@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { system } from '../../../src/runtime/native/system.ts';
 import { LargeHeapTurn } from '../../../src/runtime/process/large-heap-turn.ts';

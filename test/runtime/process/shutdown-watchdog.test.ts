@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
 

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Instant } from '../../../src/base/ids.ts';

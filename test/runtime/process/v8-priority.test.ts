@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';

@@ -1,3 +1,5 @@
+// Plan: always 4s, covers native-aio, both-nodes
+
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import t from 'tap';
 import { SocketWriter } from '../../../src/runtime/sockets/direct-writes.ts';
 import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';

@@ -1,3 +1,5 @@
+// Plan: long 15s, both-nodes
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,3 +1,5 @@
+// Plan: always 70s, downloads
+
 import { createHmac } from 'node:crypto';
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,5 @@
+// Plan: long 6s
+
 import { execFile } from 'node:child_process';
 import { cpSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';

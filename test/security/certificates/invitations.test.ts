@@ -1,3 +1,5 @@
+// Plan: short 5s
+
 import { X509Certificate } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';

@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { Socket } from 'node:net';
 import t from 'tap';
 import { type HandshakeSlot, HandshakeSlots } from '../../../src/security/tls/handshake-slots.ts';

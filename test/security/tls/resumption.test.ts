@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { connect, type TLSSocket } from 'node:tls';
 import t, { type Test } from 'tap';
 import { TlsAcceptor, type TlsClient } from '../../../src/security/tls/tls-acceptor.ts';

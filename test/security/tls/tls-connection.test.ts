@@ -1,3 +1,5 @@
+// Plan: both-nodes
+
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';

@@ -1,3 +1,5 @@
+// Plan: long 20s, both-nodes
+
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';

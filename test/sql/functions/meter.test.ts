@@ -1,3 +1,5 @@
+// Plan: long 6s, covers src/vfs
+
 import t from 'tap';
 import { addedFunctionNames, addedTableFunctionNames } from '../../../src/base/added-sql.ts';
 import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
