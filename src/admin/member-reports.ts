@@ -51,6 +51,17 @@ export async function reportsOfMembers(
   return { reports, empty, expired, foreign };
 }
 
+/**
+ * Fetches a server's report. Returns undefined if the server is too old to have one, and rejects if
+ * it does not respond.
+ */
+export function reportIfSupported(address: string, dial: Dial): Promise<Report | undefined> {
+  return reportOf(address, undefined, AbortSignal.timeout(timeoutMs), dial).catch((error) => {
+    if (isUnknownRequest(error)) return undefined;
+    throw error;
+  });
+}
+
 /** Returns those of the addresses at which a server of a cluster other than `self`'s responds. */
 export async function foreignAddresses(
   addresses: readonly string[],

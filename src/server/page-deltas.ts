@@ -1,8 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { isUnknownRequest, reportOf } from '../admin/cluster.ts';
+import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Index } from '../base/ids.ts';
-import { DeltaAgreement } from '../cluster/members/delta-agreement.ts';
 import { markDamaged } from '../cluster/members/divergence.ts';
 import { MismatchRepair } from '../cluster/members/mismatch-repair.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
@@ -14,19 +13,17 @@ import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 
 const tickMs = 1000;
-const reportTimeoutMs = 2000;
 
 type BackupSnapshot = (request: SnapshotRequest) => Promise<SnapshotProgress>;
 
 /**
- * Runs the background tasks of page deltas: asking whether the members accept them, repairing a
- * mismatch, and, with --page-deltas off, removing them from the data directory.
+ * Runs the background tasks of page deltas: repairing a mismatch and, with --page-deltas off,
+ * removing them from the data directory.
  */
 export class PageDeltas {
   readonly #deps: DaemonDependencies;
   readonly #replication: Replication;
   readonly #backupSnapshot: BackupSnapshot;
-  readonly #agreement: DeltaAgreement;
   readonly #repair: MismatchRepair;
   /** The archive has a snapshot of all entries up to this one. */
   #archivedIndex: number;
@@ -41,28 +38,15 @@ export class PageDeltas {
     backupSnapshot: BackupSnapshot,
   ) {
     const { config, logger } = deps;
-    const { machine, raft, store } = replication;
+    const { machine, raft } = replication;
     this.#deps = deps;
     this.#replication = replication;
     this.#backupSnapshot = backupSnapshot;
     this.#archivedIndex = config.backupTo === undefined ? Number.MAX_SAFE_INTEGER : 0;
-    const report = (address: string): Promise<Report | undefined> =>
-      reportOf(address, undefined, AbortSignal.timeout(reportTimeoutMs), dial).catch((error) => {
-        if (isUnknownRequest(error)) return undefined;
-        throw error;
-      });
-    this.#agreement = new DeltaAgreement({
-      self: identity.id,
-      isOn: config.pageDeltas === 'on',
-      clock: nodeClock,
-      latest: () => raft.consensus.latest,
-      report,
-      onMismatch: (index) => void this.#cover(index),
-    });
     this.#repair = new MismatchRepair({
       self: identity.id,
       members: () => raft.consensus.latest.configuration.servers,
-      report,
+      report: (address) => reportIfSupported(address, dial),
       startOver: async () => {
         if (this.#isStopped) return;
         const damage = machine.stopped ?? '';
@@ -72,13 +56,9 @@ export class PageDeltas {
         deps.onContradiction?.();
       },
     });
-    store.takesDeltas = () => this.#agreement.isUnanimous;
   }
 
   start(): void {
-    this.#replication.raftState.changes.add(() => {
-      if (!this.#isStopped) this.#agreement.poll();
-    });
     void this.#tick();
   }
 
@@ -96,7 +76,6 @@ export class PageDeltas {
   async #tick(): Promise<void> {
     const { config, fatal } = this.#deps;
     const { mismatchIndex } = this.#replication.machine;
-    this.#agreement.poll();
     try {
       if (mismatchIndex !== undefined) await this.#repair.attempt(mismatchIndex);
       else if (config.pageDeltas === 'off') await this.#removeDeltas();
@@ -104,13 +83,6 @@ export class PageDeltas {
       if (!this.#isStopped) fatal(error);
     }
     if (!this.#isStopped) this.#timer = nodeClock.after(tickMs, () => void this.#tick());
-  }
-
-  /** Takes a snapshot that covers this entry, unless there is one. */
-  async #cover(index: number): Promise<void> {
-    const { raft } = this.#replication;
-    const status = await raft.status().catch(() => undefined);
-    if (status?.raft !== undefined && status.raft.snapshotIndex < index) raft.wantSnapshot();
   }
 
   /**

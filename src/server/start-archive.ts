@@ -12,8 +12,9 @@ import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
 import { NewestEntryQueries } from '../cluster/members/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
+import { supports } from '../protocol/capabilities.ts';
 import type { Server } from '../protocol/log.ts';
-import { archiveNameOf, knownArchiveFormat } from '../protocol/report.ts';
+import { archiveNameOf } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { type Config, memoryBudget } from '../settings/config.ts';
@@ -92,7 +93,7 @@ async function membersKnowFormat(deps: ArchiveDependencies): Promise<boolean> {
       reportOf(address, undefined, signal, deps.dial).catch(() => undefined),
     ),
   );
-  return reports.every((report) => (report?.archiveFormat ?? 1) >= knownArchiveFormat);
+  return reports.every((report) => supports(report, 'archiveFormat'));
 }
 
 /** Asks the leader which members it no longer hears from. Returns none if it does not say. */

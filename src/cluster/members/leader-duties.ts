@@ -1,6 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
-import { describeServer, reportOf } from '../../admin/cluster.ts';
-import { presentsExpiredCertificate } from '../../admin/member-reports.ts';
+import { describeServer } from '../../admin/cluster.ts';
+import { presentsExpiredCertificate, reportIfSupported } from '../../admin/member-reports.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
@@ -10,13 +10,10 @@ import { DataComparison, type DataComparisonDependencies } from './data-comparis
 import { DiskHealth } from './disk-health.ts';
 import { ExpiredLeader } from './expired-leader.ts';
 import { FollowerMonitor } from './follower-monitor.ts';
-import { MemberFormats } from './member-formats.ts';
+import { MemberCapabilities, type SupportedFeatures } from './member-capabilities.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
-
-/** The timeout for fetching a member's version. */
-const reportTimeoutMs = 2000;
 
 export interface LeaderDutiesDependencies {
   readonly config: Config;
@@ -35,19 +32,15 @@ export interface LeaderDutiesDependencies {
     readonly stopped: string | undefined;
   };
   /** The database store. This class keeps it informed of what the members support. */
-  readonly store: {
-    takesParts: boolean;
-    memberWithoutPageAccess: string | undefined;
-    readonly leaseSupport: Map<ServerId, boolean>;
-  };
+  readonly store: SupportedFeatures;
   readonly logger: Logger;
 }
 
 /**
  * Runs a leader's background tasks outside of Raft: assigning roles, monitoring its own disk, and
  * monitoring whether members keep up with the log. Every server starts these tasks, but they are
- * only active while it is the leader. The exception is the comparison of databases between members,
- * which always runs.
+ * only active while it is the leader. The exceptions are the comparison of databases between members
+ * and the table of their capabilities, which always run.
  */
 export class LeaderDuties {
   /** Undefined with --no-role-management. */
@@ -56,7 +49,7 @@ export class LeaderDuties {
   readonly #unfitLeader: UnfitLeader;
   readonly #expiredLeader: ExpiredLeader;
   readonly #followers: FollowerMonitor;
-  readonly #formats: MemberFormats;
+  readonly #capabilities: MemberCapabilities;
   readonly comparison: DataComparison;
   readonly #raftState: RaftStateTracker;
 
@@ -95,16 +88,14 @@ export class LeaderDuties {
       hasExpired: deps.hasExpired,
       presentsExpired: (address) => presentsExpiredCertificate(address, dial),
     });
-    this.#formats = new MemberFormats({
+    this.#capabilities = new MemberCapabilities({
       self,
+      acceptsDeltas: config.pageDeltas === 'on',
       clock: nodeClock,
-      configuration: () => raft.consensus.latest.configuration,
-      report: (address) => reportOf(address, undefined, AbortSignal.timeout(reportTimeoutMs), dial),
-      leaseSupport: store.leaseSupport,
-      onFormatsKnown: (all, withoutPageAccess) => {
-        store.memberWithoutPageAccess = withoutPageAccess;
-        store.takesParts = all;
-      },
+      latest: () => raft.consensus.latest,
+      report: (address) => reportIfSupported(address, dial),
+      features: store,
+      onMismatch: (index) => void ensureSnapshotCovers(raft, index),
     });
     this.comparison = new DataComparison({
       ...deps,
@@ -118,7 +109,7 @@ export class LeaderDuties {
     void this.#roles?.run();
     void this.#diskHealth.run();
     this.#followers.start();
-    this.#formats.start();
+    this.#capabilities.start();
     this.#expiredLeader.start();
     this.#unfitLeader.raftStateChanged();
   }
@@ -127,7 +118,7 @@ export class LeaderDuties {
     this.#roles?.stop();
     this.#diskHealth.stop();
     this.#followers.stop();
-    this.#formats.stop();
+    this.#capabilities.stop();
     this.#unfitLeader.stop();
     this.#expiredLeader.stop();
     this.comparison.stop();
@@ -135,7 +126,13 @@ export class LeaderDuties {
 
   #raftStateChanged(): void {
     this.#unfitLeader.raftStateChanged();
-    this.#formats.raftStateChanged();
+    this.#capabilities.raftStateChanged();
     this.#roles?.wake();
   }
+}
+
+/** Takes a snapshot that covers this entry, unless there is one. */
+async function ensureSnapshotCovers(raft: RaftThread, index: number): Promise<void> {
+  const status = await raft.status().catch(() => undefined);
+  if (status?.raft !== undefined && status.raft.snapshotIndex < index) raft.wantSnapshot();
 }

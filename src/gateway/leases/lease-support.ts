@@ -1,4 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
+import { supports } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
@@ -20,7 +21,7 @@ export async function checkMembers(
       const isKnown = leaseSupport.get(id) ?? recorded.includes(String(id));
       if (isKnown) return;
       const found = await cluster.serverAt(address);
-      if (found !== 'stalled' && found?.id === id) leaseSupport.set(id, found.leases === true);
+      if (found !== 'stalled' && found?.id === id) leaseSupport.set(id, supports(found, 'leases'));
       const enforces = leaseSupport.get(id);
       if (enforces === undefined) throw DqliteError.of('leasesUnconfirmed', address);
       if (!enforces) throw DqliteError.of('noLeases', `upgrade ${address}`);
@@ -38,7 +39,7 @@ export async function checkNewMember(
   { address, id }: Pick<Server, 'address' | 'id'>,
 ): Promise<void> {
   const found = await cluster.serverAt(address);
-  if (found === 'stalled' || found?.leases !== true)
+  if (found === 'stalled' || !supports(found, 'leases'))
     throw DqliteError.of(
       'noLeases',
       `${address} is older or not running, and a database is leased`,

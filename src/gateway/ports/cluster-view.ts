@@ -1,5 +1,6 @@
 import type { Instant, ServerId } from '../../base/ids.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import type { CapabilityReport } from '../../protocol/capabilities.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -41,11 +42,7 @@ export interface ClusterView {
    */
   serverAt(
     address: string,
-  ): Promise<
-    | Pick<Report, 'id' | 'address' | 'formats' | 'leases' | 'defaultSettings'>
-    | 'stalled'
-    | undefined
-  >;
+  ): Promise<(Pick<Report, 'id' | 'address'> & CapabilityReport) | 'stalled' | undefined>;
   /**
    * Returns whether the member `id` currently has a connection open to this server. A follower
    * needs such a connection to send its Raft responses to the leader.

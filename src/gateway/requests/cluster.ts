@@ -1,12 +1,8 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { ownCapabilities } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
-import {
-  knownArchiveFormat,
-  knownFormats,
-  readFounding,
-  toWireJson,
-} from '../../protocol/report.ts';
+import { readFounding, toWireJson } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/responses.ts';
 import { roleOfClient } from '../../protocol/roles.ts';
@@ -100,14 +96,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
   const response = session.shared.cluster.report(proposed).then((found) => {
-    report = toWireJson({
-      ...found,
-      formats: knownFormats,
-      archiveFormat: knownArchiveFormat,
-      pageAccess: true,
-      leases: true,
-      defaultSettings: true,
-    });
+    report = toWireJson({ ...found, ...ownCapabilities });
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });

@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { supports } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
-import { knownFormats } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Change } from '../../raft/events.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
@@ -71,7 +71,7 @@ async function changeFor(
     }
     return { kind: 'move', id, address };
   }
-  const knowsExtensions = (here.formats ?? 0) >= knownFormats;
+  const knowsExtensions = supports(here, 'allEntries');
   if (former === undefined) return { kind: 'add', id, address, knowsExtensions };
   // Another member, `former`, is registered at the joining server's address. Either it has lost its
   // data and the joining server replaces it, or it has moved to a new address without announcing

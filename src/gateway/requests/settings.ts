@@ -1,4 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
+import { supports } from '../../protocol/capabilities.ts';
 import {
   type DatabaseSettingName,
   defaultsOwner,
@@ -60,7 +61,7 @@ function* checkMembers({ shared: { cluster, consensus, server }, task }: Session
   const others = consensus.latest.configuration.servers.filter(({ id }) => id !== server.id);
   const reports = Promise.all(others.map(({ address }) => cluster.serverAt(address)));
   for (const report of yield* resultOf(task, reports)) {
-    if (typeof report === 'object' && report.defaultSettings !== true)
+    if (typeof report === 'object' && !supports(report, 'defaultSettings'))
       throw DqliteError.of('noDefaultSettings', `upgrade ${report.address}`);
   }
 }

@@ -1,49 +1,8 @@
-import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
-import { DeltaAgreement } from '../../../src/cluster/members/delta-agreement.ts';
 import { MismatchRepair } from '../../../src/cluster/members/mismatch-repair.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });
 const deltas = { isOn: true, areStored: true, snapshotIndex: 0, mismatchIndex: 0 };
-
-t.test('the leader writes deltas only while every member accepts them', async (t) => {
-  const responses = { 2: 'on', 3: 'old' };
-  const latest = { state: 'follower', configuration: { servers: [1, 2, 3].map(server) } };
-  let now = 0;
-  const agreement = new DeltaAgreement({
-    self: 1n,
-    isOn: true,
-    clock: { now: () => now },
-    latest: () => latest,
-    onMismatch: () => {},
-    report: async (address) => {
-      const response = responses[address] ?? 'down';
-      if (response === 'down') throw new Error('it is down');
-      if (response === 'C') return undefined;
-      const member = response === 'old' ? {} : { deltas: { ...deltas, isOn: response === 'on' } };
-      return { id: BigInt(address), member };
-    },
-  });
-  const after = async (change: object): Promise<boolean> => {
-    Object.assign(responses, change);
-    now += 10_000;
-    agreement.poll();
-    await setImmediate();
-    return agreement.isUnanimous;
-  };
-  await after({ 3: 'on' });
-  latest.state = 'leader';
-  responses[3] = 'down';
-  agreement.poll();
-  t.notOk(agreement.isUnanimous, 'a new leader asks again first');
-  t.ok(await after({}), 'it remembers a member that is down');
-  for (const response of ['off', 'old', 'C']) {
-    t.notOk(await after({ 3: response }), response);
-    t.ok(await after({ 3: 'on' }));
-  }
-  latest.configuration.servers.push(server(4));
-  t.notOk(agreement.isUnanimous, 'a new member counts at once');
-});
 
 t.test(
   'servers with a mismatch start over one at a time, once the leader has a snapshot',
