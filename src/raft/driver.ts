@@ -117,7 +117,6 @@ export class Driver implements TransportEvents {
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
   #lease = Number.NEGATIVE_INFINITY as Instant;
-  #appliedBytes = 0;
   #loggedIgnoredAt = Number.NEGATIVE_INFINITY;
 
   constructor(deps: DriverDependencies) {
@@ -216,11 +215,6 @@ export class Driver implements TransportEvents {
   /** The time until which the leader can serve reads locally, or -Infinity if it holds no lease. */
   get leaseUntil(): Instant {
     return this.#lease;
-  }
-
-  /** The total payload size of all entries passed to the state machine. */
-  get appliedBytes(): number {
-    return this.#appliedBytes;
   }
 
   /** Returns Raft's current status, or undefined until `start` has loaded the log. */
@@ -342,7 +336,6 @@ export class Driver implements TransportEvents {
     }
     const newest = apply.at(-1);
     if (newest !== undefined) {
-      for (const { entry } of apply) this.#appliedBytes += entry.data.length;
       machine.apply(apply);
       this.#unreported.push(newest.entry);
     }

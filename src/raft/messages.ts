@@ -1,4 +1,3 @@
-import type { PeerItem } from '../protocol/peer-framer.ts';
 import type {
   AppendEntries,
   AppendEntriesResult,
@@ -18,22 +17,6 @@ export type PeerMessage =
   | AppendEntriesResult
   | InstallSnapshot
   | TimeoutNow;
-
-/**
- * Returns whether this message is passed to Raft unchanged. All others belong to snapshot
- * transfers.
- */
-export function isForRaft(item: PeerItem): item is Exclude<PeerMessage, InstallSnapshot> {
-  return item.kind in forRaft;
-}
-
-const forRaft: { readonly [kind in Exclude<PeerMessage, InstallSnapshot>['kind']]: true } = {
-  requestVote: true,
-  requestVoteResult: true,
-  appendEntries: true,
-  appendEntriesResult: true,
-  timeoutNow: true,
-};
 
 /**
  * A snapshot from the leader. This message is delivered to Raft once the whole snapshot has been

@@ -155,15 +155,12 @@ t.test('the proposals of one call are written together, even during another writ
   await bench.finish();
   await bench.finish();
   t.same(bench.events, ['persist 3', 'persist 4', 'apply 1', 'apply 3']);
-  t.equal(bench.driver.appliedBytes, encodedBytes + 8 + 4 * 8);
 });
 
 function propose(bench: Bench, inTerm: Term, ...tickets: number[]): void {
   const proposals = tickets.map((ticket) => ({ ticket, command: commandOf('x') }));
   bench.driver.request({ type: 'propose', term: inTerm, proposals });
 }
-
-const encodedBytes = encodeConfiguration(members({ 1: 'voter' })).length;
 
 t.test('a proposal for another term is refused', async (t) => {
   const bench = new Bench({ 1: 'voter' });

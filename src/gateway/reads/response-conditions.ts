@@ -54,11 +54,6 @@ export class ResponseConditions {
     if (version > this.#version) this.#version = version;
   }
 
-  /** The newest database version that the response depends on, or 0 if there is none. */
-  get shownVersion(): number {
-    return this.#version;
-  }
-
   /**
    * Records that the request wrote `version`. No separate leadership check is then needed: the
    * write was proposed after the request started, so its commit proves that this server was still

@@ -4,7 +4,6 @@ import t from 'tap';
 import type { ServerId, Term } from '../../../src/base/ids.ts';
 import { introduction } from '../../../src/cluster/peers/peer-dial.ts';
 import { peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
-import { isForRaft } from '../../../src/raft/messages.ts';
 import {
   adopt,
   append,
@@ -97,7 +96,6 @@ t.test(
     const ownBytes = introduction({ id: id as ServerId, address }, to.id).length;
     let expectedBytes = ownBytes;
     for (const item of itemsIn(all)) {
-      if (!isForRaft(item)) throw new Error('there is no snapshot');
       world.peers.send({ to, message: item });
       expectedBytes += encoded(item).length;
       await until(() => peer.bytes().length >= expectedBytes);
