@@ -6,7 +6,7 @@ import { parseAddress } from '../base/address.ts';
 export interface ListedServers {
   readonly entries: readonly string[];
   /**
-   * Whether --cluster is a single DNS name that stands for all servers. If so, the final size of
+   * Whether --cluster is a single DNS name that resolves to all servers. If so, the final size of
    * the cluster is unknown, because the name may not resolve to all of them yet.
    */
   readonly isOneName: boolean;

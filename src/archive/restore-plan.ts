@@ -63,7 +63,7 @@ export interface Extent {
   readonly isUnknown?: boolean;
 }
 
-/** A timeline that the cluster did not continue, because it went on from an earlier state. */
+/** A timeline that the cluster did not continue, because it resumed from an earlier state. */
 export interface AbandonedTimeline {
   readonly number: number;
   /** The time of its last transaction. */

@@ -415,7 +415,7 @@ export class Timeline {
     try {
       return found.length >= (await this.describeSnapshot(snapshot)).parts;
     } catch (error) {
-      // Old snapshots must go on replacing older ones in cold storage, or nothing would expire.
+      // Old snapshots must keep replacing older ones in cold storage, or nothing would expire.
       if (error instanceof Unreadable) return found.length > 0;
       if (await this.isDamage(error)) return false;
       // Listing an archive must work without its key.

@@ -155,7 +155,7 @@ function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[
 function lossConditions({ address, losses }: OwnFacts): Condition[] {
   if (losses === undefined || losses.what.length === 0) return [];
   const cause = `it has lost acknowledged data: ${losses.what.join('; ')}`;
-  const next = `restore the data from a backup or, to go on without it, run on ${address}: dqlited doctor ${shellWord(losses.directory)} --accept-loss`;
+  const next = `restore the data from a backup or, to continue without it, run on ${address}: dqlited doctor ${shellWord(losses.directory)} --accept-loss`;
   return [condition('data_lost', { address, cause, next })];
 }
 

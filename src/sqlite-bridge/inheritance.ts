@@ -11,7 +11,7 @@ export interface Inheritance {
   readonly environment: Environment;
   /** The open descriptors, in no particular order. */
   readonly descriptors: readonly number[];
-  /** Bit 0 stands for signal 1. */
+  /** Bit 0 represents signal 1. */
   readonly ignoredSignals: bigint;
   readonly blockedSignals: bigint;
   /** The soft limit on open files, or 0 if it is unknown. */

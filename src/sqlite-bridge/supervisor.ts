@@ -7,7 +7,7 @@
 // in place of each line break.
 // From its guard: `died`, if a signal has ended the supervisor.
 // The last message is `gone`, from either, once no process of the program is left, or `detached CODE`
-// if the remaining ones may go on. We then close our side.
+// if the remaining ones may keep running. We then close our side.
 
 import { execFileSync, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';

@@ -33,8 +33,8 @@ export interface DiskRaftStoreOptions {
   readonly hasOtherVoters?: boolean | undefined;
   /**
    * What `load` does if acknowledged data is lost and no leader will send it again. It can `refuse`,
-   * so that the caller may try other sources, or `record` the loss and go on. By default, it goes on
-   * and leaves the evidence in place.
+   * so that the caller may try other sources, or `record` the loss and continue. By default, it
+   * continues and leaves the evidence in place.
    */
   readonly onLoss?: 'refuse' | 'record' | undefined;
   /** Whether `load` verifies the checkpoint's pages and the snapshots, which it otherwise postpones. */

@@ -85,7 +85,7 @@ t.test('the advice about the write lock ends when its commands have been run', a
   const rounds = load.rounds();
   await until(
     () => load.rounds() > rounds + 300,
-    () => 'the load goes on',
+    () => 'the load continues',
   );
   t.equal(await adviceOn(name), undefined);
   t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);

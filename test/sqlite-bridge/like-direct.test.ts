@@ -27,7 +27,7 @@ const plan = {
 };
 
 /**
- * Returns the topics of each row of the table. A row stands for the signals and variables that its first
+ * Returns the topics of each row of the table. A row covers the signals and variables that its first
  * cell names as code, and otherwise for the text of that cell.
  */
 function documentedDifferences(): string[][] {

@@ -127,7 +127,7 @@ for (const [when, flags, ending, wanted] of [
   });
 }
 
-t.test('otherwise they go on, without the mapped files', async (t) => {
+t.test('otherwise they keep running, without the mapped files', async (t) => {
   const job = `cat gate; sqlite3 app.db .tables; '${process.execPath}' -p 6*7`;
   const script = `mkfifo gate; setsid sh -c "$0" >log 2>&1 </dev/null & echo "$DQLITED_RUN"; exit 3`;
   const { code, err, out } = await builtDqlited([...mapped, 'sh', '-c', script, job], { cwd });

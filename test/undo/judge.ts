@@ -26,7 +26,7 @@ export async function judgeFor(t: Test, answer = undefined) {
   return {
     totals,
     wrong,
-    /** Whether to go on, until `count` mistakes that changed something have been judged. */
+    /** Whether to continue until `count` mistakes that changed something have been judged. */
     wants: (count) =>
       wrong.length < maxWrong && totals.independent + totals.merged + totals.refused < count,
     judge: async (outcome) => {

@@ -140,7 +140,7 @@ function addSettings(group: Command, terminal: Terminal): void {
 function argumentsOf(command: Command, required: readonly string[]): (string | undefined)[] {
   const all = command.opts().default ? [undefined, ...command.args] : command.args;
   if (all.length > command.registeredArguments.length)
-    throw new UsageError('--default stands for all databases: leave out the name');
+    throw new UsageError('--default applies to all databases: leave out the name');
   const missing = ['name', ...required][all.length];
   if (missing !== undefined) command.error(`error: missing required argument '${missing}'`);
   return all;

@@ -189,7 +189,7 @@ function report(terminal: Terminal, outcome: string, restored: Restored): void {
   for (const { lastWriteMs, number } of restored.abandoned) {
     say(
       terminal,
-      `warning: timeline ${number} has writes, up to ${new Date(lastWriteMs).toISOString()}, that the cluster went on without: to restore those instead, pass --timeline ${number}`,
+      `warning: timeline ${number} has writes, up to ${new Date(lastWriteMs).toISOString()}, that the cluster no longer has: to restore those instead, pass --timeline ${number}`,
     );
   }
   if (restored.unfinished) say(terminal, unfinishedWarning(restored.unfinished, restored.timeMs));

@@ -271,7 +271,7 @@ export class RaftThread {
    */
   #fail(error: Error): void {
     if (!this.#channel.isOpen) return;
-    // A restart has to stop the thread in an orderly way, since the process goes on.
+    // A restart has to stop the thread in an orderly way, since the process keeps running.
     if (this.#isStarting || !needsRestart(error)) this.#channel.close(error);
     if (!this.#isStarting) this.#deps.fatal(error);
   }

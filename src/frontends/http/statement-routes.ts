@@ -60,7 +60,7 @@ function queryOf(exchange: Exchange): StatementQuery {
 
 function databaseOf({ query }: Exchange): string | undefined {
   const database = query.get('database') ?? undefined;
-  // Between servers, an empty name stands for all databases, and a NUL ends the name.
+  // Between servers, an empty name means all databases, and a NUL ends the name.
   if (database === '' || database?.includes('\0')) throw malformed('database is not a valid name');
   return database;
 }

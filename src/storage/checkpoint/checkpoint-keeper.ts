@@ -285,7 +285,7 @@ export class CheckpointKeeper {
     const { directory, disk } = this.#deps;
     const withoutFile = await this.#changes.run(async () => {
       if ((await disk.list(directory)).includes(checkpointName)) return undefined;
-      // The state machine goes on reading the unlinked file, and a restart uses a snapshot.
+      // The state machine keeps reading the unlinked file, and a restart uses a snapshot.
       if (this.#needed > 0) return 'unneeded';
       await this.#closeFile();
       return 'replacing';

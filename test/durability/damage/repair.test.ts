@@ -217,7 +217,7 @@ await t.test(
       async () => (await restore()).rows === '20',
       () => 'a new timeline',
     );
-    const [, timeline] = /went on without: .* --timeline (\d+)/.exec((await restore()).err);
+    const [, timeline] = /no longer has: .* --timeline (\d+)/.exec((await restore()).err);
     t.equal((await restore('--timeline', timeline)).rows, '40');
 
     t.match(await dqlited(['doctor', directory, '--accept-loss']), {

@@ -193,7 +193,7 @@ t.test('a program under dqlited run is killed', async (t) => {
   await isRolledBack(t, 'its transaction has ended');
 });
 
-t.test("the client's callback cannot go on after its transaction was given up", async (t) => {
+t.test("the client's callback cannot continue after its transaction was given up", async (t) => {
   const database = await connect(`dqlite://${follower}/app`, { connections: 1 });
   t.teardown(() => database.close());
   await database.exec('CREATE TEMP TABLE mine (v)');
