@@ -11,29 +11,62 @@ import {
   sentence,
 } from './command-tree.ts';
 
+/** Options that many commands accept together. A command names the group instead of each option. */
+const optionGroups: Readonly<Record<string, readonly string[]>> = {
+  'Connection options': [
+    '--servers',
+    '--tls-dir',
+    '--tls-cert',
+    '--tls-key',
+    '--tls-ca',
+    '--tls',
+    '--auth-token',
+  ],
+  'Archive options': [
+    '--from',
+    '--cluster',
+    '--backup-key-file',
+    '--backup-endpoint',
+    '--backup-region',
+  ],
+};
+
+/** Separates the description of --timeout, which all commands share, from a command's default. */
+const timeoutDefault = / \(default: \d+\)$/;
+
 /** Renders the generated part of docs/reference/commands.md. */
 export function describeCommands(): string {
-  const commands = leavesOf(inspectedProgram(''));
+  const program = inspectedProgram('');
+  const commands = leavesOf(program);
   const common = commonOptions(commands);
-  const overview = commands.map((command) => {
-    const path = pathOf(command);
-    return `| [\`${path}\`](#dqlited-${path.replaceAll(' ', '-')}) | ${cell(command.description())} |`;
-  });
+  const groups = Object.entries(optionGroups).map(
+    ([name, flags]) => `- *${name}* are ${flags.map((flag) => `\`${flag}\``).join(', ')}.`,
+  );
   return [
     '## Overview',
-    ['| command | purpose |', '|---|---|', ...overview].join('\n'),
+    overviewOf(program),
     '## Common options',
     'Many commands share these options. Each command below says which of them it accepts.',
+    groups.join('\n'),
     table([...common.values()]),
     ...commands.flatMap((command) => sectionOf(command, common)),
   ].join('\n\n');
 }
 
+/** Lists the commands under the same headings as `dqlited --help`. */
+function overviewOf(program: Command): string {
+  const commands = program.commands.filter((one) => one.name() !== 'help');
+  const link = (path: string) => `[\`${path}\`](#dqlited-${path.replaceAll(' ', '-')})`;
+  const rows = [...new Set(commands.map((one) => one.helpGroup()))].map((group) => {
+    const leaves = commands.filter((one) => one.helpGroup() === group).flatMap(leavesOf);
+    return `| ${group.replace(/:$/, '')} | ${leaves.map(pathOf).map(link).join(', ')} |`;
+  });
+  return ['| purpose | commands |', '|---|---|', ...rows].join('\n');
+}
+
 /** Finds the options that many commands describe identically, and indexes them by `keyOf`. */
 function commonOptions(commands: readonly Command[]): ReadonlyMap<string, HelpItem> {
-  // Never treat --timeout as a common option. Its default differs between commands, so each command
-  // lists it separately.
-  const all = commands.flatMap(optionsOf).filter(([term]) => !term.startsWith('--timeout '));
+  const all = commands.flatMap(optionsOf).map(withoutTimeoutDefault);
   const keys = all.map(keyOf);
   const common = all.filter(
     (item) => keys.filter((key) => key === keyOf(item)).length >= commonFrom,
@@ -41,35 +74,59 @@ function commonOptions(commands: readonly Command[]): ReadonlyMap<string, HelpIt
   return new Map(common.map((item) => [keyOf(item), item]));
 }
 
+function withoutTimeoutDefault([term, description]: HelpItem): HelpItem {
+  const isTimeout = term.startsWith('--timeout ');
+  return [term, isTimeout ? description.replace(timeoutDefault, '') : description];
+}
+
 function keyOf(item: HelpItem): string {
-  return item.join('\n');
+  return withoutTimeoutDefault(item).join('\n');
 }
 
 function sectionOf(command: Command, common: ReadonlyMap<string, HelpItem>): string[] {
   const path = pathOf(command);
+  const usage = command.usage();
   return [
     `## dqlited ${path}`,
-    `\`\`\`text\ndqlited ${path} ${command.usage()}\n\`\`\``,
+    ...(usage === '[options]' ? [] : [`\`\`\`text\ndqlited ${path} ${usage}\n\`\`\``]),
     prose(sentence(command.description())),
     ...(path === 'start'
       ? ['The options are the settings listed in the [configuration reference](configuration.md).']
       : parametersOf(command, common)),
     ...notesOf(command)
       .split(/\n{2,}/)
-      .filter((paragraph) => paragraph !== '')
+      .filter((paragraph) => paragraph !== '' && !isExample(paragraph))
       .map(noteOf),
   ];
 }
 
 function parametersOf(command: Command, common: ReadonlyMap<string, HelpItem>): string[] {
   const options = optionsOf(command);
-  const own = [...argumentsOf(command), ...options.filter((item) => !common.has(keyOf(item)))];
-  const shared = options
-    .filter((item) => common.has(keyOf(item)))
-    .map(([term]) => `\`${/--[\w-]+/.exec(term)?.[0]}\``);
+  const operands = argumentsOf(command).filter(([, text]) => !isSelfEvident(text));
+  const own = [...operands, ...options.filter((item) => !common.has(keyOf(item)))];
+  const shared = namesOf(options.filter((item) => common.has(keyOf(item))));
   return [
     ...(own.length === 0 ? [] : [table(own)]),
     ...(shared.length === 0 ? [] : [`[Common options](#common-options): ${shared.join(', ')}.`]),
+  ];
+}
+
+/** Returns true for a description of an argument that says no more than the command's usage. */
+function isSelfEvident(description: string): boolean {
+  return /^(name of |the name of )?the database$/i.test(description);
+}
+
+/** Names each complete group among the options, and then the remaining options. */
+function namesOf(options: readonly HelpItem[]): string[] {
+  const flagOf = ([term]: HelpItem): string => /--[\w-]+/.exec(term)?.[0] ?? term;
+  const groups = Object.entries(optionGroups).filter(([, flags]) =>
+    flags.every((flag) => options.map(flagOf).includes(flag)),
+  );
+  const others = options.filter((one) => !groups.some(([, flags]) => flags.includes(flagOf(one))));
+  const defaultOf = (one: HelpItem): string => one[1].slice(withoutTimeoutDefault(one)[1].length);
+  return [
+    ...groups.map(([name]) => name.toLowerCase()),
+    ...others.map((one) => `\`${flagOf(one)}\`${defaultOf(one)}`),
   ];
 }
 
@@ -78,11 +135,12 @@ function parametersOf(command: Command, common: ReadonlyMap<string, HelpItem>): 
  * layout.
  */
 function noteOf(paragraph: string): string {
-  const [, title, examples] = /^(Examples?:)\n(.*)$/s.exec(paragraph) ?? [];
-  if (examples !== undefined) {
-    return `${title}\n\n\`\`\`text\n${examples.replace(/^ {2}/gm, '')}\n\`\`\``;
-  }
   return /^ /m.test(paragraph) ? `\`\`\`text\n${paragraph}\n\`\`\`` : prose(paragraph);
+}
+
+/** The guides show the commands in use, so the reference leaves the examples to `--help`. */
+function isExample(paragraph: string): boolean {
+  return /^Examples?:\n/.test(paragraph);
 }
 
 function table(items: readonly HelpItem[]): string {
