@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import type { Command, Option } from 'commander';
 import {
   argumentsOf,
   commonFrom,
@@ -101,14 +101,23 @@ function sectionOf(command: Command, common: ReadonlyMap<string, HelpItem>): str
 }
 
 function parametersOf(command: Command, common: ReadonlyMap<string, HelpItem>): string[] {
-  const options = optionsOf(command);
+  const detected = command.options.filter(isDetectionFlag).map(({ flags }) => flags);
+  const options = optionsOf(command).filter(([term]) => !detected.includes(term));
   const operands = argumentsOf(command).filter(([, text]) => !isSelfEvident(text));
   const own = [...operands, ...options.filter((item) => !common.has(keyOf(item)))];
   const shared = namesOf(options.filter((item) => common.has(keyOf(item))));
   return [
     ...(own.length === 0 ? [] : [table(own)]),
+    ...(detected.length === 0
+      ? []
+      : ['[Further flags](import.md#flags) override the detected format.']),
     ...(shared.length === 0 ? [] : [`[Common options](#common-options): ${shared.join(', ')}.`]),
   ];
+}
+
+/** Returns true for the options of the table import that docs/reference/import.md describes. */
+function isDetectionFlag({ helpGroupHeading, long = '' }: Option): boolean {
+  return helpGroupHeading?.startsWith('CSV') === true && !['--table', '--dry-run'].includes(long);
 }
 
 /** Returns true for a description of an argument that says no more than the command's usage. */
